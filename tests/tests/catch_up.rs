@@ -1,6 +1,7 @@
 //! Tests, in virtual time, the recovery of a sequencer that lost its machine but still has its key.
 //!
-//! The sequencer must continue its chain and never sign a height twice.
+//! The restored node first fetches its chain from DA and from peers. This phase is called the catch-up. The
+//! node must then continue the chain and never sign a height twice.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,10 +63,10 @@ fn catch_up(node: &FollowingNode, machine: &Machine) -> CatchUp<MemoryGuard> {
     }
 }
 
-/// Takes over the chain, as `baton start` does after the catch-up.
+/// Makes the restored node the sequencer of the fetched chain, as `baton start` does after the catch-up.
 ///
-/// The store was lost, but the guard survived. The guard refuses terms below its own, and a new cluster would
-/// normally start at such a term. So the takeover is given the guard's term.
+/// In this scenario, the store was lost but the guard survived. The guard refuses terms below the term that
+/// it has recorded. So the new cluster must start from the guard's term.
 async fn take_over(machine: &Machine, (height, hash): (Height, Hash)) {
     let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
     let guard = Guard::at(&chain, height, hash, SIGNED_IN).expect("a chain's name");
@@ -195,7 +196,7 @@ fn as_long_as_somebody_makes_blocks_it_follows_them() {
     });
 }
 
-/// A signed header proves that a block exists, but no peer serves the block.
+/// A signed header proves that a block exists, but no peer serves the block. The catch-up must keep waiting.
 #[test]
 fn the_catch_up_waits_for_the_block_of_a_known_signed_header() {
     let old = produced(76, 20);

@@ -1,4 +1,7 @@
 //! Tests, with real processes, the recovery of a sequencer that lost its machine but still has its key.
+//!
+//! The restored node fetches its chain from DA and from peers before it produces again. This phase is called
+//! the catch-up.
 
 use std::time::Duration;
 
@@ -65,7 +68,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!(full.kv("/kv?key=b").await, (200, "2".to_owned()));
     assert_eq!(full.kv("/kv?key=d").await, (200, "4".to_owned()));
 
-    // Later starts are ordinary starts and need no peer.
+    // The catch-up is complete, so later starts need no peer.
     assert_eq!(node.terminate().await, Some(0));
     let node = site.start(&alone);
     site.until("production", || async { site.unready().await.is_empty() }).await;
@@ -77,7 +80,8 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!(followed, chain[..followed.len()]);
 }
 
-/// The guard refuses older terms (P2), so the new cluster's terms must start above the guard's term.
+/// The store is lost, so the node forms a new cluster. The guard survives and refuses terms older than its
+/// own (P2). So the new cluster's terms must start above the guard's term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
     let site = Site::new(&FAST).await;
@@ -185,8 +189,9 @@ async fn an_operator_can_end_the_catch_up_unless_the_guard_objects() {
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     let place = site.home.guard().display().to_string();
     assert!(last_line(&site.log()).contains(&place), "{}", site.tail());
-    // Two more guards make the command fail. A damaged guard may have recorded a block above the tip. A guard
-    // with a different header at the tip's height belongs to a different chain.
+    // The command also fails with a damaged guard, because that guard may have recorded a block above the
+    // tip. And it fails if the guard records a different header at the tip's height, because that guard
+    // belongs to a different chain.
     std::fs::write(site.home.guard(), vec![1; guard.len()]).expect("it can be written");
     assert_eq!(site.command("import", &finish_anyway).await, Some(78));
     assert!(last_line(&site.log()).contains("`baton keys guard-from-committed`"), "{}", site.tail());

@@ -31,9 +31,9 @@ async fn a_lagging_node_catches_up_under_load_before_it_can_produce() {
         if height > 0 && height + 100 < behind {
             assert_ne!(status["raft"]["role"], "leader", "it leads and lacks blocks");
         }
-        // A lagging node can briefly report itself as eligible, for two reasons. An empty node does not know
-        // yet that it is behind. And the supervisor learns of new blocks only after they are stored. So check
-        // eligibility only if two consecutive polls show a lag.
+        // A lagging node can briefly report itself as eligible, for two reasons. First, an empty node does
+        // not know yet that it is behind. Second, the supervisor learns of new blocks only after they are
+        // stored. So check eligibility only if two consecutive polls show a lag.
         let lacks = status["supervisor"]["executed"].as_u64().is_some_and(|executed| executed + 100 < height);
         if std::mem::replace(&mut lacked, lacks) && lacks {
             assert_ne!(status["supervisor"]["eligible"], true, "it may produce and lacks blocks: {status}");

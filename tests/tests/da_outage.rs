@@ -9,7 +9,8 @@ use baton_storage::{Namespaces, Store};
 use rustix::process::Signal;
 use sim::process::{Follower, Load, PATIENCE, Site, is_logged, last_line, verify};
 
-/// Maximum DA backlog in blocks, as set in `FLAGS`.
+/// Maximum DA backlog, as set in `FLAGS`. The backlog is the number of committed blocks that are not on DA
+/// yet.
 const LIMIT: u64 = 20;
 const FLAGS: [&str; 6] =
     ["--node.block_time", "50ms", "--node.max_pending_headers_and_data", "20", "--da.block_time", "300ms"];
@@ -26,7 +27,8 @@ async fn check_order(site: &Site) {
     }
 }
 
-/// Returns the leader's pause reason if the DA backlog is full.
+/// Returns the reason that the node reports for stopping production. Returns `None` until the DA backlog is
+/// full.
 async fn pause(site: &Site) -> Option<String> {
     let status = site.status().await?;
     let waiting = status["tip"]["height"].as_u64()?.checked_sub(status["da"]["included"].as_u64()?)?;

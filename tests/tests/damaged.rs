@@ -74,7 +74,7 @@ async fn refused(site: &Site, path: &Path, damaged: &[u8], what: &str) -> String
     last
 }
 
-/// Returns a site whose node has produced some blocks and stopped.
+/// Returns a `Site` (one node with its DA server) whose node has produced some blocks and stopped.
 async fn with_blocks() -> Site {
     let site = Site::new(&["--node.block_time", "50ms"]).await;
     let node = site.started().await;
@@ -171,7 +171,8 @@ async fn a_malformed_configuration_is_refused() {
     assert_eq!(site.started().await.terminate().await, Some(0));
 }
 
-/// Returns the number of signed heights, and asserts that each has only one header.
+/// Returns the number of signed heights in the audit log. Asserts that only one header was signed at each
+/// height.
 fn signed(site: &Site) -> usize {
     let (lines, _) = audit::read(&site.home.audit()).expect("the record");
     let mut hashes = BTreeMap::new();

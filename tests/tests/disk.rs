@@ -148,8 +148,9 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains(LOW_DISK_MARKER), "{answer}");
-    // When the disk is completely full, the node frees some space by deleting its reserve file. The test then
-    // fills that space too. The node must keep running, and must report that its disk is low on space.
+    // The node keeps a reserve file, which it deletes to free space when the disk is completely full. The
+    // test then fills the freed space too. The node must keep running, and must report that its disk is low
+    // on space.
     small.fill(0);
     site.until("no reserve", || async { !reserve.exists() }).await;
     small.fill(0);

@@ -154,7 +154,8 @@ impl Rig {
     }
 }
 
-/// Returns the configuration of an engine that drives `geth`, optionally through the ev-reth proxy.
+/// Returns the configuration of an engine that drives `geth`. The optional `proxy` makes geth look like
+/// ev-reth to the engine.
 fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
     let secret = std::fs::read_to_string(geth.secret()).expect("it was written");
     let now =
@@ -341,7 +342,8 @@ async fn a_node_executes_its_blocks_with_geth() {
     let closed = rig.eth.ask(0, "debug_setHead", json!(["0x0"])).await.expect("it answers");
     assert!(closed.as_ref().is_err_and(|error| error.contains("does not exist")), "{closed:?}");
 
-    // Transactions that bypass the JSON-RPC endpoint are validated too. Only the valid ones take effect.
+    // Transactions that are posted to `/tx` instead of the JSON-RPC endpoint are validated too. Only the
+    // valid ones take effect.
     let post = async |raw: &[u8]| {
         let url = format!("{}/tx?wait=accepted", rig.members.kv_url(0));
         let sent = reqwest::Client::new().post(url).body(raw.to_vec()).send().await.expect("it answers");

@@ -142,8 +142,8 @@ fn a_temporary_engine_outage_only_pauses_production() {
     });
 }
 
-/// A producer's engine call fails, so the supervisor stops the producers. The stopped producer cannot see the
-/// engine recover. Another actor must therefore poll the engine.
+/// A producer calls the engine, and the call fails. The supervisor then stops the producers. A stopped
+/// producer cannot see the engine recover, so another actor must poll the engine.
 #[test]
 fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     for call in ["filter_txs", "position", "set_final", "execute_block"] {
@@ -168,13 +168,13 @@ fn an_engine_failure_seen_only_by_a_producer_clears_by_itself() {
     }
 }
 
-/// A crash loses the store's last applied blocks, but the engine keeps them. These blocks are committed, and
-/// return when the node applies its log again. So the engine must not be rolled back, although it is ahead of
-/// the store at startup.
+/// A crash loses the store's last applied blocks, but the engine keeps them. So the engine is ahead of the
+/// store at startup. The engine must not be rolled back: these blocks are committed, and they return to the
+/// store when the node applies its log again.
 #[test]
 fn after_a_crash_an_engine_ahead_keeps_its_committed_blocks() {
-    // Search for a height at which the crash loses applied blocks. Not every height works: applied blocks are
-    // written without a sync, but any later sync makes them durable.
+    // Search for a height at which the crash loses applied blocks. Applied blocks are written without a sync,
+    // but any later sync makes them durable. So at some heights the crash loses nothing.
     let crashed = (12..40).find_map(|height| {
         let (machine, script) = (Machine::new(16), Script::default());
         run_until_executed(&machine, &script, 16, height);
@@ -315,8 +315,8 @@ fn a_different_state_root_at_startup_stops_the_node() {
 #[test]
 fn a_different_state_root_at_runtime_stops_the_node() {
     // Test an idle node and a busy node, because they detect the wrong root in different ways. An idle node
-    // detects it only in its periodic check. A busy node compares it with the root in the next block's
-    // header.
+    // detects the wrong root only in its periodic check. A busy node compares the engine's root with the root
+    // in the next block's header.
     for lazy in [true, false] {
         sim_run(28, move || async move {
             let (machine, script) = (Machine::new(28), Script::default());

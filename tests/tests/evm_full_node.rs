@@ -42,7 +42,7 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
         let raw = key.transfer(CHAIN, nonce, Address::ZERO, U256::ONE, 10_000_000_000);
         let receipt = ask("eth_sendRawTransactionSync", json!([raw, "0x7530"])).await;
         assert_eq!(receipt["result"]["status"], "0x1", "{receipt}\n{}", full.tail());
-        // The next read from this node reflects the transaction.
+        // The next read from the full node must already reflect the transaction.
         for tag in ["latest", "pending"] {
             let count = ask("eth_getTransactionCount", json!([key.address(), tag])).await;
             assert_eq!(count["result"], format!("{:#x}", nonce + 1), "{tag}");

@@ -59,7 +59,7 @@ impl Eth {
         }
     }
 
-    /// Sends a transaction to one member after another until it is accepted, as a wallet would.
+    /// Sends a transaction to one member after another until a member accepts it.
     pub(super) async fn send(&self, first: usize, raw: &alloy_primitives::Bytes) {
         for member in first.. {
             match self.ask(member % self.urls.len(), "eth_sendRawTransaction", json!([raw])).await {

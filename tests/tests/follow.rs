@@ -183,14 +183,14 @@ async fn a_store_of_another_mode_or_chain_is_refused_with_a_reason() {
     site.until("blocks", || async { site.height().await > 2 }).await;
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
-    // Start the producer's home in full-node mode.
+    // Start a full node in the sequencer's home.
     let mut producer = site.start(&[("BATON_NODE_AGGREGATOR", "false".to_owned())]);
     let ended = producer.ended(PATIENCE).await.expect("it does not run");
     assert_eq!(ended.code(), Some(78), "{}", site.tail());
     let refused = FollowError::HasLog.to_string();
     assert!(last_line(&site.log()).contains(&refused), "{}", site.tail());
 
-    // Start the producer with the full node's store.
+    // Start the sequencer with the full node's store.
     let mut follower = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     follower.start();
     follower.reach(2).await;

@@ -25,7 +25,8 @@ async fn executed(follower: &Follower) -> u64 {
     follower.status().await["follow"]["executed"].as_u64().unwrap_or_default()
 }
 
-/// Returns the seconds that a standalone engine takes to execute the same blocks.
+/// Returns how many seconds an engine without a node needs to execute the first `blocks` blocks of the site's
+/// chain.
 async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     let genesis = site.genesis();
     let source = Store::open(open_options(&site.home, &genesis)).expect("the node has stopped");
@@ -52,8 +53,9 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     took.as_secs_f64()
 }
 
-/// The full node must catch up at least a tenth as fast as a standalone engine executes the same blocks. Both
-/// rates are measured in the same run. The threshold is low because the machine may be busy.
+/// Compares two rates in the same run: a full node that catches up, and an engine that executes the same
+/// blocks without a node. The full node must reach at least a tenth of the engine's rate. The threshold is
+/// low because the machine may be busy.
 ///
 /// The printed figures are the benchmark result in `docs/benchmarks.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,7 +115,7 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     assert!(most < first + (64 << 20), "memory grows: {} MiB, then {} MiB", mib(first), mib(most));
 }
 
-/// Default number of leader kills. `BATON_KILLS` overrides it, and the long run uses 20.
+/// Default number of leader kills. `BATON_KILLS` overrides it. A long test run uses 20.
 const KILLS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

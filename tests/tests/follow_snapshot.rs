@@ -27,7 +27,8 @@ const CALM: [&str; 10] = [
     "6s",
 ];
 
-/// Returns the pruned height and the tip of a stopped full node.
+/// Returns two heights of a stopped full node: the height up to which its block bodies are pruned, and its
+/// tip.
 fn held(follower: &Follower) -> (Height, Height) {
     let genesis = baton::genesis::load(&follower.home.genesis()).expect("init took it over");
     let store = Store::open(open_options(&follower.home, &genesis)).expect("the store opens");
@@ -62,8 +63,8 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     let load = Load::over(&members.kv_urls(), &members.oracle, 2, Duration::from_millis(20));
     let folder = |height: u64| members.home(0).snapshots().join(height.to_string());
     members.until("a complete snapshot", || async { folder(80).join("next").exists() }).await;
-    // The full node below has member 1 as its only peer, so wait until member 1 can offer a snapshot. If the
-    // full node's first request found no snapshot, it would catch up block by block before it asked again.
+    // The full node below has member 1 as its only peer, so wait until member 1 can offer a snapshot. A full
+    // node that finds no snapshot at its first request catches up block by block instead.
     members.until("one to offer", || async { offers_one(&members.home(1).snapshots()) }).await;
     // Copy the snapshot of height 80 now, because the member deletes it once it has two newer ones. The test
     // later restores a second full node from the copy.

@@ -161,8 +161,8 @@ fn foreign_blobs_in_the_chains_namespaces_are_ignored() {
 }
 
 /// Anyone can post a header with the proposer's address and a timestamp one year ahead. The node must discard
-/// such a header. If it waited for the timestamp instead, it would keep rereading that DA height for a year
-/// and read nothing else.
+/// such a header instead of waiting for its timestamp. A waiting node keeps rereading that DA height, and
+/// reads nothing else.
 #[test]
 fn a_forged_future_header_does_not_block_reading_da() {
     let machine = produced(12, 12);
@@ -186,8 +186,8 @@ fn a_forged_future_header_does_not_block_reading_da() {
         assert_eq!(node.metrics.retriever.rereads.get(), 0);
     });
     check_follows(&follower, &machine);
-    // The node records the DA height of the first envelope. Above that height, it treats any header without
-    // an envelope as foreign.
+    // The node records the DA height of the first envelope. Above that height, the node ignores every header
+    // that has no envelope.
     let strict_from = follower.open().reader().follow().expect("it follows").strict_from;
     assert!(strict_from.is_some_and(|from| from > DaHeight(1)), "{strict_from:?}");
 }
@@ -243,8 +243,9 @@ fn a_header_on_da_with_an_invalid_signature_is_not_included() {
             let signature = Bytes::from_static(&[7; 64]);
             SignedHeader { signature, ..signed.clone() }
         };
-        // The node must reject the invalid signature in two cases. First, the same header is waiting for its
-        // parent block. Second, the same header is already in the store.
+        // The node must reject a copy of a known header that has an invalid signature. In the first case, the
+        // genuine header is still waiting for its parent block. In the second case, the genuine header is
+        // already in the store.
         let second = peers.header(Height(height + 1)).signed;
         offer(&node, vec![(header_of(&peers, height + 1), peer("honest"))], None).await;
         let taken = offer(&node, on_da(none(&second), 4), read(5)).await;
@@ -261,8 +262,8 @@ fn a_header_on_da_with_an_invalid_signature_is_not_included() {
     });
 }
 
-/// Peers send forged block data with the right transactions. It differs from the real data only in
-/// `last_data_hash`.
+/// Peers send forged block data with the right transactions. The forged data differs from the real data only
+/// in `last_data_hash`.
 #[test]
 fn data_that_peers_made_up_stop_a_follower_at_no_height() {
     let machine = produced(15, 12);
@@ -299,10 +300,11 @@ fn data_that_peers_made_up_stop_a_follower_at_no_height() {
 }
 
 /// The syncer ignores a header from DA if the header is too far above the tip. When the tip is close enough,
-/// the syncer asks for that DA height to be read again.
+/// the syncer requests that the header's DA height be read again.
 ///
-/// The syncer puts this request into its reply to an offer. Offers come from the DA retriever and from peers,
-/// but only the retriever can read DA. So the request must appear only in replies to the retriever.
+/// The syncer receives headers and data in `Offer` messages, and puts this request into its reply. Offers
+/// come from the DA retriever and from peers, but only the retriever can read DA. So the request must appear
+/// only in replies to the retriever.
 #[test]
 fn a_reread_request_goes_only_to_the_da_retriever() {
     let machine = produced(16, 12);
@@ -321,8 +323,8 @@ fn a_reread_request_goes_only_to_the_da_retriever() {
         node.until("the blocks before", |node| node.tip().height >= Height(5)).await;
         assert_eq!(offer(&node, vec![], None).await.reread, None, "a peer's blocks are not on DA");
         assert_eq!(offer(&node, vec![], read(9)).await.reread, Some(DaHeight(7)));
-        // The cursor is the stored DA height at which reading resumes after a restart. It must stay at DA
-        // height 7 until that height is read again. Otherwise a crash would skip the ignored header.
+        // The cursor is the stored DA height at which reading resumes after a restart. The cursor must stay
+        // at DA height 7 until that height is read again, so that a crash cannot skip the ignored header.
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(node.reader().follow().expect("it follows").cursor, DaHeight(7));
         // The retriever may miss a reply, so the request is repeated until the height is reread.
@@ -332,9 +334,9 @@ fn a_reread_request_goes_only_to_the_da_retriever() {
     });
 }
 
-/// A peer can give a hint that names the DA height of a header. The node then reads that DA height out of
-/// order, far ahead of its DA cursor. The cursor must not jump there, because the DA heights in between are
-/// still unread.
+/// A peer can report the DA height of a header (a DA height hint). The node then reads that DA height out of
+/// order, far ahead of its cursor. The cursor is the position of the node's sequential reading. It must not
+/// jump ahead, because the DA heights in between are still unread.
 #[test]
 fn a_hinted_header_does_not_make_the_cursor_skip_da_heights() {
     let machine = produced(16, 12);
@@ -420,7 +422,8 @@ fn a_second_future_header_for_a_known_height_is_a_fork() {
 }
 
 /// Reading all of DA can take hours. During that time, the node must still execute and report the last block
-/// that it knows. A sequencer that is being restored needs this block.
+/// that it knows. A sequencer that has lost its store recovers as a full node, and needs that block to
+/// continue its chain.
 #[test]
 fn the_last_known_block_is_executed_and_reported_during_a_da_scan() {
     let machine = produced(17, 12);
@@ -440,9 +443,9 @@ fn the_last_known_block_is_executed_and_reported_during_a_da_scan() {
     });
 }
 
-/// Some headers have a twin: a second encoding with the same signed payload but a different hash. Every
-/// header with legacy fields has a twin, and so does every header that could have them. Anyone can create the
-/// twin without the key, so a twin is no evidence of double-signing.
+/// Some headers have a twin: a second encoding with the same signed payload but a different hash. This
+/// applies to every header that has, or could have, the fields of ev-node's legacy header format. Anyone can
+/// create the twin without the key, so a twin is no evidence of double-signing.
 #[test]
 fn another_encoding_of_a_signed_header_is_not_a_fork() {
     let machine = produced(19, 12);

@@ -11,7 +11,7 @@ const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block
 /// The setting that makes a proposer include forced transactions, and makes a full node check them.
 const HONEST: (&str, &str) = ("BATON_DA_FORCED_INCLUSION_NAMESPACE", "forced");
 
-/// Starts an honest proposer, and waits until it is ready.
+/// Starts a sequencer that includes forced transactions, and waits until it is ready.
 async fn started(site: &Site) -> Child {
     let node = site.start(&[(HONEST.0, HONEST.1.to_owned())]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
@@ -63,8 +63,8 @@ async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
     full.until("the alarm", || async { full.left_out().await == Some(1.0) }).await;
     full.until("its reason", || async { !full.unready().await.is_empty() }).await;
     assert!(has(&full, "forced3").await, "it answers what it knows");
-    // The operator decides to accept the chain anyway. To do so, the operator runs the full node without the
-    // check until it has passed the omission. Then the operator enables the check again.
+    // The operator decides to accept the chain anyway. To do so, the operator disables the check for forced
+    // transactions until the full node has passed the omission. Then the operator enables the check again.
     let halted = full.status().await["tip"]["height"].as_u64().expect("it has blocks");
     full.terminate().await;
     full.start();

@@ -12,7 +12,8 @@ use sim::{listed, story};
 
 /// Default number of histories. `make nightly` runs a thousand.
 const USUAL: u64 = 150;
-/// A run of at least this many histories must reach every `Situation`.
+/// Minimum number of histories for the coverage check. That many histories together must reach every
+/// `Situation`.
 const COVERED: u64 = 1_000;
 
 /// The cluster sizes other than the default, each with its number of histories. `3+w` includes a witness.
@@ -21,7 +22,7 @@ const COVERED: u64 = 1_000;
 /// run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
 const OTHERS: [(&str, u64); 5] = [("1", 10), ("2", 6), ("3+w", 8), ("5", 8), ("7", 3)];
 
-/// When a history breaks a promise, this many of its last events are printed.
+/// Number of final events to print when a history breaks a promise.
 const LAST: usize = 80;
 
 /// Returns the requested number of histories with the default cluster size.
@@ -134,8 +135,8 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
 /// Each append to the queue reports an error, although the data reaches the disk. These transactions must
 /// still count towards the queue limit.
 ///
-/// The test cuts the member off from the cluster. Otherwise the member would apply a block and reload its
-/// queue from disk, which would hide a wrong count.
+/// A member that applies a block reloads its queue from disk, and the reload hides a wrong count. So the test
+/// cuts the member off from the cluster.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
     let (calm, node) = (History::calm(1), Who::Follower(0));

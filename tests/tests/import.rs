@@ -1,7 +1,7 @@
 //! Tests the migration from a single sequencer to a cluster, with real processes.
 //!
-//! The old sequencer is normally an ev-node. Some tests use a Baton node instead, which works because both
-//! have the same files in their home directories.
+//! The old sequencer is normally an ev-node. Some tests use a Baton node as the old sequencer, because Baton
+//! and ev-node have the same files in their home directories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -298,7 +298,7 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
         .until("the last block", || async {
             let last = geth.height().await;
             // After its restart, ev-node may still produce one block that was already due. Wait for that
-            // block. If it appeared after `last` is chosen, the import would fail.
+            // block, because the import fails if a block appears above `last`.
             sleep(Duration::from_secs(3)).await;
             last == old.height().await && last == target.height(0).await
         })
@@ -494,7 +494,8 @@ async fn what_cannot_be_imported_is_refused_and_nothing_is_made() {
     let output = output.expect("the program can be started");
     assert_eq!(output.status.code(), Some(64), "{}", String::from_utf8_lossy(&output.stderr));
 
-    // An interrupted import can be completed, and `init` must not start a new chain in its home.
+    // Simulate an interrupted import. `init` must refuse to start a new chain in that home, and a second
+    // import must complete the first.
     let (code, printed) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
     assert_eq!(code, 0, "{printed}");
     fs::remove_dir_all(target.home(0).store()).expect("it is there");

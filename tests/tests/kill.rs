@@ -47,7 +47,7 @@ const FAST: [&str; 14] = [
 /// Flags that make a full node poll DA at the chain's DA block time.
 const FOLLOWING: [&str; 2] = ["--evnode.da.block_time", "400ms"];
 
-/// The phase in which a node hits a fail point. It determines how the test triggers that point.
+/// The phase in which a node hits a fail point. The phase determines how the test triggers the fail point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pass {
     /// Continuously under load.
@@ -312,7 +312,7 @@ async fn a_locked_store_or_a_taken_port_exits_with_retry_code_75() {
     assert_eq!(node.terminate().await, Some(0), "the port is free again");
 }
 
-/// Returns whether the final verification fails.
+/// Returns whether `verify` finds an inconsistency in the site's data.
 async fn is_refused(site: &Site) -> bool {
     std::panic::AssertUnwindSafe(verify(site)).catch_unwind().await.is_err()
 }

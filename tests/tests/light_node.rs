@@ -103,8 +103,8 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
     far.terminate().await;
     light.terminate().await;
 
-    // A light node's store holds only headers, so it cannot be used for a full node. The reverse is not
-    // possible either.
+    // A light node's store holds only headers, so a full node cannot use it. A light node cannot use a full
+    // node's store either.
     let whole = light.refused(&["--evnode.node.light=false"]).await;
     assert!(whole.contains(&FollowError::HeadersOnly.to_string()), "{whole}");
     site.drain().await;

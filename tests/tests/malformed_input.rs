@@ -179,8 +179,8 @@ async fn garbage_on_every_port_causes_no_failure_and_no_leak() {
         .site
         .until("all connections to be closed", || async {
             let (node, da) = (Footprint::of(target.node.pid()), Footprint::of(target.site.da().pid()));
-            // The store may have opened more files, so allow a few more descriptors than before. The test
-            // made 3 000 connections, so a leak would far exceed this margin.
+            // The store may have opened more files, so allow a few more descriptors than before. This margin
+            // cannot hide a leak, because the test made 3 000 connections.
             node.files <= before.files + 16 && da.files <= da_before.files + 4
         })
         .await;
@@ -362,7 +362,7 @@ async fn bad_dev_da_requests_are_refused_with_a_specific_error() {
         let text = String::from_utf8_lossy(&answer);
         assert!(text.contains("\"error\"") && text.contains(part), "{request:.80}: {text}");
     }
-    // Repeat over WebSocket, with garbage payloads and wrong frame headers.
+    // Send bad requests over WebSocket too, with garbage payloads and wrong frame headers.
     let upgrade = "GET / HTTP/1.1\r\nhost: da\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
         sec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
     let frames: [&[u8]; 8] = [
@@ -459,9 +459,9 @@ async fn clients_that_read_no_answers_take_a_bounded_amount_of_memory() {
     assert!(status(&whole) == Some(200) && whole.len() > 7_000_000);
     let before = Footprint::of(target.node.pid());
     let unread = open(&target.kv(), 200, "GET /store HTTP/1.1\r\nhost: x\r\n\r\n").await;
-    // Buffering all 200 responses would take 1.4 GB. The test allows 600 MiB, which covers three things.
-    // Queued responses take up to 128 MiB. Building one response takes a few times its size. And the
-    // allocator retains some freed memory.
+    // All 200 responses together take 1.4 GB, so the node must not buffer them all. The test allows 600 MiB:
+    // up to 128 MiB for queued responses, a few times the size of one response for building it, and some
+    // freed memory that the allocator retains.
     let most = before.memory + (600 << 20);
     for _ in 0..50 {
         let now = Footprint::of(target.node.pid());

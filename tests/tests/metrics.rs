@@ -14,8 +14,8 @@ fn documented(directory: &Path, found: &mut BTreeSet<String>) {
         if path.is_dir() {
             documented(&path, found);
         } else if path.ends_with("metrics.md") {
-            // Skip `metrics.md`, the complete reference. It also lists metrics with labels. These appear only
-            // after their first sample, and some get no sample in this test.
+            // Skip `metrics.md`, the complete reference, because it also lists metrics with labels. Such a
+            // metric appears only after its first sample, and some of them get no sample in this test.
         } else if path.extension().is_some_and(|extension| extension == "md") {
             let text = fs::read_to_string(&path).expect("text");
             let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');

@@ -205,7 +205,7 @@ fn run_once_with(machine: &Machine, boot: u64, cut: Cut, adjust: fn(&mut Wiring)
     power
 }
 
-/// Runs the node a last time without faults, drains it, and checks the chain.
+/// Runs the node a last time without faults, waits until its blocks are on DA, and checks the chain.
 fn run_and_check(machine: &Machine) {
     let resting = machine.clone();
     sim_run(99, move || async move {
@@ -242,8 +242,8 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     listed_seeds(test, effects, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
         let machine = Machine::new(seed);
-        // The seed selects the effect at which the power is first cut. There is one seed per effect, so all
-        // of them are covered. The second cut is random.
+        // The seed selects the effect at which the power is first cut. There is one seed per effect, so every
+        // effect is covered. The second cut is random.
         run_once(&machine, 1, Cut::AtEffect(1 + seed % effects));
         machine.lose_power(keep(&mut random));
         run_once(&machine, 2, Cut::AtEffect(1 + random.next_u64() % effects));
@@ -252,8 +252,9 @@ fn a_crash_between_any_two_effects_loses_no_acknowledged_data() {
     });
 }
 
-/// A node that signs ahead builds the next block before the previous one is signed. The two runs that crash
-/// do this. The last run does not, as if the operator had changed the block time.
+/// A node that signs ahead builds the next block before the previous block is signed. The node signs ahead in
+/// its first two runs, and both end in a crash. The last run does not sign ahead, as happens after an
+/// operator changes the block time.
 #[test]
 fn a_crash_while_signing_ahead_leaves_no_block_unsigned() {
     let effects = run_once_with(&Machine::new(0), 1, Cut::Never, sign_ahead).effects();

@@ -1,4 +1,4 @@
-//! Tests a real cluster's operator interface: events, admin commands, audit journal, dashboard and alerts.
+//! Tests a real cluster's operator interface: events, admin commands, audit log, dashboard and alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -127,7 +127,7 @@ impl Site {
         }
     }
 
-    /// Repeats a command on a follower until the refusal names the leader.
+    /// Repeats a command on a follower until the follower refuses it with an error that names the leader.
     async fn is_referred(&self, args: &[&str]) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -252,8 +252,8 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
     site.end().await;
 }
 
-/// Asserts that the members' journals record the same hash at each height. Also asserts that the pause
-/// command is in the journal of the node named `paused`.
+/// Asserts that the members' audit logs record the same hash at each height. Also asserts that the pause
+/// command is in the audit log of the node named `paused`.
 async fn check_records(site: &Site, paused: &str) {
     let mut hashes: BTreeMap<Height, BTreeSet<Hash>> = BTreeMap::new();
     for name in site.nodes.keys() {
@@ -350,8 +350,8 @@ async fn no_network_port_accepts_commands_or_changes_the_cluster() {
         send_commands_to_every_port(&site).await;
         let after = site.cluster(&leader).await;
         assert_eq!((&after["version"], &after["paused"]), (&before["version"], &before["paused"]));
-        // The requests must not change the leader. A busy machine can also cause an election, so retry. One
-        // attempt without a change of leader is enough.
+        // The requests must not change the leader. But a busy machine can cause an unrelated election, so
+        // retry after a change of leader. One attempt without such a change is enough.
         if (&after["term"], &after["leader"]) == (&before["term"], &before["leader"]) {
             break;
         }

@@ -150,8 +150,8 @@ fn honest(stage: &Stage, service: Service, request: &HeaderRequest) -> Vec<Heade
     if items.is_empty() { vec![HeaderResponse::not_found()] } else { items }
 }
 
-/// Returns a handler that replies like an honest peer. A peer's script must be `Send`, so the handler holds
-/// precomputed responses instead of the stage.
+/// Returns a function that replies like an honest peer. `P2pNet::script` requires a function that is `Send`,
+/// so this function holds precomputed responses instead of the stage.
 fn precomputed(
     stage: &Stage,
     up_to: u64,
@@ -307,9 +307,9 @@ fn members_gossip_only_while_a_non_member_is_connected() {
     });
 }
 
-/// A witness has no key, so it does not know the signer's public key at first. It needs the public key to
-/// serve headers, and learns it from gossip. So the leader must gossip to the witness until the witness knows
-/// the key.
+/// A witness has no signing key, so it does not know the proposer's public key at first. The witness needs
+/// that public key to serve headers, and learns it from gossip. So the leader must gossip to the witness
+/// until the witness knows the public key.
 #[test]
 fn a_witness_hears_gossip_until_it_knows_the_signer() {
     sim_run(4, || async {
@@ -456,8 +456,8 @@ fn one_honest_peer_among_hostile_ones_is_enough() {
     });
 }
 
-/// A peer returns valid headers, but more than were requested. The node cannot use this response. It must ban
-/// the peer, because it would otherwise repeat the request to that peer forever.
+/// A peer returns valid headers, but more than were requested. The node cannot use this response. The node
+/// must ban the peer, so that it does not repeat the request to that peer forever.
 #[test]
 fn a_peer_that_sends_more_than_requested_is_banned_and_replaced() {
     sim_run(18, || async {
@@ -588,8 +588,8 @@ fn a_forged_message_penalises_the_publisher_not_the_forwarder() {
     });
 }
 
-/// An attacker can publish each forged message under a new key, so penalising the publisher has no effect.
-/// Instead, the node must limit how many of these forged messages it checks.
+/// An attacker can publish each forged message under a new peer identity, so penalising the publisher has no
+/// effect. Instead, the node must limit how many of these forged messages it checks.
 #[test]
 fn checks_of_forged_messages_from_new_publishers_are_limited() {
     sim_run(18, || async {

@@ -303,7 +303,7 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
     browser.close().await;
 }
 
-/// Returns a field of an explorer sheet, which is the detail view of one object.
+/// Returns a field of a sheet. A sheet is the explorer's detail view of one object, such as a transaction.
 fn field(sheet: &Value, name: &str) -> Value {
     let mut fields = sheet["fields"].as_array().into_iter().flatten();
     fields.find(|field| field[0] == name).map(|field| field[1].clone()).unwrap_or_default()

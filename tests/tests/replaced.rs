@@ -29,9 +29,9 @@ use sim::prelude::*;
 
 /// Returns the histories to run with each replacement.
 ///
-/// A replacement might disturb three features: a full node with peers, snapshots, and a small queue. For each
-/// feature, this function picks the first history that has the feature and also a crash. If `BATON_SEEDS` is
-/// set, it returns that many histories instead, starting at seed 0.
+/// Three features of a history are sensitive to a replacement: a full node with peers, snapshots, and a small
+/// queue. For each feature, this function picks the first history that has the feature and also a crash. If
+/// `BATON_SEEDS` is set, the function returns that many histories instead, starting at seed 0.
 fn histories() -> Vec<History> {
     if let Ok(count) = std::env::var("BATON_SEEDS") {
         return (0..count.parse().expect("BATON_SEEDS is a number")).map(History::of).collect();
@@ -58,12 +58,12 @@ fn passes(adjust: impl Fn(&mut Wiring) + Clone + Send + 'static) {
 }
 
 /// Runs a history without faults on nodes that `adjust` has modified. The modification must break a promise.
-/// Returns the description of that promise.
+/// Returns the text that describes the violation.
 fn broken_by(adjust: impl Fn(&mut Wiring) + Send + 'static) -> String {
     History::calm(1).run_with(move |_, wiring| adjust(wiring)).broken.expect("the fault is caught").text
 }
 
-/// Returns a cell that holds the links once the node has started.
+/// Returns a cell that holds the node's `Links` once the node has started.
 fn links_of(wiring: &mut Wiring) -> Rc<OnceCell<Links>> {
     let cell = Rc::new(OnceCell::new());
     let slot = cell.clone();
@@ -95,7 +95,7 @@ impl<M: actix::Message<Result: Send> + Send + 'static> Handler<M> for Proxy<M> {
     }
 }
 
-/// Returns a port that forwards to one of the links.
+/// Returns a port that forwards each message to the link that `pick` selects.
 fn forward<M>(wiring: &mut Wiring, pick: fn(&Links) -> Recipient<M>) -> Recipient<M>
 where
     M: actix::Message<Result: Send> + Send + 'static,
@@ -164,9 +164,9 @@ fn a_replaced_signer_with_its_own_guard_passes() {
     for history in histories() {
         let guards = Mutex::new(BTreeMap::<usize, MemoryGuard>::new());
         let outcome = history.run_with(move |node, wiring| {
-            // Machines numbered 100 and above are not members, and exist only to disturb the cluster. They
-            // need the copy of a member's guard that the simulation gives them, so they keep the built-in
-            // signer.
+            // Machines numbered 100 and above are guests: they are not members, and exist only to disturb the
+            // cluster. The simulation gives the built-in signer of a guest a copy of a member's guard. So
+            // guests keep that signer.
             let Some(mut parts) = wiring.parts.signer.take_if(|_| node < 100) else { return };
             parts.guard = Box::new(guards.lock().unwrap().entry(node).or_default().clone());
             parts.audit = Box::new(MemoryAudit::default());

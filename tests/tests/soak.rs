@@ -27,8 +27,8 @@ async fn memory_does_not_grow_under_overload() {
     // A block holds only ten transactions, so even the slowest machine can send more than the node can
     // include.
     //
-    // The transactions are large, so that the node writes 80 MB before the memory baseline is measured. That
-    // amount fills the caches and write buffers, so their growth does not look like a leak.
+    // Growing caches and write buffers look like a leak, so they must be full before the memory baseline is
+    // measured. The transactions are large, so that the node writes 80 MB by then.
     let load = [("SOAK_BLOCK_BYTES", "200000"), ("SOAK_TX_BYTES", "20000"), ("SOAK_TIMES", "3")];
     let window = [
         ("SOAK_SECONDS", "40"),

@@ -11,7 +11,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::{LookupSpan, Registry};
 
 /// A recorded span with its name and its numeric fields. `causes` holds the indices of its parent span and of
-/// the spans that it follows from.
+/// the spans linked with `follows_from`.
 #[derive(Clone, Debug, Default)]
 struct RecordedSpan {
     name: &'static str,
@@ -76,8 +76,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
 
 #[test]
 fn each_block_of_a_term_is_traced_to_its_failover() {
-    // Run this test in its own process. `tracing` caches for the whole process whether a call site is
-    // enabled. Another test without a subscriber could therefore disable the spans that this test needs.
+    // Run this test in its own process. `tracing` decides whether a call site is enabled, and caches the
+    // decision for the whole process. Another test without a subscriber can therefore disable the spans that
+    // this test needs.
     if !is_alone("trace::each_block_of_a_term_is_traced_to_its_failover") {
         return;
     }

@@ -1,4 +1,7 @@
-//! Tests the simulation itself: a seed gives the same run in any process, and every planted bug is found.
+//! Tests the simulation itself.
+//!
+//! A seed must give the same run in any process. The simulation must also find every bug that the `mutations`
+//! feature plants on purpose.
 
 use std::collections::BTreeMap;
 use std::process::Command;

@@ -73,7 +73,7 @@ impl Rig {
         self.inbox.send(NextForced { max_bytes: 1_000 }).await.expect("the inbox answers")
     }
 
-    /// Commits a block that advances the forced position to `forced`.
+    /// Commits a block that records `forced` as the position on DA of the next forced transaction to include.
     fn take(&self, forced: ForcedPosition) {
         let block = self.stage.next_block(&root_of(self.stage.tip().height), &[]);
         let entry = BlockEntry { term: GRANT.term, block, tail: None, forced };

@@ -105,8 +105,8 @@ impl actix::Handler<AwaitForced> for NeverReplies {
     }
 }
 
-/// Returns two stages of the same ten-block chain. The first has a gap: it holds blocks 1 to 3, and a
-/// snapshot at height 10. The second holds all ten blocks.
+/// Returns two stages of the same ten-block chain. The first stage has a gap: it holds only blocks 1 to 3 and
+/// a Raft snapshot at height 10. The second stage holds all ten blocks.
 async fn with_a_gap() -> (Stage, Stage) {
     let (whole, stage) = (Stage::new(), Stage::new());
     whole.grow(10);

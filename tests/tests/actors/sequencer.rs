@@ -308,7 +308,8 @@ async fn forwarded(to: &Addr<Sequencer>, texts: &[&str], checked: u64) -> Result
     to.send(ForwardedTxs { from: MemberId(5), txs, checked: Height(checked) }).await.expect("alive")
 }
 
-/// Starts a sequencer whose leader replies with `answer`. Also returns a probe for the forwarded batches.
+/// Starts a follower's sequencer. The function `answer` produces the leader's replies to forwarded batches.
+/// Returns the sequencer and a probe that records these batches.
 fn follower(
     stage: &Stage,
     config: sequencer::Config,

@@ -353,9 +353,9 @@ fn a_signature_missing_after_a_snapshot_is_fetched_and_verified() {
     });
 }
 
-/// The members lost their disks one after another. Each fetched a block again from a member that lacked the
-/// block's signature. Now no member has that signature, so the syncer must ask the signer to sign the block
-/// again.
+/// The members lost their disks one after another. Each member then fetched a certain block from another
+/// member, and received it without its signature. Now no member has that signature, so the syncer must ask
+/// the signer to sign the block again.
 #[test]
 fn a_signature_that_no_member_has_any_more_is_made_again() {
     sim_run(1, || async {

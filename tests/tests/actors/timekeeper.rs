@@ -33,7 +33,7 @@ impl Rig {
     }
 
     /// Applies one block every 100 ms, each 30 ms after it was built. The first block has the timestamp
-    /// `from`. Returns the timestamp that the next block would have.
+    /// `from`. Returns the timestamp for the next block.
     async fn live(&mut self, from: Timestamp, blocks: u64) -> Timestamp {
         let mut time = from;
         for _ in 0..blocks {

@@ -140,9 +140,9 @@ fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
     check_follows(&full, &machine);
 }
 
-/// Regression test for seed 27128. A full node found evidence of censorship, but could not store it because
-/// the disk was full. The node then stopped following the chain. Only a later write would have reopened the
-/// failed store, and the node made no more writes. So the evidence was lost.
+/// Regression test for seed 27128. A full node found evidence of censorship, but its store failed on a full
+/// disk while writing the evidence. A failed store is reopened only at the next write. The node had stopped
+/// following the chain, so it never wrote again, and the evidence was lost.
 #[test]
 fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
     let machine = produced(76, false);

@@ -29,9 +29,8 @@ fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
     told.expect("the node is up");
 }
 
-/// Both followers are low on disk space, so the leader must stop producing. More blocks would fill the
-/// followers' disks completely. A store on a full disk cannot be reopened, so the cluster would lose its
-/// quorum.
+/// Both followers are low on disk space. The leader must stop producing before their disks fill up
+/// completely. A store cannot be reopened on a full disk, so two full disks cost the cluster its quorum.
 #[test]
 fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
     cluster_run(66, |seed| {
@@ -58,8 +57,8 @@ fn p9_nobody_fills_the_disks_without_which_there_is_no_quorum() {
 /// followers' copies. The leader then loses that entry in a power failure, and restarts at once. Its log is
 /// now too short to win an election.
 ///
-/// The former leader still sends status messages. The followers must not take these as a sign that it leads,
-/// or they would never start an election (P6).
+/// The former leader still sends status reports. The followers must not mistake these reports for a sign that
+/// it still leads. They must start an election (P6).
 #[test]
 fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
     cluster_run(61, |seed| {
@@ -91,8 +90,8 @@ fn a_leader_that_lost_its_log_tail_does_not_block_elections() {
 }
 
 /// The leader and another eligible member are at different sites. The link between the sites is cut, but a
-/// witness still reaches both. The leader then becomes ineligible. It receives no status from the other site,
-/// so it has no hand-off target. The other member must become leader anyway.
+/// witness still reaches both. The leader then becomes ineligible. It receives no status reports from the
+/// other site, so it has no hand-off target. The member at the other site must become leader anyway.
 #[test]
 fn an_unfit_leader_is_replaced_by_a_site_only_a_witness_reaches() {
     cluster_run(64, |seed| {
@@ -136,7 +135,7 @@ fn begin_change(cluster: &mut Cluster, index: usize, change: MemberChange) {
 }
 
 /// Regression test: a leader died between the two steps of a joint-consensus membership change. The next
-/// leader was busy with an operator's request, so its attempt to complete the change failed. It did not
+/// leader tried to complete the change, but failed because it was busy with an operator's request. It did not
 /// retry. The change stayed unfinished for the whole term, and blocked all other changes and hand-offs.
 #[test]
 fn a_busy_new_leader_completes_an_unfinished_membership_change() {
@@ -227,8 +226,9 @@ fn an_unfinished_replacement_is_completed_by_the_next_leader() {
     });
 }
 
-/// A voter with corrupt memory or code sends invalid Raft requests (P9). If they reached openraft, they could
-/// trigger its assertions, leave a gap in the log, or raise the term so high that no election can follow.
+/// A voter with corrupt memory or code sends invalid Raft requests (P9). The receiver must refuse them before
+/// they reach openraft. Such requests can trigger openraft's assertions, leave a gap in the log, or raise the
+/// term so high that no election can follow.
 #[test]
 fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
     cluster_run(63, |seed| {

@@ -67,8 +67,8 @@ fn a_leader_that_alone_cannot_read_what_is_forced_is_succeeded() {
     });
 }
 
-/// No member reaches DA, so the DA backlog fills up and production stops. A transfer would not help, so the
-/// leader must stay.
+/// No member reaches DA. Production stops once too many blocks are waiting for DA. No other member can do
+/// better, so the leader must keep its leadership.
 #[test]
 fn an_outage_that_all_share_moves_no_leadership() {
     listed_seeds("an_outage_that_all_share_moves_no_leadership", 4, |seed| {

@@ -193,9 +193,9 @@ fn a_node_that_is_not_heard_disturbs_nobody() {
     });
 }
 
-/// Hazard S6: every disk is slow. Committing a block needs a sync on two disks, and so does winning an
-/// election. Blocks still commit, only slowly. But an election takes longer than the configured election
-/// timeout, so with that timeout every election would fail. The cluster must elect a leader anyway.
+/// Hazard S6: every disk is slow. Blocks still commit, but slowly. Winning an election needs a sync on two
+/// disks, and these syncs take longer than the configured election timeout. The cluster must elect a leader
+/// anyway.
 #[test]
 fn slow_disks_do_not_leave_a_cluster_without_a_leader() {
     cluster_run(7, |seed| {

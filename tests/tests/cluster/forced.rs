@@ -82,8 +82,8 @@ impl Users {
 
 /// Waits until every posted transaction is in the chain.
 fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
-    // An epoch's transactions are included only after the epoch has ended. It does end, because the leader's
-    // own submissions keep adding DA blocks.
+    // An epoch's transactions are included only after the epoch has ended. The test need not add DA blocks to
+    // end the epoch, because the leader's own submissions add them.
     for _ in 0..400 {
         cluster.pass(HEARTBEAT * 10);
         let leader = cluster.wait_for_leader();
@@ -99,8 +99,9 @@ fn wait_for_inclusion(cluster: &mut Cluster, users: &Users) {
 
 /// Checks the deadline of each forced transaction, as a full node does.
 ///
-/// A transaction is forced in some epoch. The next epoch is its grace period. The deadline is the first block
-/// that reaches DA after the grace period: the transaction must be in that block or in an earlier one.
+/// The grace period of a transaction is the epoch after the one in which it was posted. The deadline is the
+/// first block that reaches DA after the grace period. The transaction must be in that block or in an earlier
+/// block.
 fn check_deadlines(machine: &Machine, reader: &Reader, users: &Users) {
     let mut places: BTreeMap<Tx, Height> = BTreeMap::new();
     for (tx, height) in users.posted.iter().zip(users.places(reader)) {
@@ -190,8 +191,9 @@ fn leaders_die(seed: u64) {
     });
 }
 
-/// Plants a bug that makes each node keep its own forced position, as ev-node does. The scenario
-/// `leaders_die` must detect this bug.
+/// Baton records in the log how far the forced transactions on DA have been included. This test plants a bug
+/// that makes each node track that position locally, as ev-node does. The scenario `leaders_die` must detect
+/// the bug.
 #[cfg(feature = "mutations")]
 #[test]
 fn the_planted_bug_of_a_per_node_forced_position_is_detected() {

@@ -19,7 +19,8 @@ fn hand_off(cluster: &mut Cluster, from: usize, to: Option<usize>) -> Result<Han
     answer.expect("the node is up").expect("the supervisor answers")
 }
 
-/// Returns the longest interval between consecutive headers from height `from`, in block times.
+/// Returns the longest interval between two consecutive headers, starting at height `from`. The unit is the
+/// configured block time.
 fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     let reader = cluster.reader(cluster.up().next().expect("somebody is up"));
     let time = |height| reader.header(Height(height)).expect("readable").expect("there").time.0;
@@ -28,7 +29,7 @@ fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     gaps.max().unwrap_or_default() as f64 / BLOCK_TIME.as_nanos() as f64
 }
 
-/// L4: a hand-off causes no missed block, wherever it falls between two blocks or two heartbeats.
+/// L4: a hand-off causes no missed block, regardless of its timing relative to blocks and heartbeats.
 #[test]
 fn a_hand_off_misses_no_slot() {
     listed_seeds("a_hand_off_misses_no_slot", 10, |seed| {
@@ -146,9 +147,9 @@ fn a_failure_is_never_recorded_as_a_hand_off() {
             hand_off(&mut cluster, from, Some((from + 1) % 3)).expect("everybody is well");
             let height = highest_tip(&cluster).0;
             cluster.reach_everywhere(height + 3);
-            // Only two of the three members must record a hand-off as the cause. A member learns the cause
-            // from the new leader's vote request. If the new leader's first heartbeat overtakes that request,
-            // the member does not learn the cause.
+            // A member learns of the hand-off from the new leader's vote request. The new leader's first
+            // heartbeat can overtake that request, and then the member does not learn the cause. So the test
+            // requires only two of the three members to record a hand-off.
             let known = causes(&mut cluster).into_iter().filter(|cause| *cause == "hand-off").count();
             assert!(known >= 2, "{moment}: {known}");
             // Hand off again, and kill the new leader soon after its election. Depending on the round, it

@@ -27,15 +27,15 @@ fn a_block_costs_one_round_and_one_fsync_per_node() {
             let syncs = cluster.machine(index).disk.syncs() - before;
             assert!(syncs <= entries + 2, "n{index}: {syncs} fsyncs for {entries} entries");
         }
-        // Allow two calls per follower and entry. One carries the entry. The other announces the commit, and
-        // needs no fsync.
+        // Allow two calls per follower and entry. The first call carries the entry. The second call announces
+        // the commit, and needs no fsync.
         let calls = cluster.net().calls()["append"] - rounds;
         assert!(calls <= 4 * entries + 4, "{calls} calls for {entries} entries to two followers");
         cluster.come_to_rest();
     });
 }
 
-/// Hazard A25: a new command version is used only after every voter supports it.
+/// Hazard A25: a new command version (format of log entries) is used only after every voter supports it.
 #[test]
 fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
     cluster_run(32, |seed| {

@@ -132,7 +132,7 @@ fn a_wiped_disk_comes_back_as_a_stranger_and_is_refused() {
         let waits = view.waits_for.expect("it says what it waits for");
         assert_eq!(waits, Refusal::OtherStorage(name(victim)).to_string());
         assert_eq!(cluster.heights()[victim].0, 0, "it has not a single block");
-        // The node joins after an operator removes the old member.
+        // An operator removes the member that had the old disk. The wiped node can then join.
         cluster.change(leader, MemberChange::Remove(name(victim)), true).expect("two voters, forced");
         cluster.until("the stranger to follow", |cluster| cluster.heights()[victim].0 > 10);
         cluster.change_at_leader(&promote(&[victim]));
@@ -208,7 +208,8 @@ fn leadership_is_handed_over_and_the_old_leader_follows() {
     });
 }
 
-/// Hazard F4: openraft cannot cancel a transfer, so the node rebuilds its Raft instance.
+/// Hazard F4: no member takes over after a leadership transfer has begun. openraft cannot cancel a transfer,
+/// so the old leader rebuilds its Raft instance.
 #[test]
 fn a_transfer_that_nobody_takes_ends_with_raft_built_anew() {
     cluster_run(17, |seed| {

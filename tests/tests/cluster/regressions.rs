@@ -24,15 +24,15 @@ fn l1_a_full_node_accepts_blocks_below_one_with_a_future_timestamp() {
 }
 
 /// Seed 2676, hazard H22: a full node stopped reading DA at the first block with a future timestamp. The node
-/// had received other blocks from its peers, and these blocks were on DA too. But it did not read far enough
-/// to see them there, so they did not become final.
+/// had already received other blocks from its peers. Their blobs were on DA beyond the point where the node
+/// had stopped reading, so these blocks did not become final.
 #[test]
 fn l1_blocks_of_a_full_node_become_final_despite_future_ones() {
     holds(include_str!("regressions/l1_final_below_the_future.json"));
 }
 
-/// Seed 530, hazard B13: a member with a hung disk acknowledged a snapshot that an earlier call was still
-/// writing.
+/// Seed 530, hazard B13: a member with a hung disk received the same snapshot twice. It acknowledged the
+/// second request while it was still writing the snapshot for the first request.
 #[test]
 fn b13_a_snapshot_is_acknowledged_only_after_it_is_written() {
     holds(include_str!("regressions/b13_a_snapshot_being_written.json"));
@@ -99,9 +99,9 @@ fn l4_a_new_leader_does_not_wait_for_a_future_block_time() {
     nothing_breaks(&History::of(404));
 }
 
-/// Seed 57044, hazard D13: two members lost their disks. Each fetched block 18 again, from a member that
-/// lacked the block's signature. Afterwards no member had that signature. A full node that synced only from
-/// peers could therefore not get past block 17.
+/// Seed 57044, hazard D13: two members lost their disks. Both fetched block 18 again, and received it without
+/// its signature. Afterwards no member had that signature. A full node that synced only from peers could
+/// therefore not get past block 17.
 #[test]
 fn l1_a_signature_that_all_members_lost_is_recreated() {
     holds(include_str!("regressions/l1_a_signature_no_member_has.json"));

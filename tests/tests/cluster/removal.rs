@@ -116,8 +116,8 @@ fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
     });
 }
 
-/// The leader must refuse to remove a member that has queued transactions, because these transactions would
-/// never be committed.
+/// A removed member's queued transactions are never committed. So the leader must refuse to remove a member
+/// whose queue is not empty.
 #[test]
 fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
     cluster_run(73, |seed| {
@@ -176,9 +176,9 @@ fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     });
 }
 
-/// Regression test: a removed member asked another node whether it was still a member. The other node was
-/// reopening its store, so its Raft instance was down and it did not know the membership. The removed member
-/// mistook that node's reply for a yes.
+/// Regression test: a removed node asked a member whether it still belonged to the cluster. That member was
+/// reopening its store, so its Raft instance was down and it did not know the membership. The removed node
+/// mistook the reply for a yes.
 #[test]
 fn a_removed_member_stays_removed_while_others_reopen_stores() {
     cluster_run(76, |seed| {
@@ -197,8 +197,8 @@ fn a_removed_member_stays_removed_while_others_reopen_stores() {
     });
 }
 
-/// A removal normally requires that the member's queue is empty. The leader skips this check if the removal
-/// is forced or the member is dead.
+/// A removal normally requires that the member's queue is empty. The leader skips this check for a forced
+/// removal, and for a dead member.
 #[test]
 fn a_member_holding_txs_is_removed_if_forced_or_dead() {
     for by_force in [true, false] {

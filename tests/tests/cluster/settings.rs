@@ -12,7 +12,8 @@ use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds, name};
 const OLD: &[u8] = b"old";
 const NEW: &[u8] = b"new";
 
-/// Hash of the shared settings in each machine's configuration file.
+/// For each machine, a hash of the settings that must be equal on all members. This list stands in for the
+/// machines' configuration files.
 type Files = Rc<RefCell<Vec<Hash>>>;
 
 fn cluster(seed: u64, witness: Option<usize>, files: &Files) -> Cluster {
@@ -33,8 +34,8 @@ fn fill_disk(cluster: &mut Cluster, index: usize) {
     assert!(asked.is_some());
 }
 
-/// A witness needs no DA namespaces, so its settings hash differs from that of the other members. This
-/// difference must not keep it from passing leadership on.
+/// A witness has no DA namespaces in its settings, so its settings differ from those of the other members. A
+/// witness that becomes leader must pass leadership on anyway.
 #[test]
 fn a_witness_leads_only_until_another_member_has_its_entries() {
     listed_seeds("a_witness_leads_only_until_another_member_has_its_entries", 6, |seed| {
@@ -75,8 +76,8 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
     });
 }
 
-/// During a rolling change of settings, only the leader still has the old settings. The leader then becomes
-/// ineligible. A member with the new settings must take over.
+/// An operator is changing a setting on one member at a time, and only the leader still has the old value.
+/// The leader then becomes ineligible. A member with the new value must take over.
 #[test]
 fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
     listed_seeds("an_unfit_leader_is_replaced_during_a_rolling_settings_change", 6, |seed| {

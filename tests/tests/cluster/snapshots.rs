@@ -1,4 +1,6 @@
 //! Tests nodes that restore the engine's state from a snapshot instead of replaying the chain.
+//!
+//! In this file, "snapshot" means a state snapshot, unless a comment names a Raft snapshot.
 
 use std::time::Duration;
 
@@ -141,7 +143,8 @@ fn a_joining_member_catches_up_despite_corrupt_snapshots() {
     });
 }
 
-/// Starts a gossiping cluster, grows its chain to a snapshot at height `blocks`, and then starts a full node.
+/// Starts a cluster with gossip, and produces blocks until every member offers a snapshot at height `blocks`
+/// or above. Then starts a full node.
 fn beside_a_full_node(seed: u64, blocks: u64, prepare: impl FnOnce(&P2pNet)) -> (Cluster, P2pNet) {
     let net = P2pNet::new(seed);
     let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });

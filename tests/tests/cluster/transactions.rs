@@ -65,7 +65,7 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
 
 /// Hazard B7: the leader has changed, but a follower's sequencer still forwards a batch that is addressed to
 /// the old leader. The batch must not be delivered to the new leader. The new leader does not have the
-/// follower's earlier transactions yet, so it would commit the batch ahead of them.
+/// follower's earlier transactions yet, and the batch must not overtake them.
 #[test]
 fn a_batch_for_the_old_leader_is_not_forwarded_to_the_new_one() {
     cluster_run(46, |seed| {
@@ -114,8 +114,8 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
 }
 
 /// A partitioned member accepts a transaction. A client also submits the same transaction to the leader,
-/// which commits it. The member returns so late that this block has left the replay window, and that it needs
-/// a snapshot to catch up. The transaction must not be committed a second time.
+/// which commits it. The member returns only after the transaction's block has left the replay window. By
+/// then the member needs a Raft snapshot to catch up. The transaction must not be committed a second time.
 #[test]
 fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
     cluster_run(44, |seed| {

@@ -33,7 +33,7 @@ fn longest_pause(outcome: &Outcome, from_ms: u64, to_ms: u64) -> u64 {
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
 
-/// Returns the nodes that became leader during the fault phase, in order.
+/// Returns the nodes that became leader, in order. Ignores the fault-free phase at the end of the history.
 fn leaders(outcome: &Outcome) -> Vec<usize> {
     let done = outcome.events.iter().take_while(|event| event.what != EventKind::RestBegins);
     let leads = done.filter(|event| matches!(event.what, EventKind::Leads { .. }));
@@ -297,8 +297,8 @@ fn async_raft_6c0ccaf3_a_restarted_node_does_not_elect_itself() {
     }
 }
 
-/// An isolated leader passed its own check that it still had a quorum. The check required one reply fewer
-/// than a quorum needs.
+/// An isolated leader wrongly concluded that it still had a quorum. Its quorum check had an off-by-one error,
+/// and required one reply too few.
 #[test]
 fn async_raft_d60f1e85_an_isolated_leader_reports_its_lost_quorum() {
     cluster_run(17, |seed| {

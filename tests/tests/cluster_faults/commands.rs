@@ -81,8 +81,8 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
     verify_recovery(members, load).await;
 }
 
-/// Hazard F8: a rolling restart tries to stop the next member before the previous one has caught up. The stop
-/// would cost the cluster its quorum.
+/// Hazard F8: a rolling restart tries to stop the next member before the previous member has caught up. The
+/// cluster needs the next member for its quorum, so that member must refuse `baton stop`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;

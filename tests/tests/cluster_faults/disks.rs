@@ -25,8 +25,8 @@ async fn a_disk_that_hangs_costs_its_node_the_lead_and_not_the_chain() {
     verify_recovery(members, load).await;
 }
 
-/// Hazard E3: the leader's actors hang. openraft runs on its own threads, so it is unaffected. If it kept
-/// sending heartbeats, the followers would never elect a new leader.
+/// Hazard E3: the leader's actors hang. openraft runs on its own threads, so it is unaffected. The leader
+/// must stop its heartbeats anyway, so that the followers elect a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_actors_stand_still_is_succeeded() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
@@ -68,14 +68,15 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
     members.start_all().await;
     let leader = members.leader().await;
     let lost = (leader + 1) % 3;
-    // Transactions accepted only by this member would be lost with its disk, so clients avoid it.
+    // The member `lost` will lose its disk, including its queue. So the clients post only to the other
+    // members.
     let urls: Vec<_> = (0..3).filter(|number| *number != lost).map(|number| members.kv_url(number)).collect();
     let load = Load::over(&urls, &members.oracle, 3, Duration::from_millis(20));
     members.kill(lost).await;
     members.replace_disk(lost).await;
     members.start(lost, &[]);
-    // The member's name still belongs to the lost disk, so the wiped node cannot join. Only an operator can
-    // confirm that the disk is lost.
+    // The cluster still associates the member's name with the lost disk, so the wiped node cannot join. Only
+    // an operator can confirm that the disk is lost.
     sleep(SEVERAL_ELECTIONS).await;
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert_eq!(voters.as_array().map(Vec::len), Some(3), "a stranger votes: {voters}");
@@ -107,8 +108,8 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     // The copy uses the home directory and the ports of the fourth node.
     fs::remove_dir_all(members.home(3).root()).expect("there is a home");
     copy(members.home(copied).root(), members.home(3).root());
-    // Remove the peer list from the copy's configuration. The copy has different addresses, so it would
-    // refuse that list at startup.
+    // The copy runs at different addresses, so the original's peer list is invalid for it and prevents its
+    // start. Remove that list from the copy's configuration.
     let config = members.home(3).config();
     let text = fs::read_to_string(&config).expect("there is a configuration");
     let lines: Vec<_> = text.lines().filter(|line| !line.contains("n0@127.0.0.1")).collect();
@@ -164,8 +165,8 @@ async fn a_rolled_back_member_never_counts_towards_a_quorum() {
         [leader, other].into_iter().any(is_found)
     };
     members.until("somebody notices what it lacks", found).await;
-    // The two intact members continue. Once one of them is killed, the other must not form a quorum with the
-    // rolled-back member.
+    // The two intact members continue. Then one intact member is killed. The remaining intact member must not
+    // form a quorum with the rolled-back member.
     let height = members.height().await;
     members.reach(height + 5).await;
     members.kill(leader).await;

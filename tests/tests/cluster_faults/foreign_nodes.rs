@@ -1,5 +1,7 @@
-//! Tests that a cluster rejects two kinds of nodes: those with a foreign certificate, and those that share
-//! its sequencer key but belong to another cluster.
+//! Tests that a cluster rejects foreign nodes.
+//!
+//! One such node has a TLS certificate from another authority. Another has the cluster's sequencer key, but
+//! belongs to a different cluster.
 
 use super::*;
 

@@ -48,8 +48,8 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
 
 /// Stops the clients, and verifies that no acknowledged transaction is missing from the chain.
 ///
-/// This must hold even after members were removed. They had empty queues when they left, and clients retry at
-/// the remaining members.
+/// Removing members must not lose a transaction either. The removed members had empty queues when they left,
+/// and clients retry at the remaining members.
 async fn stop_and_verify(mut members: Members, load: Load) {
     load.stop().await;
     let found = members.verify().await;
@@ -91,7 +91,7 @@ async fn a_witness_and_two_machines_survive_the_loss_of_either() {
 }
 
 /// After the leader dies, only the witness has the last log entries. The witness must become leader briefly,
-/// to replicate these entries to the other member. It must not produce blocks.
+/// to replicate these entries to the other surviving member. The witness must not produce blocks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
     let (mut members, load) =

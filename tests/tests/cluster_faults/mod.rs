@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 /// A duration long enough for several elections.
 const SEVERAL_ELECTIONS: Duration = Duration::from_secs(3);
 
-/// Starts the members of `wish`, and clients that post to all of them.
+/// Starts the cluster that `wish` describes, and starts clients that post to all its members.
 async fn under_load(wish: Wish) -> (Members, Load) {
     let mut members = Members::new(wish).await;
     members.start_all().await;

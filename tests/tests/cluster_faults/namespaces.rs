@@ -121,8 +121,9 @@ async fn a_leader_with_a_full_file_system_is_replaced_and_recovers() {
         let mounted = mount.args(["-t", "tmpfs", "-o", "size=320m", "tmpfs"]).arg(&place).status();
         assert!(mounted.is_ok_and(|status| status.success()), "the mount namespace is the test's own");
         members.move_home(number, &place.join("home"));
-        // When its disk is full, a node frees some space by deleting its reserve file. Set `disk.min_free`
-        // above the size of that file, so that the node still counts as low on space afterwards.
+        // Each node keeps a reserve file, which it deletes to free space when its disk is full. Set
+        // `disk.min_free` above the size of that file, so that the node still counts as low on space after
+        // the deletion.
         members.set_flags(number, &["--disk.min_free", "67108864"]);
     }
     members.start_all().await;

@@ -17,8 +17,9 @@ async fn the_last_of_three_members_recovers_without_losing_commits() {
     let load = Load::over(&[members.kv_url(left)], &members.oracle, 3, Duration::from_millis(20));
     members.reach(members.height().await + 10).await;
 
-    // Let the member fall behind. Recovery must then be refused twice: first because the other members still
-    // run, and then because DA has later blocks.
+    // Let the surviving member fall behind. The test then tries the recovery twice. The first attempt must be
+    // refused because the other members still run. The second attempt must be refused because DA has later
+    // blocks.
     members.kill(left).await;
     let stopped = members.height().await;
     members

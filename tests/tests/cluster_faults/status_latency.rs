@@ -5,13 +5,13 @@ use sim::process::Stalls;
 
 use super::*;
 
-/// Hazard S21: `/raft/node` must show a new leader within this time. The test allows extra time if the whole
-/// machine stalls.
+/// Hazard S21: once a member knows a new leader, its `/raft/node` must show that leader within this time. The
+/// test allows extra time if the machine that runs the test stalls.
 const MAX_DELAY: Duration = Duration::from_millis(100);
 /// Interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Returns the wall-clock time, which the audit journal also uses.
+/// Returns the wall-clock time. The audit log uses the same clock.
 fn now() -> Duration {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     now.expect("after 1970")
@@ -32,7 +32,7 @@ async fn reported_leader(members: &Members, number: usize, after: u64) -> (Strin
     }
 }
 
-/// Returns the time at which a member's audit journal recorded the leader of `term`.
+/// Returns the time at which a member's audit log recorded the leader of `term`.
 async fn recorded(members: &Members, number: usize, term: u64) -> Duration {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -66,7 +66,8 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             members.kill(leader).await;
         } else {
             let (code, output) = members.command(leader, &["handoff"]).await;
-            // On a busy machine, an election can start before the hand-off. It also provides a sample.
+            // On a busy machine, an election can start before the hand-off. The test then measures the delay
+            // after that election.
             assert!(code == Some(0) || output.contains("no longer leads"), "{output}");
         }
         let (one, other) = tokio::join!(
@@ -94,8 +95,9 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             .await;
     }
     println!("from knowing a leader to naming it, and what the machine stalled: {late:?}");
-    // A busy machine delays some samples, so only a majority of them must be fast. This is enough to catch a
-    // status that is refreshed only periodically, because such a status would delay most samples.
+    // A busy machine lengthens some delays, so the test requires only a majority of them to be short. This
+    // check still catches a node that refreshes its status only periodically, because most of that node's
+    // delays are long.
     for late in late {
         let slow =
             late.iter().filter(|(late, stalled)| *late > MAX_DELAY + POLL_INTERVAL + *stalled * 4).count();

@@ -14,8 +14,8 @@ use sim::process::{EvNode, Follower, Site};
 use super::{TESTAPP, evnode, ours};
 
 const FORCED: [&str; 2] = ["--evnode.da.forced_inclusion_namespace", "forced"];
-/// DA heights per epoch in the genesis that these tests write. An epoch is much longer than the time that a
-/// block needs to reach DA.
+/// DA heights per epoch in the genesis that these tests write. An epoch lasts much longer than a block needs
+/// to reach DA.
 const EPOCH: u64 = 100;
 
 /// Counts the occurrences of a transaction in these blocks.
@@ -57,7 +57,7 @@ async fn aggregator(program: &std::path::Path, site: &Site) -> EvNode {
         "--evnode.da.block_time",
         "1s",
         // Submit only once per DA block time, because each submission adds a DA height. The aggregator reads
-        // just one DA height per block that it produces, so it could not keep up with a faster DA layer.
+        // just one DA height per block that it produces, so the DA layer must grow slowly.
         "--evnode.da.batching_strategy",
         "time",
     ];
@@ -95,7 +95,8 @@ async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
         let key = format!("more{round}");
         full.until("what was forced", || has(&full, &key)).await;
         if round == 1 {
-            // Advance DA beyond the grace period of all epochs so far.
+            // A forced transaction must be included within a grace period after its epoch. Advance DA beyond
+            // the grace periods of all epochs so far.
             lengthen(&site, 2 * EPOCH).await;
         }
         let goal = aggregator.height().await + 10;
@@ -179,8 +180,8 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
     full.stop().await;
     node.terminate().await;
 
-    // The success above would prove nothing if ev-node did not check forced inclusion at all. So confirm that
-    // it detects a proposer that omits forced transactions.
+    // Confirm that ev-node really checks forced inclusion, because the result above depends on it. ev-node
+    // must detect a proposer that omits forced transactions.
     let site = Site::new(&[&TESTAPP[..], &pace].concat()).await;
     let node = site.start(&[]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;

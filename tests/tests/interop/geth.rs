@@ -24,8 +24,8 @@ use sim::skip;
 /// Number of blocks to compare.
 const BLOCKS: u64 = 120;
 
-/// The test sends the requests in `ANSWERS` to geth when the chain has this height. The crate `baton-evm`
-/// tests its own JSON-RPC against the same recorded responses.
+/// Chain height at which the test sends the requests in `ANSWERS` to geth. The crate `baton-evm` tests its
+/// own JSON-RPC against the responses recorded in `ANSWERS`.
 const REQUESTS_HEIGHT: u64 = 20;
 
 /// Recorded requests and geth's responses.

@@ -134,7 +134,7 @@ async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
         assert!(theirs.is_object(), "height {height}: {}", full.tail());
         assert_eq!(theirs, block(height).await, "height {height}");
     }
-    // If Baton's data were wrong, one of these ev-node components would log an error.
+    // These ev-node components log an error when they receive invalid data from Baton.
     for line in full.errors() {
         let ours = ["syncer", "da_retriever", "da_follower", "executor", "sync"];
         assert!(!ours.iter().any(|part| line.contains(&format!("component={part}"))), "{line}");
@@ -244,7 +244,7 @@ async fn ev_nodes_full_node_follows_a_node_from_peers() {
     let site = Site::new(&flags).await;
     let node = site.started().await;
     let peer = peer_address(&reqwest::Client::new(), &site.rpc_url()).await;
-    // Produce some history first, which the full node must fetch.
+    // Produce some blocks first, so that the full node must fetch old blocks.
     site.until("a history", || async { site.height().await >= 50 }).await;
     let url = site.da_url();
     let place = ["--evnode.da.address", &url, "--evnode.da.namespace", "nobody-posts-here"];

@@ -168,9 +168,10 @@ fn a_double_sign_refusal_raises_an_integrity_alarm() {
 }
 
 /// The leader is deposed and does not know it yet. Its successor signs a block that the old leader left
-/// unsigned. The old leader's notary finds the successor's signatures in the log, and advances the guard. The
-/// old leader's executor then requests a signature for that block, which is now below the guard. The signer
-/// refuses. The block is already signed, so this refusal must raise no alarm.
+/// unsigned. The old leader's notary finds the successor's signatures in the log, and advances the guard past
+/// that block. The old leader's executor then requests a signature for the block, and the signer refuses.
+///
+/// The block already has a signature, so this refusal must raise no alarm.
 #[test]
 fn what_another_leader_has_signed_meanwhile_needs_no_person() {
     sim_run(1, || async {

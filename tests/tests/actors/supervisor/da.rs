@@ -6,14 +6,14 @@ fn da_heads(heads: &[(u64, u64)]) -> BTreeMap<MemberId, DaHeight> {
     heads.iter().map(|(id, height)| (MemberId(*id), DaHeight(*height))).collect()
 }
 
-/// Returns a configuration in which a leader counts as stalled only after an hour. In these tests, only DA
-/// trouble can then cause a transfer.
+/// Returns a configuration in which a leader may go an hour without a block before it counts as stalled.
+/// These tests are shorter, so only DA trouble can cause a leadership transfer.
 fn no_stall_detection() -> supervisor::Config {
     supervisor::Config { stalled_after: Duration::from_secs(3_600), ..supervisor::Config::default() }
 }
 
-/// Reports for a minute that the leader cannot reach DA. Asserts that the leader asks the other members for
-/// their DA heads only at the end of that minute.
+/// Simulates a minute in which the leader cannot reach DA. Asserts that the leader requests the other
+/// members' DA heads only at the end of that minute.
 async fn without_da(rig: &Rig, others: &[Condition]) {
     rig.advance(60, others).await;
     let trouble = Some("the DA layer is not available: connection refused".to_owned());

@@ -1,4 +1,5 @@
-//! Tests status reports, candidacy and the audit of leader changes.
+//! Tests status reports, when a node starts an election, and how leader changes are recorded in the audit
+//! log.
 
 use super::*;
 

@@ -41,7 +41,8 @@ fn logging(name: &'static str, log: &Log) -> Producer {
     Producer::new(name, move |_| child::spawn(name, |_| Logging(name, log.clone())).1)
 }
 
-/// A producer that takes the given milliseconds to finish its last block, and logs each step.
+/// A producer that logs each of its steps. The second field is the time that it needs to finish its last
+/// block, in milliseconds.
 struct Finishing(Log, u64);
 
 impl Actor for Finishing {
@@ -183,8 +184,8 @@ impl Rig {
         self.supervisor.do_send(MembersChanged { own: MemberId(1), voters, ..MembersChanged::default() });
     }
 
-    /// Advances time. Once per heartbeat interval, it delivers each `Condition` in `members` to the
-    /// supervisor. A `Condition` is the status report of another member.
+    /// Advances time, and delivers each `Condition` in `members` to the supervisor once per heartbeat
+    /// interval. A `Condition` is the status report of another member.
     async fn advance(&self, milliseconds: u64, members: &[Condition]) {
         for _ in 0..milliseconds.div_ceil(30) {
             for condition in members {
@@ -236,7 +237,7 @@ fn caught_up() -> ExecutionFollowed {
     ExecutionFollowed { height: Height(0), root: root_of(Height(0)) }
 }
 
-/// Returns a transfer to member `id` in term 1.
+/// Returns the request to transfer leadership to member `id` in term 1.
 fn transfer_to(id: u64) -> TransferLeadership {
     TransferLeadership { term: Term(1), to: MemberId(id) }
 }

@@ -194,7 +194,8 @@ fn production_waits_for_the_last_block_of_a_taken_over_chain() {
     });
 }
 
-/// Counts of producer starts and stops, used to check that two instances of a producer never overlap.
+/// Counters for the starts and stops of producers. The test uses them to check that two instances of a
+/// producer never overlap.
 #[derive(Default)]
 struct Ledger {
     alive: std::collections::BTreeMap<&'static str, u32>,

@@ -18,8 +18,9 @@ fn a_new_leaders_settings_are_the_reference_for_eligibility() {
     });
 }
 
-/// Hazard D11: an operator changes a shared setting on one member at a time, so the members differ for a
-/// while. A leader that shuts down during this time must still transfer leadership.
+/// Hazard D11: some settings must be equal on all members. An operator changes such a setting on one member
+/// at a time, so the members differ for a while. A leader that shuts down during this time must still
+/// transfer leadership.
 #[test]
 fn shutdown_transfers_leadership_despite_differing_settings() {
     sim_run(1, || async {
@@ -49,8 +50,8 @@ fn differs() -> String {
     format!("settings: {DIFFERS}")
 }
 
-/// A witness needs none of the settings that the other members must share, so its settings differ from
-/// theirs. This difference must not keep a witness from transferring leadership.
+/// Some settings must be equal on all members, except on witnesses, which do not use them. So a witness's
+/// settings differ from the other members' settings. A witness that leads must transfer leadership anyway.
 #[test]
 fn a_leading_witness_transfers_despite_differing_settings() {
     sim_run(1, || async {
@@ -75,7 +76,7 @@ fn settings_do_not_count_as_different_while_a_witness_leads() {
         let other = Condition { config: Hash::of(b"old"), ..fit(3) };
         rig.advance(60, std::slice::from_ref(&other)).await;
         assert_eq!(rig.view().await.eligibility.reasons, [differs()]);
-        // The next leader is a witness. A witness has none of the shared settings, so this node's settings no
+        // The next leader is a witness. A witness has no settings to compare with, so this node's settings no
         // longer count as different.
         rig.supervisor.do_send(follows(2, 2));
         let reasons = vec!["witness: it has no engine and no key".to_owned()];
@@ -85,11 +86,11 @@ fn settings_do_not_count_as_different_while_a_witness_leads() {
     });
 }
 
-/// A rolling change of settings is half finished: only the leader still has the old settings. The leader then
-/// becomes unable to produce. It must transfer leadership, although the target's settings differ.
+/// An operator is changing a setting on one member at a time, and only the leader still has the old value.
+/// The leader then becomes unable to produce. It must transfer leadership, although the target's settings
+/// differ.
 ///
-/// This transfer is no worse than a crash of the leader. After a crash, a member with the new settings would
-/// also take over.
+/// The transfer adds no risk: a crash of the leader also puts a member with the new settings in charge.
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
