@@ -25,8 +25,8 @@ pub struct SubmitTxs {
 /// Queue transactions that the client may already have posted to this or another node.
 ///
 /// Sent by the transaction intake. Works like [`SubmitTxs`], with one difference: a transaction is refused if
-/// its first post is older than the replay window. The node could not detect whether such a transaction is
-/// already in the chain (P3, hazard B5).
+/// the client first posted it before the replay window begins. The reason is that the node cannot detect
+/// whether such a transaction is already in the chain (P3, hazard B5).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Posted, SubmitError>")]
 pub struct PostTxs {
@@ -154,11 +154,11 @@ pub enum SubmitError {
 /// Mark queued transactions as held. A held transaction is one that the engine cannot include yet, for
 /// example because of a nonce gap.
 ///
-/// Only a part of each batch is given to held transactions, and they take turns in it. They therefore do not
-/// block the rest of the queue.
+/// Held transactions may fill only a part of each batch, and they take turns in that part. They therefore do
+/// not block the rest of the queue.
 ///
-/// A held transaction is never evicted, because the node has already accepted it. If an engine can hold
-/// transactions, its intake must therefore limit how many such transactions it accepts.
+/// A held transaction is never evicted, because the node has already accepted it. An engine that holds
+/// transactions therefore needs an intake that limits their number.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldTxs(pub Vec<Hash>);

@@ -58,19 +58,19 @@ pub struct SignAgain {
 /// as proof that the header was signed. Only the newest signature matters, so heights may be skipped. The
 /// reply is sent once the guard is on disk.
 ///
-/// The signer refuses to sign while its guard lags behind the log. With several voters such a lag is normal,
-/// and this message clears the refusal.
+/// The signer refuses to sign while its guard lags behind the log. With several voters such a lag is normal.
+/// This message removes the lag, so that the signer signs again.
 ///
 /// Do not send this message on a sole voter. A sole voter made every signature itself, so its guard can lag
-/// only if the file was replaced by an old copy. In that case the refusal must remain
+/// only if the file was replaced by an old copy. In that case the signer must keep refusing
 /// (`docs/adr/0007-double-sign-guard.md`).
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), SignError>")]
 pub struct NoteSigned {
     /// The committed header with the signature from the log.
     pub signed: Arc<SignedHeader>,
-    /// This node's last committed height. The signer needs it because the guard may already be at a later
-    /// block than `signed`, whose signature is not in the log yet.
+    /// This node's last committed height. The guard may already be at a later block than `signed`, because
+    /// signatures reach the log with a delay. The signer needs this height to recognise that case.
     pub last_block: Height,
 }
 
@@ -129,7 +129,8 @@ pub enum SignError {
         /// The guard's height.
         guarded: Height,
     },
-    /// The height is more than one above the guard's height. Sign or report the missing heights first.
+    /// The height is more than one above the guard's height. First cover the missing heights with
+    /// `SignHeader` or `NoteSigned`.
     #[error("height {asked} does not follow the guard's height {guarded}")]
     Gap {
         /// The requested height.

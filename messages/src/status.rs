@@ -13,13 +13,13 @@ use crate::types::Tip;
 
 /// Get the node's status.
 ///
-/// The status board, the actor that handles this message, first queries the other actors. If an actor does
-/// not reply in time, its part of the status is `None`.
+/// The actor that handles this message first queries the other actors. If one of them does not reply in time,
+/// its part of the status is `None`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "NodeStatus")]
 pub struct GetNodeStatus;
 
-/// A command changed the node's state.
+/// An operator command changed the node's state.
 ///
 /// Concurrent status requests normally share one query of the actors. Requests that arrive after this message
 /// start a new query, so that they see the change.

@@ -28,8 +28,8 @@ pub struct StopProducing {
 
 /// Make a paused producer recheck immediately whether it can continue.
 ///
-/// The supervisor sends this to the running producers in two cases: the block size limit has changed, or
-/// something else has changed while a producer is paused. If the message is lost, the producer notices the
+/// The supervisor sends this to the running producers when the block size limit changes. While a producer is
+/// paused, the supervisor also sends it after other changes. If the message is lost, the producer notices the
 /// change at its next periodic check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
@@ -94,7 +94,7 @@ pub struct SupervisorView {
     pub silent: Option<String>,
     /// A description of the hand-off in progress, if any.
     pub hand_over: Option<String>,
-    /// The last leader change that was followed by a block.
+    /// The most recent leader change after which the new leader produced a block.
     pub last_failover: Option<Failover>,
     /// The DA layer's current error, if any.
     pub da_trouble: Option<String>,

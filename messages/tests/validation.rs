@@ -194,8 +194,8 @@ fn other_key_types_are_parsed_but_reported_as_unsupported() {
     }
 }
 
-/// A header's signature does not cover the public key that is sent with it. If padded keys were accepted, any
-/// peer could make a valid header much larger.
+/// A header's signature does not cover the public key that is sent with the header. Padded keys must be
+/// refused, so that a peer cannot make a valid header much larger.
 #[test]
 fn a_key_has_one_encoding_and_a_padded_key_is_refused() {
     let whole = signer(1).pub_key;
@@ -341,7 +341,8 @@ fn gossiped_data_links_to_the_data_before() {
     metadata.height = Height(2);
     metadata.last_data_hash = first_data().hash().to_bytes();
     assert_eq!(next.verify_after(&first_data(), NOW), Ok(()));
-    // The link is `Data::hash`, which covers the metadata. The commitment is not a valid link.
+    // `last_data_hash` must be the previous block's `Data::hash`, which covers the metadata. The commitment
+    // omits the metadata, so it is refused as a link.
     next.metadata.as_mut().unwrap().last_data_hash = first_data().commitment().to_bytes();
     assert!(matches!(next.verify_after(&first_data(), NOW), Err(Invalid::Link { .. })));
     assert_eq!(Data::default().verify_after(&first_data(), NOW), Err(Invalid::NoMetadata));

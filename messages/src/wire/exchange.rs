@@ -202,8 +202,8 @@ pub fn split_frame(received: &[u8]) -> Result<Option<Framed<'_>>, WireError> {
     let mut rest = received;
     let length = match encoding::decode_varint(&mut rest) {
         Ok(length) => length,
-        // The varint may just be incomplete, so wait for more bytes. A varint has up to ten bytes and ends
-        // with a byte below 0x80, and no such byte has arrived yet.
+        // A varint has up to ten bytes and ends with a byte below 0x80. No such byte has arrived yet, so the
+        // varint may just be incomplete. Wait for more bytes.
         Err(_) if received.len() < 10 && received.iter().all(|byte| byte & 0x80 != 0) => return Ok(None),
         Err(error) => return Err(malformed(FRAME, &error)),
     };

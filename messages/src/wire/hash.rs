@@ -58,7 +58,8 @@ impl Header {
         payload.encode_to_vec()
     }
 
-    /// Returns the other header that has the same legacy payload, if there is one (hazard H21).
+    /// Returns this header's *twin*, if it has one: a different header with the same legacy payload (hazard
+    /// H21).
     ///
     /// The legacy payload encodes an absent consensus hash as 32 zero bytes. Two headers therefore have the
     /// same legacy payload: one with no legacy fields, and a copy of it that has an all-zero consensus hash.

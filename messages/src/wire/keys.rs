@@ -33,8 +33,8 @@ pub enum KeyError {
     Malformed(String),
     /// The key's encoding is oversized or not canonical.
     ///
-    /// A header's signature does not cover the public key that is sent with it. Without this check, any peer
-    /// could pad that key with extra bytes, and the header would stay valid.
+    /// A header's signature does not cover the public key that is sent with the header. A peer can thus pad
+    /// the key with extra bytes and keep the signature valid. This error rejects such keys.
     #[error("{0} bytes that are not the only encoding of a libp2p public key")]
     Padded(usize),
     /// Baton cannot verify signatures of this key type.

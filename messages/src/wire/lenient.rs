@@ -1,9 +1,9 @@
 //! A lenient decoder that predicts whether ev-node would decode, and thus forward, a gossiped message.
 //!
-//! ev-node's Go decoder accepts more than Baton's. It skips a known field that has the wrong wire type,
-//! allows deeper nesting of protobuf groups, and accepts any 32 bytes as an Ed25519 key. Baton rejects such
-//! messages, but must not penalise an honest ev-node peer for forwarding them. This decoder therefore accepts
-//! a message unless ev-node certainly rejects it.
+//! ev-node's Go decoder accepts more than Baton's regular decoder. It skips a known field that has the wrong
+//! wire type, allows deeper nesting of protobuf groups, and accepts any 32 bytes as an Ed25519 key. Baton
+//! rejects such messages, but must not penalise an honest ev-node peer for forwarding them. The lenient
+//! decoder therefore rejects only the messages that ev-node certainly rejects.
 
 use std::collections::BTreeMap;
 
@@ -204,8 +204,8 @@ mod tests {
     #[test]
     fn only_the_lenient_decoder_accepts_wrong_wire_types_and_deep_groups() {
         let bytes = header().encode();
-        // Send two integer fields with the wire type for bytes. The first is the DA height hint, whose tag a
-        // DA envelope uses for a bytes field. The second is the header's height.
+        // Send two integer fields with the wire type for bytes. The first is the DA height hint. In a DA
+        // envelope, the same tag belongs to a bytes field. The second is the header's height.
         assert_eq!(decode_both(&[&bytes[..], &[0x22, 2, 0xff, 0xff]].concat()), (false, expected_glance()));
         assert_eq!(decode_both(&[&bytes[..], &[0x0a, 3, 0x12, 1, 0]].concat()), (false, expected_glance()));
         let groups = [vec![0x7b; 200], vec![0x7c; 200]].concat();

@@ -176,7 +176,7 @@ pub struct GetGenesisDaHeightResponse {
     pub height: u64,
 }
 
-/// The newest or oldest item of a P2P store.
+/// The newest or oldest item in one of ev-node's two P2P stores, which hold headers and block data.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct P2pStoreEntry {

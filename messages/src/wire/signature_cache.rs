@@ -17,8 +17,8 @@ struct SignatureCache {
     /// The most recently used key, in decompressed form. It is cached because decompression computes a square
     /// root, which is expensive.
     key: Option<VerifyingKey>,
-    /// The slots. Each holds the digest of a key, signature and payload that verified. Allocated on the first
-    /// insert.
+    /// The slots. Each holds one digest, computed over a valid signature with its key and payload. The slots
+    /// are allocated on the first insert.
     signatures: Vec<[u8; 32]>,
 }
 

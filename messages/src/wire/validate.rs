@@ -37,8 +37,8 @@ pub enum Payload {
     Custom,
     /// The header's canonical encoding.
     Wire,
-    /// The encoding of chains older than ev-node 1.0. The signature may also fit a second header
-    /// ([`Header::twin`]).
+    /// The encoding of chains older than ev-node 1.0. Two different headers can have the same legacy
+    /// encoding, so the signature may be valid for both ([`Header::twin`]).
     Legacy,
 }
 
@@ -216,13 +216,13 @@ impl SignedHeader {
 impl DaHeaderEnvelope {
     /// Verifies the envelope signature, which covers the canonical encoding of the signed header.
     ///
-    /// The caller must validate the header separately. It should set `strict` once it has seen a `Signed`
-    /// envelope from the proposer.
+    /// The caller must validate the header separately. The caller should set `strict` once it has seen a
+    /// `Signed` envelope from the proposer.
     ///
     /// # Errors
     ///
-    /// Returns an error if the signer or the envelope signature is invalid, or if `strict` is set and the
-    /// envelope signature is missing.
+    /// Returns an error if the signer or the envelope signature is invalid. With `strict`, a missing envelope
+    /// signature is an error too.
     pub fn verify(&self, strict: bool) -> Result<EnvelopeKind, Invalid> {
         if self.envelope_signature.is_empty() {
             return if strict { Err(Invalid::NoEnvelope) } else { Ok(EnvelopeKind::Plain) };

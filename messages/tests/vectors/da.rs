@@ -82,9 +82,10 @@ pub fn commitment(vector: Vector) {
 
 /// Checks the commitment of a two-share blob against a test constant from go-square, Celestia's Go library.
 ///
-/// The constant is not the real commitment, because it combines the two subtree roots without the RFC 6962
-/// prefixes. The test therefore works in two steps. It first rebuilds the two roots and checks them against
-/// the constant. It then combines them with the prefixes, and compares the result with `blob_commitment`.
+/// The constant is not the real commitment, because go-square's test combines the two subtree roots without
+/// the RFC 6962 prefixes. This function therefore works in two steps. It first rebuilds the two roots and
+/// checks them against the constant. It then combines the roots with the prefixes, and compares the result
+/// with `blob_commitment`.
 pub fn two_shares(expected: &[u8]) {
     use sha2::{Digest, Sha256};
     let mut namespace = [0; 29];

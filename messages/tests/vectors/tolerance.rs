@@ -44,8 +44,8 @@ fn decode_case(case: &Value) {
             assert_eq!(header.encode(), wire);
         }
         "duplicate height, last wins" => assert_eq!(decode_header(case).height, Height(9)),
-        // Baton rejects all three. The first is a known difference from ev-node, whose Go decoder skips a
-        // field that has the wrong wire type.
+        // Baton rejects these three cases. The first is a known difference from ev-node, whose Go decoder
+        // skips a field that has the wrong wire type.
         "height encoded as bytes (wrong wire type)"
         | "legacy field longer than 1024 bytes"
         | "invalid UTF-8 chain id" => {

@@ -1,9 +1,9 @@
 //! Size, time and memory limits for HTTP request and response bodies.
 //!
 //! A connection needs little memory, but its buffered bodies can need a lot. All bodies therefore draw on a
-//! shared byte budget. A client may never finish its request, or never read its response. Such clients can
-//! exhaust the budget, but cannot make the node use more memory than the budget allows. A request is charged
-//! only for the bytes received so far.
+//! shared byte budget. Some clients never finish their request, or never read their response. Such clients
+//! can exhaust the budget, but cannot make the node use more memory than the budget allows. A request is
+//! charged only for the bytes received so far.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -123,8 +123,7 @@ impl Unsent {
     /// Counts a response as unsent until the client has read it.
     ///
     /// Returns `None` if the budget is exhausted. Also returns `None` if this connection's unsent responses
-    /// would exceed a quarter of the budget. That second limit does not apply if the connection has no other
-    /// unsent response.
+    /// would exceed a quarter of the budget. A connection's only unsent response may exceed that quarter.
     #[must_use]
     pub fn hold(self: &Arc<Self>, answer: Response) -> Option<Response> {
         let Some(bytes) = answer.body().size_hint().exact() else { return Some(answer) };

@@ -31,8 +31,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Flushes stdout and exits the process immediately.
 ///
-/// The function does not wait for other threads, because a thread stuck in disk I/O, a DNS lookup or a
-/// compaction would keep the process from exiting. Not waiting is safe, because the store is already closed.
+/// The function does not wait for other threads, because a thread may be stuck in disk I/O, a DNS lookup or a
+/// compaction. Exiting at once is safe, because the store is already closed.
 pub fn leave(code: ExitCode) -> ! {
     let _ = io::stdout().flush();
     end(code)

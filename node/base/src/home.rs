@@ -145,7 +145,7 @@ impl Home {
         self.data.join("snapshots")
     }
 
-    /// The audit log of all signed and refused signing requests.
+    /// The audit log of all signing requests, both granted and refused.
     #[must_use]
     pub fn audit(&self) -> PathBuf {
         self.audit.clone()
@@ -171,7 +171,7 @@ impl Home {
     }
 
     /// Marker file that names the key created by `baton init`. The file shows that the key is new and has
-    /// signed nothing. It is needed only until the guard exists.
+    /// signed nothing. The marker is needed only until the guard exists.
     #[must_use]
     pub fn beginning_mark(&self) -> PathBuf {
         self.data.join("beginning")

@@ -1,8 +1,8 @@
 //! Logging to stderr and command output to stdout. Neither panics if the reader has closed the stream.
 //!
 //! A dedicated thread writes the log lines, and lines are dropped when its buffer is full. Logging therefore
-//! never blocks, even if the process that reads stderr stalls. If logging could block, it could stop a
-//! leader's block production while its heartbeats continue. No follower would then take over (hazard E3).
+//! never blocks, even if the process that reads stderr stalls. This matters on a leader. A blocked log call
+//! can stop block production while the heartbeats continue, and then no follower takes over (hazard E3).
 
 use std::io::{self, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};

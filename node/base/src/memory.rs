@@ -11,9 +11,9 @@ const TRIM_THRESHOLD: libc::c_int = 256 << 10;
 /// Limits the memory that the allocator retains. Call this before the first thread starts.
 ///
 /// The function limits the number of arenas. By default, glibc creates up to eight arenas per core, and
-/// memory freed in one arena is not reused by another. That wastes memory here, because request threads
-/// allocate transactions and block-writing threads free them. Two arenas are enough for the node's ten or so
-/// threads.
+/// memory freed in one arena is not reused by another. That default wastes memory in a node: the threads that
+/// serve requests allocate transactions, and the threads that write blocks free them. Two arenas are enough
+/// for the node's ten or so threads.
 ///
 /// The function also sets a constant mmap threshold. By default, glibc raises the threshold, up to 32 MiB,
 /// whenever a large allocation is freed. Blocks, batches and write buffers are then placed on the heap among

@@ -64,8 +64,8 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Returns whether the app keeps all of its state in the node's store. Snapshots and the removal of old
-    /// blocks require this.
+    /// Returns whether the app keeps all of its state in the node's store. State snapshots and the removal of
+    /// old blocks work only for such an app.
     fn keeps_state_in_store(&self) -> bool {
         true
     }
@@ -126,19 +126,19 @@ pub struct Opened {
     pub routes: Option<Serve>,
     /// The listen address and routes of the app's own server.
     pub server: Option<(String, Serve)>,
-    /// A summary of the app settings that must be equal on all members. A member with a different value is
-    /// not chosen as leader.
+    /// A summary of the app settings that must be equal on all members. A member whose summary differs from
+    /// that of the other members is not chosen as leader.
     pub agreement: String,
     /// The admission check for transactions sent to `POST /tx`. With `None`, all are accepted, and the engine
     /// filters them later.
     pub admit: Option<Admit>,
-    /// A factory for the app's part of the explorer on the node's web page. It is called once the node is
-    /// running.
+    /// A factory for the app's part of the block explorer on the node's web page. The factory is called once
+    /// the node is running.
     pub explorer: Option<MakeExplorer>,
     /// Whether the engine requires each block's timestamp, in whole seconds, to exceed the previous block's.
     pub rising_seconds: bool,
     /// Whether the leader sends each block that its engine builds to the other members
-    /// (`Execution::execute_shared`). Their engines then only verify the block. This helps if an engine
+    /// (`Execution::execute_shared`). Their engines then only verify the block. Sharing helps if an engine
     /// verifies a block faster than it builds one.
     pub shares_builds: bool,
     /// Whether users can submit transactions to the engine's own pool. The leader's reaper moves them to the

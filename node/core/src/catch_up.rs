@@ -104,8 +104,8 @@ impl<G: GuardStore> CatchUp<G> {
             self.links.sync.send(GetSyncView).timeout(REPLY_WITHIN),
             self.peers(),
         );
-        // Read the tip only once the replies have arrived, so that it is at least as recent as they are. If a
-        // block is stored later still, the next check sees it.
+        // Read the tip after the replies have arrived, so that the tip is at least as recent as the replies.
+        // The next check sees any block that is stored after this read.
         let tip = self.reader.tip();
         let mut troubles = vec![];
         let observer = observer.unwrap_or_else(|error| {

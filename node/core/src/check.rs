@@ -31,10 +31,10 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         let now = namespaces::configured(&config.settings);
         namespaces::check_stored(&files.store(), role, now, genesis.initial_height)?;
     }
-    // `check_first` stops a node that should join a cluster from forming one alone. It applies only if the
-    // node has not joined yet. Membership is recorded in the store, but this command does not read that
-    // record. It uses `lives.json` instead: a node without that file has never seen another member, so it
-    // cannot have joined a cluster.
+    // `check_first` stops a node that should join a cluster from forming one alone. The check applies only to
+    // a node that has not joined yet. Membership is recorded in the store, but this command does not read
+    // that record. It uses the file `lives.json` instead, which lists the other members that the node has
+    // seen. A node without that file cannot have joined a cluster.
     let never_joined = files.member_mark().exists() && !files.lives().exists();
     if config.node.aggregator && never_joined {
         start::check_first(config, false)?;

@@ -90,7 +90,7 @@ pub struct Node {
     pub aggregator: bool,
     /// Whether the node follows headers only.
     pub light: bool,
-    /// The catch-up timeout, for a sequencer whose store belongs to no cluster yet. If it is set, the node
+    /// The catch-up timeout, for a sequencer whose store belongs to no cluster yet. With a timeout, the node
     /// first follows the existing chain and only then produces blocks. When the timeout passes, the node logs
     /// an error and keeps waiting. If `None`, the node starts producing at once.
     pub catch_up: Option<Duration>,
@@ -121,8 +121,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Returns the node's mode. This is `sequencer` or `light` for those nodes. For a full node, the mode
-    /// names the source of its blocks: `da`, `p2p`, or `full` for both.
+    /// Returns the node's mode. A sequencer has the mode `sequencer`, and a light node has the mode `light`.
+    /// For a full node, the mode names the source of its blocks: `da`, `p2p`, or `full` for both.
     #[must_use]
     pub const fn mode(&self) -> &'static str {
         match (self.aggregator, self.reads_da, self.asks_peers) {
@@ -138,7 +138,7 @@ impl Node {
 /// Settings of the DA layer.
 #[derive(Clone, Debug)]
 pub struct Da {
-    /// The DA height at which a full or light node starts reading. It is ignored unless it is above the
+    /// The DA height at which a full or light node starts reading. The value applies only if it is above the
     /// chain's first DA height.
     pub start_height: u64,
     /// The JSON-RPC endpoint. A node that needs DA refuses to start if this is empty.
@@ -197,7 +197,7 @@ pub struct SnapshotSettings {
     pub interval: u64,
     /// Maximum number of complete snapshots to keep.
     pub keep: usize,
-    /// This node downloads another node's snapshot if the snapshot is at least this many blocks ahead of it.
+    /// Minimum number of blocks by which another node's snapshot must be ahead of this node to be downloaded.
     /// Zero disables downloads.
     pub join_blocks: u64,
 }
@@ -329,8 +329,7 @@ pub enum ConfigError {
         /// A description of the file's contents.
         what: &'static str,
     },
-    /// The configuration file exists, but under another name. ev-node's documentation and older releases use
-    /// that name.
+    /// The configuration file exists, but under a name from ev-node's documentation or older releases.
     #[error("{} does not exist, but {} does: rename it", path.display(), found.display())]
     OtherName {
         /// The expected path.

@@ -195,7 +195,8 @@ impl Message for Header {
     }
 }
 
-/// The encoding that legacy chains hashed and signed: all header fields in ascending tag order.
+/// The encoding that chains older than ev-node 1.0 hashed and signed: all header fields in ascending tag
+/// order.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(in crate::wire) struct LegacyPayload {
     #[prost(message, optional, tag = "1")]

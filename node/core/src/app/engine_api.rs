@@ -75,8 +75,8 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
     };
     let dialect: Dialect = settings.value(table::EVM_DIALECT).parse().map_err(ExitError::config)?;
     // The engine actor already reports a call that exceeds `engine.call_timeout`. Wait three times as long
-    // before cancelling the call, so that a slow client can still finish a large block. With a shorter limit,
-    // every retry of that block would start from scratch and be cancelled again.
+    // before cancelling the call, so that a slow client can still finish a large block. A retry does not help
+    // such a client, because each retry starts the block from scratch.
     let within = settings.value(table::ENGINE_CALL_TIMEOUT).saturating_mul(3);
     let bytes = settings.value(table::BLOCK_MAX_BYTES).max(settings.value(table::DA_MAX_BLOB_BYTES));
     let clock = SystemClock(0);

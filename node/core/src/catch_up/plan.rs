@@ -152,8 +152,8 @@ pub enum Wait {
         /// Required idle time, in seconds.
         quiet: u64,
     },
-    /// The DA head has not advanced enough to show that the DA node is connected to its network. A
-    /// disconnected DA node would hide the blocks of another sequencer that is still producing.
+    /// The DA head has not advanced enough to show that the DA node is connected to its network. Another
+    /// sequencer may still be producing, and a disconnected DA node does not show that sequencer's blocks.
     #[error(
         "the DA node is at block {head} and must reach {missing} more: without a connection to its network, it would not \
          show another sequencer's blocks"
@@ -169,7 +169,8 @@ pub enum Wait {
 /// Decides when a restored sequencer may start producing.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Required time without a new block. Until it has passed, the old sequencer may still be running.
+    /// Required time without a new block. A shorter idle period does not show that the old sequencer has
+    /// stopped.
     quiet: Duration,
     /// Time after which the node logs an error.
     timeout: Duration,
@@ -187,8 +188,8 @@ struct IdlePeriod {
 }
 
 /// Number of new DA blocks that must appear while the chain is idle. They prove that the DA node is connected
-/// to its network. A disconnected DA node still replies but shows no new blocks, so the chain would look idle
-/// even if another sequencer were producing.
+/// to its network. A disconnected DA node still replies but shows no new blocks. The chain then looks idle
+/// even while another sequencer is producing.
 const DA_BLOCKS: u64 = 2;
 
 impl Plan {
@@ -198,8 +199,8 @@ impl Plan {
         Self { quiet, timeout, still: None }
     }
 
-    /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting. The
-    /// key may have signed blocks that this node has not seen, however much time has passed (P2).
+    /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting. Even
+    /// after the timeout, the key may have signed blocks that this node has not seen (P2).
     #[must_use]
     pub fn is_late(&self, now: Duration) -> bool {
         now >= self.timeout

@@ -116,7 +116,8 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
         }
     }
     // `raft.enable: false` conflicts with being a member only if the operator chose that value. A generated
-    // file contains it by default, so it counts as a choice only if it comes from a flag or the environment.
+    // `evnode.yaml` contains the value by default. Only a flag or an environment variable therefore counts as
+    // the operator's choice.
     let is_explicit = matches!(s.setting(table::RAFT_ENABLE).source, Source::Flag(_) | Source::Env(_));
     if is_explicit && !s.value(table::RAFT_ENABLE) {
         let rule = "the first makes this node a cluster member: unset one of them";
@@ -191,8 +192,8 @@ fn check_advertised(s: &Settings) -> Result<(), ConfigError> {
     Err(s.setting(table::RAFT_ADVERTISE).bad_value(rule))
 }
 
-/// Checks that this node's entry in `peers` is consistent. An entry with this node's name must have its
-/// advertised address, and vice versa. The list may also omit this node.
+/// Checks that this node's entry in `peers` is consistent. An entry with this node's name must have this
+/// node's advertised address, and vice versa. The list may also omit this node.
 fn check_own_entry(s: &Settings, peers: &[Peer]) -> Result<(), ConfigError> {
     let (name, address) = (s.node_id(), advertise(s));
     for peer in peers {

@@ -79,7 +79,8 @@ pub struct Key {
     /// The constraint that a value must satisfy.
     pub rule: Rule,
     pub treatment: Treatment,
-    /// The name of a boolean key. If set, `treatment` applies only while that key is `true`.
+    /// The name of another, boolean key. If a name is given, `treatment` applies only while that key is
+    /// `true`.
     pub when: Option<&'static str>,
     /// Whether the value is redacted in all output.
     pub secret: bool,
@@ -183,8 +184,9 @@ impl Key {
 
     /// Parses and validates a value of this key.
     ///
-    /// A value may be surrounded by white space, quotes or invisible characters. For an address, these are
-    /// always stripped. Any other value is first tried as written, and is stripped only if that fails.
+    /// A value may be surrounded by white space, quotes or invisible characters. They are always stripped
+    /// from an address. Any other value is first parsed as written. If that fails, the value is stripped and
+    /// parsed again.
     ///
     /// # Errors
     ///

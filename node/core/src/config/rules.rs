@@ -84,8 +84,8 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
         [table::RAFT_HEARTBEAT_INTERVAL, table::RAFT_ELECTION_TIMEOUT_MIN, table::RAFT_ELECTION_TIMEOUT_MAX];
     let heartbeat_timeout = settings.setting(table::RAFT_HEARTBEAT_TIMEOUT);
     let overridden = own.into_iter().all(|key| !settings.value(key).is_zero());
-    // `raft.heartbeat_timeout` has no effect if all three Raft times are set. Warn only if its value is not
-    // the default, because `baton init` writes the default into `evnode.yaml`.
+    // `raft.heartbeat_timeout` has no effect if the heartbeat interval and both election timeouts are set.
+    // Warn only about a non-default value, because `baton init` writes the default into `evnode.yaml`.
     if overridden && heartbeat_timeout.value != heartbeat_timeout.key.default_value() {
         warnings.push(warning(heartbeat_timeout, "the other three Raft times are set"));
     }
@@ -201,8 +201,8 @@ pub(crate) fn roots(s: &Settings) -> Roots {
 
 /// Returns `da.submit_options` in the form that the DA node expects.
 ///
-/// celestia-node ignores `gas_price` unless `is_gas_price_set` is true. If the options have a positive price
-/// and do not mention that flag, this function therefore sets it.
+/// celestia-node ignores `gas_price` unless the flag `is_gas_price_set` is true. This function therefore adds
+/// the flag to options with a positive price. A flag that is already in the options stays unchanged.
 pub fn submit_options(s: &Settings) -> String {
     let configured = s.value(table::DA_SUBMIT_OPTIONS);
     let Ok(options) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&configured) else {
@@ -430,8 +430,8 @@ fn check_tls(config: &Config) -> Result<(), ConfigError> {
     }
 }
 
-/// Checks that the cluster uses TLS, unless it runs on loopback addresses and plaintext is explicitly
-/// allowed.
+/// Checks that the cluster uses TLS. Plaintext is accepted only between loopback addresses, and only with
+/// `raft.tls.insecure_loopback`.
 fn check_security(config: &Config) -> Result<(), ConfigError> {
     let Some(cluster) = &config.raft.cluster else { return Ok(()) };
     match config.raft.tls.choose(cluster.addresses()) {

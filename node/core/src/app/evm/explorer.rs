@@ -53,8 +53,8 @@ impl Accounts {
     async fn tx_path(&self, hash: &str) -> Option<String> {
         let tx = self.query("eth_getTransactionByHash", json!([hash])).await;
         let Some(height) = tx["blockNumber"].as_str().map(|_| number(&tx["blockNumber"])) else {
-            // The transaction is still pending. The queue knows it by Baton's hash rather than its Ethereum
-            // hash, so fetch the raw bytes and compute Baton's hash.
+            // The transaction is still pending. The queue identifies it by the SHA-256 of its bytes, not by
+            // its Ethereum hash. Fetch the raw bytes and compute that SHA-256.
             let raw = self.query("eth_getRawTransactionByHash", json!([hash])).await;
             let raw = hex::decode(raw.as_str()?.strip_prefix("0x")?).ok()?;
             return Some(format!("tx/{}", Tx(raw.into()).hash()));

@@ -228,8 +228,8 @@ impl Connection {
         match timeout(self.within, answer).await {
             Err(_) => Err(CallError::Late { address, method, within: self.within }),
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            // Only a status from the transport has a source error. A status without one is the engine's own
-            // reply.
+            // A status has a source error only if it comes from the transport. Any other status is the
+            // engine's own reply.
             Ok(Err(status)) => match std::error::Error::source(&status) {
                 Some(cause) => Err(CallError::Lost { address, method, reason: root_cause(cause) }),
                 None => {

@@ -143,7 +143,7 @@ impl Remote {
     }
 
     /// Checks that the engine can receive a block of the maximum size, by sending it a test request of that
-    /// size. If the engine's message limit were too low, the first large block would halt the chain.
+    /// size. The check finds a low message limit before the first large block halts the chain.
     async fn check_request_size(&self, connection: &Connection) -> Result<(), EngineError> {
         // Leave room for the message framing and a state root.
         let bytes = self.config.block_bytes.saturating_add(64 << 10);
@@ -158,8 +158,9 @@ impl Remote {
                 "{error}: a block may have {bytes} bytes. Raise the engine's limit for received messages \
                  (Go: grpc.MaxRecvMsgSize, Python: grpc.max_receive_message_length)"
             ))),
-            // The test request contains no valid transaction, so the engine may refuse it. Any refusal other
-            // than the size limit above shows that the engine received the request.
+            // The test request contains no valid transaction, so the engine may refuse it. The arm above
+            // handles a refusal because of the size. Any other refusal shows that the engine received the
+            // request.
             Ok(_) | Err(CallError::Refused { .. }) => Ok(()),
             Err(error) => Err(unavailable(error)),
         }
@@ -190,8 +191,8 @@ impl Remote {
         let recorded = self.records.executed(height).map_err(failed)?;
         let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
         // The engine may already have executed this block. Normally the node then has a record of the
-        // execution. If it has none, a crash lost the engine's response. In that case the block is sent again
-        // below, and the engine returns the same root.
+        // execution. A missing record means that a crash lost the engine's response. In that case the block
+        // is sent again below, and the engine returns the same root.
         let is_last = height == at.height && height > self.before_first();
         match recorded {
             Some(recorded) if is_last && recorded.block == hash => {

@@ -141,8 +141,8 @@ impl Records {
     ///
     /// # Errors
     ///
-    /// Returns an error if the write fails or the store is no longer in `generation`. Nothing is written in
-    /// that case.
+    /// Returns an error if the write fails or the store has been reopened since `generation`. Nothing is
+    /// written in either case.
     pub fn put(&self, generation: u64, head: &Head, executed: Option<Executed>) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         if let Some(Executed { block, root }) = executed {
@@ -157,8 +157,8 @@ impl Records {
     ///
     /// # Errors
     ///
-    /// Returns an error if the write fails or the store is no longer in `generation`. Nothing is written in
-    /// that case.
+    /// Returns an error if the write fails or the store has been reopened since `generation`. Nothing is
+    /// written in either case.
     pub fn put_sent(&self, generation: u64, height: Height, sent: &Sent) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         batch.put(Family::KvState, sent_key(height), sent.encode_to_vec());
