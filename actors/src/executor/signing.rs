@@ -126,8 +126,8 @@ impl Executor {
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
         let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
         let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signing_since.elapsed());
-        // The proposed block can be signed right after its commit only if the log then lacks at most
-        // `max_unrecorded` signatures. Wait for the pending signature only if this limit requires it.
+        // `max_unrecorded` limits how many signatures may be missing from the log. Exceeding the limit would
+        // delay the signature of the proposed block. Wait for the pending signature only to avoid that delay.
         let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
         (is_signing && is_needed && self.signing_error.is_none() && !left.is_zero()).then_some(left)
     }

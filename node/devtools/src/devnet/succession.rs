@@ -13,8 +13,8 @@ pub struct TakenOver {
     pub term: u64,
     /// The highest observed block that the previous leader produced.
     pub last: u64,
-    /// The first observed block that the new leader produced. Nodes serve a block only once its signature is
-    /// in the log. That is already true for this block, because its signature was logged with a later block.
+    /// The first observed block that the new leader produced. Its signature is already in the log, so nodes
+    /// serve it.
     pub first: u64,
 }
 

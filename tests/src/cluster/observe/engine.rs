@@ -21,8 +21,9 @@ use baton_storage::{Backend, Reader, StateExport};
 use crate::client::Oracle;
 use crate::tap::tap;
 
-/// Number of recent blocks whose execution results are recorded. The sequencer caches the results of more
-/// blocks than this, so it must be able to give clients every recorded result.
+/// Number of recent blocks whose execution results this observer records. The sequencer caches results for
+/// more blocks than this. The checks therefore expect the sequencer to know every result that the observer
+/// has.
 const RESULT_BLOCKS: u64 = 60;
 
 #[derive(Debug, Default)]
