@@ -187,8 +187,8 @@ impl QueueStore {
 
     /// Records a new checked height in the background, without syncing.
     ///
-    /// Some queued transactions may be in the blocks up to `height`. The caller must remove all of them from
-    /// the queue first. No append may be in progress.
+    /// Before this call, the caller must remove from the queue every transaction that is in a block up to
+    /// `height`. No append may be in progress.
     pub fn note_checked(&self, height: Height) {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::QUEUE_CHECKED, number_key(height.0));

@@ -53,8 +53,9 @@ impl Posting {
         let mut answers = pin!(futures::stream::iter(heights).map(fetch).buffered(IN_FLIGHT));
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
-            // Stop if the DA node does not have this block yet. The DA address may serve several nodes, and a
-            // node that is further ahead reported the head. A later search covers the remaining heights.
+            // Stop if the DA node does not have this block yet. This can happen behind a load balancer, where
+            // the head and the block come from different DA nodes. A later search covers the remaining
+            // heights.
             let Some(blobs) = blobs? else { break };
             to = da_height;
             for blob in blobs {
@@ -166,8 +167,8 @@ impl Posting {
 
     /// Returns whether DA still has one of the lane's blobs, at the DA height recorded in the log.
     ///
-    /// The checked blob is that of the highest block at or below `height` that has a blob. Returns `None` if
-    /// there is no such block, or if the check is inconclusive.
+    /// Searches down from `height` for a block that has a blob, and checks that blob. Returns `None` if there
+    /// is no such block, or if the check is inconclusive.
     async fn is_there(
         &self,
         mut height: Height,
