@@ -110,7 +110,7 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the key-value app");
             let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
             let _on_its_threads = threads.enter();
-            servers.add(|closed| listener.serve(kv.router().merge(routes), closed));
+            servers.add(|closed| listener.with_half_close().serve(kv.router().merge(routes), closed));
         }
         if let (Some(listener), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");

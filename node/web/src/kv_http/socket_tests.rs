@@ -88,7 +88,7 @@ impl Port {
         let listener = Listener::bind("127.0.0.1:0", limits, serve::Metrics::default()).await.unwrap();
         let address = listener.local_addr();
         let (stop, stopped) = oneshot::channel::<()>();
-        tokio::spawn(listener.serve(api.router(), stopped.map(drop)));
+        tokio::spawn(listener.with_half_close().serve(api.router(), stopped.map(drop)));
         Self { address, sequencer, stop: Some(stop) }
     }
 
@@ -143,6 +143,18 @@ async fn pipelined_posts_are_accepted_and_answered_in_order() {
         assert_eq!(statuses(&replies), expected);
         let txs: Vec<Tx> = bodies.into_iter().map(|body| Tx(body.into())).collect();
         assert_eq!(port.txs(), txs);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn posts_are_answered_after_the_client_stops_sending() {
+    local(async {
+        let port = Port::usual().await;
+        let mut stream = port.send(&(post("a=1") + &post("b=2"))).await;
+        stream.shutdown().await.unwrap();
+        assert_eq!(statuses(&replies(stream).await), ["202", "202"]);
+        assert_eq!(port.txs().len(), 2);
     })
     .await;
 }

@@ -160,6 +160,7 @@ struct ConnectionContext {
     router: Router,
     answers: Budget,
     limits: Limits,
+    half_close: bool,
     stopping: watch::Receiver<bool>,
 }
 
@@ -170,6 +171,7 @@ pub struct Listener {
     address: SocketAddr,
     limits: Limits,
     metrics: Metrics,
+    half_close: bool,
 }
 
 impl Listener {
@@ -185,7 +187,17 @@ impl Listener {
         };
         let listener = listen(address).await.map_err(refused)?;
         let bound = listener.local_addr().map_err(refused)?;
-        Ok(Self { listener, address: bound, limits, metrics })
+        Ok(Self { listener, address: bound, limits, metrics, half_close: false })
+    }
+
+    /// Answers HTTP/1 requests even after the client has closed its sending side.
+    ///
+    /// By default, the end of the client's stream cancels the current request. With this option, a request
+    /// whose client has left runs until it completes or times out.
+    #[must_use]
+    pub const fn with_half_close(mut self) -> Self {
+        self.half_close = true;
+        self
     }
 
     /// Returns the bound address.
@@ -196,10 +208,11 @@ impl Listener {
 
     /// Serves requests until `shutdown` completes, then waits up to `Limits::drain` for in-flight requests.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        let Self { listener, limits, metrics, .. } = self;
+        let Self { listener, limits, metrics, half_close, .. } = self;
         let slots = Arc::new(Semaphore::new(limits.connections));
         let (stop, stopping) = watch::channel(false);
-        let context = ConnectionContext { router, answers: Budget::new(limits.answers), limits, stopping };
+        let answers = Budget::new(limits.answers);
+        let context = ConnectionContext { router, answers, limits, half_close, stopping };
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
@@ -300,7 +313,7 @@ fn refuse(stream: TcpStream) {
 
 /// Serves one connection until the client closes it, it times out, or the server shuts down.
 async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot: ConnectionSlot) {
-    let ConnectionContext { router, answers, limits, mut stopping } = context;
+    let ConnectionContext { router, answers, limits, half_close, mut stopping } = context;
     // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
         debug!(%error, "cannot switch off delays on a connection");
@@ -324,7 +337,7 @@ async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot:
     let mut builder = auto::Builder::new(TokioExecutor::new());
     // Disable hyper's header timeout, which needs one timer per request. `idle_timer` already limits the time
     // to read a header.
-    builder.http1().header_read_timeout(None).max_buf_size(MAX_HEADER_BYTES);
+    builder.http1().header_read_timeout(None).max_buf_size(MAX_HEADER_BYTES).half_close(half_close);
     builder
         .http2()
         .timer(TokioTimer::new())
