@@ -114,6 +114,14 @@ fn a_genesis_of_ev_node_loads_as_it_is() {
 }
 
 #[test]
+fn a_signing_address_that_would_break_the_metrics_is_refused() {
+    for address in ["x\"y", "x\\y"] {
+        let error = aggregator().load(&[("da.signing_addresses", address)], &[]).unwrap_err().to_string();
+        assert!(error.contains("da.signing_addresses") && error.contains("cannot contain"), "{error}");
+    }
+}
+
+#[test]
 fn flags_win_over_environment_over_file_over_default() {
     let home = Home::with("node:\n  aggregator: true\n  block_time: 2s\n");
     let env = [("BATON_NODE_BLOCK_TIME", "3s")];

@@ -287,6 +287,11 @@ fn or(number: u64, instead_of_zero: u64) -> u64 {
 /// Refuses conflicting settings.
 fn check(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
+    // Each address becomes a metric label, where these characters would make the whole scrape invalid.
+    if config.da.signing_addresses.iter().any(|address| address.contains(['"', '\\', '\n'])) {
+        let rule = "an address cannot contain a quote, a backslash or a line break";
+        return Err(s.setting(table::DA_SIGNING_ADDRESSES).bad_value(rule));
+    }
     if config.node.lazy_mode && config.node.lazy_block_interval <= config.node.block_time {
         let rule = "in lazy mode, the interval must be longer than the block time";
         return Err(contradiction(s, table::NODE_LAZY_BLOCK_INTERVAL, table::NODE_BLOCK_TIME, rule));
