@@ -66,9 +66,8 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             members.kill(leader).await;
         } else {
             let (code, output) = members.command(leader, &["handoff"]).await;
-            // On a busy machine, an election can start before the hand-off. The test then measures the delay
             // after that election.
-            assert!(code == Some(0) || output.contains("no longer leads"), "{output}");
+            assert_eq!(code, Some(0), "{output}");
         }
         let (one, other) = tokio::join!(
             reported_leader(&members, others[0], term),
