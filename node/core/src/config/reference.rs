@@ -18,7 +18,7 @@ const HEAD: &str = "# Settings
 3. the file;
 4. the default.
 
-An unknown key or an invalid value ends the program with exit code 78 before anything is opened, even if another source overrides the value. The last line on stderr
+An unknown key or an invalid value ends the program with exit code 78 before anything is opened, even if another source overrides the value. An unknown flag exits with 64. The last line on stderr
 names the key, the value, its source and the violated rule. `baton config check` checks settings, genesis, keys and certificates; `baton config show` prints all values and
 sources, without secrets.
 
