@@ -66,7 +66,6 @@ async fn members_report_a_new_leader_within_100_ms_of_learning_it() {
             members.kill(leader).await;
         } else {
             let (code, output) = members.command(leader, &["handoff"]).await;
-            // after that election.
             assert_eq!(code, Some(0), "{output}");
         }
         let (one, other) = tokio::join!(
