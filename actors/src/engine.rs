@@ -19,8 +19,8 @@ use actix::{
 use async_trait::async_trait;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    BlockExecuted, EngineError, EngineHealthChanged, EnginePosition, Executed, ExecutionInfo, FilterStatus,
-    FilterTxs, InitChain, PendingTxs, TxResult,
+    BlockExecuted, BuildBlock, Built, EngineError, EngineHealthChanged, EnginePosition, Executed,
+    ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs, TxResult,
 };
 use baton_messages::hint::ShareHint;
 use baton_messages::mutation::{Mutation, planted};
@@ -78,6 +78,18 @@ pub trait Execution: 'static {
 
     /// Classifies transactions for the next block. Returns one status per transaction.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError>;
+
+    /// Chooses the transactions of the next block, on the leader. The default calls `filter_txs`.
+    ///
+    /// An engine may execute the candidates in memory, and reuse the result if `execute_block` receives the
+    /// same transactions and time. It must not store or show that result before (P5).
+    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
+        Ok(Built { statuses: self.filter_txs(request.candidates).await?, is_executed: false })
+    }
+
+    /// Continues the work on a block that `build_block` has executed, while the block is being committed. An
+    /// engine can compute the state root here. The default does nothing.
+    async fn finish_build(&mut self) {}
 
     /// Executes the next block. If `block` is the last executed block, returns the same height, hash and root
     /// as before; the transaction results may then be omitted.

@@ -1,53 +1,54 @@
 //! The executor builds blocks, proposes them to Raft, and has them executed and signed.
 //!
 //! An executor runs for one grant. At startup it waits until earlier proposals are decided and checks the
-//! guard. Then each round takes a batch from the sequencer, filters it through the engine, and proposes a
-//! block.
+//! guard. Then each round takes a batch from the sequencer, lets the engine choose from it, and proposes a
+//! block. `phase.rs` lists the steps.
 //!
 //! Blocks are serial. Block h is committed first, then executed and signed concurrently. Block h+1 is built
-//! on the resulting state root. No block is executed or signed before it is committed (P2, P5). The executor
-//! has no persistent state of its own, so a new one resumes from the store.
+//! on the resulting state root. No block is signed, and no result is stored, before the block is committed (P2,
+//! P5). The executor has no persistent state of its own, so a new one resumes from the store.
 
 pub mod build;
 mod building;
+mod links;
 mod metrics;
 mod pausing;
+mod phase;
+mod proposing;
 mod publish_queue;
 mod signing;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, ResponseFuture,
-    WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, ResponseFuture, WrapFuture,
 };
 use baton_messages::chain::{Block, Signer};
-use baton_messages::command::{ForcedPosition, HeaderSignature};
-use baton_messages::engine::{EngineError, ExecuteBlock, Executed, FilterTxs, GetPosition};
+use baton_messages::command::ForcedPosition;
+use baton_messages::engine::EngineError;
 use baton_messages::executor::ProductionChanged;
-use baton_messages::forced::{AwaitForced, NextForced};
-use baton_messages::mutation::{Mutation, planted};
-use baton_messages::p2p::{PublishBlock, PublishTail};
-use baton_messages::raft::{Committed, ProposeBlock, ProposeError, Record, Settle};
-use baton_messages::sequencer::{AwaitTxs, DropTxs, HoldTxs, NextBatch};
-use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignAgain, SignHeader};
-use baton_messages::supervisor::{CheckAgain, IntegrityStop, StopProducing};
+use baton_messages::forced::AwaitForced;
+use baton_messages::raft::{ProposeError, Settle};
+use baton_messages::sequencer::AwaitTxs;
+use baton_messages::supervisor::{CheckAgain, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tracing::{Instrument, Span, debug, info, info_span, trace, warn};
+use tracing::{Instrument, Span, debug, info, info_span, warn};
 
 use crate::da_backlog::PendingSizes;
 use crate::log_throttle::LogThrottle;
 use crate::timer::Timer;
 use crate::world::World;
 use building::BlockBuilder;
+pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
+use phase::Phase;
 use publish_queue::PublishQueue;
+use signing::Signatures;
 
 /// Block production settings.
 #[derive(Clone, Debug)]
@@ -105,70 +106,6 @@ const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
 const MAX_UNSIGNED: usize = 4;
 /// Assumed maximum duration of a hand-off, regardless of the block time.
 const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
-
-/// The executor's outgoing messages.
-#[derive(Clone, Debug)]
-pub struct Links {
-    /// Returns the next batch without removing it from the queue.
-    pub next_batch: Recipient<NextBatch>,
-    /// Replies once the queue has transactions.
-    pub await_txs: Recipient<AwaitTxs>,
-    /// Removes transactions that can never be executed from the queue.
-    pub drop_txs: Recipient<DropTxs>,
-    /// Marks queued transactions that cannot be executed yet.
-    pub hold_txs: Recipient<HoldTxs>,
-    /// Returns the engine's verdict on each transaction of a batch.
-    pub filter: Recipient<FilterTxs>,
-    /// Returns the engine's height and state root.
-    pub position: Recipient<GetPosition>,
-    /// Executes a committed block.
-    pub execute: Recipient<ExecuteBlock>,
-    /// Replies once all earlier proposals are decided.
-    pub settle: Recipient<Settle>,
-    /// Replicates a block.
-    pub propose: Recipient<ProposeBlock>,
-    /// Appends a signature to the log.
-    pub record: Recipient<Record>,
-    /// Advances the guard to the last header that another member signed.
-    pub note_signed: Recipient<NoteSigned>,
-    /// Compares the guard with the chain before anything is signed.
-    pub check_guard: Recipient<CheckGuard>,
-    /// Signs a committed header.
-    pub sign: Recipient<SignHeader>,
-    /// Signs a header again if a crash lost its signature before the signature reached the log. The header
-    /// must be the parent of the header in the guard.
-    pub sign_again: Recipient<SignAgain>,
-    /// Returns the header that the guard holds.
-    pub signer_view: Recipient<GetSignerView>,
-    /// Notifies the supervisor when production pauses or resumes.
-    pub production: Recipient<ProductionChanged>,
-    /// Ends the process when manual intervention is required.
-    pub integrity_stop: Recipient<IntegrityStop>,
-    /// Publishes blocks to peers. `None` if p2p is disabled.
-    pub publish: Option<Publish>,
-    /// Provides forced transactions from DA. `None` if forced inclusion is disabled.
-    pub inbox: Option<Inbox>,
-}
-
-/// Messages to the inbox, which reads forced transactions from DA.
-#[derive(Clone, Debug)]
-pub struct Inbox {
-    /// Returns the next forced transactions.
-    pub next: Recipient<NextForced>,
-    /// Replies once all completed DA epochs have been read.
-    pub read: Recipient<AwaitForced>,
-    /// Interval at which the inbox is polled in lazy mode.
-    pub every: Duration,
-}
-
-/// Messages to the p2p actor.
-#[derive(Clone, Debug)]
-pub struct Publish {
-    /// Publishes a block that is signed and executed.
-    pub block: Recipient<PublishBlock>,
-    /// Republishes the latest blocks, which the previous leader may not have published.
-    pub tail: Recipient<PublishTail>,
-}
 
 /// Reason why a round failed to produce or execute a block.
 #[derive(Debug, thiserror::Error)]
@@ -232,24 +169,8 @@ pub struct Executor {
     /// A proposal with an unknown outcome. It is retried unchanged, never replaced by another block at that
     /// height.
     in_doubt: Option<Proposal>,
-    /// Blocks committed but not signed, oldest first.
-    unsigned: VecDeque<Arc<Block>>,
-    /// Signatures that are not in the log yet, oldest first.
-    unrecorded: VecDeque<HeaderSignature>,
-    /// Highest block that is signed or queued for signing.
-    queued_to: Height,
-    /// Highest block that this executor knows to be committed.
-    committed_to: Height,
-    signing: bool,
-    signing_since: Instant,
-    /// Whether the guard has been compared with the chain under this grant.
-    guard_checked: bool,
-    /// The height in the guard at the time of the guard check. Set only if more than one block was unsigned
-    /// at that time.
-    guarded: Option<Height>,
-    /// Error from the last signing attempt.
-    signing_error: Option<String>,
-    recording: bool,
+    phase: Phase,
+    signatures: Signatures,
     /// The next block's *slot*: the time at which it is due. It advances by the block time, so the schedule
     /// does not drift.
     slot: Instant,
@@ -264,16 +185,10 @@ pub struct Executor {
     /// Whether a block is due, as reported to the supervisor. The value is false during a pause that would
     /// also stop any other leader. The supervisor then attempts no hand-off, which would be useless.
     due: bool,
-    /// Whether the executor is between rounds.
-    between_rounds: bool,
-    /// Fallback timer, set while the next round waits for an event.
-    waiting: Option<Timer>,
     /// Whether an `AwaitForced` request to the inbox is in flight.
     awaits_forced: bool,
     /// Reply channels of pending `StopProducing` requests.
     stopping: Vec<oneshot::Sender<()>>,
-    /// Whether `StopProducing` has been acknowledged. No further round starts after that.
-    closed: bool,
     /// Signed blocks that wait for execution before they are published.
     publish_queue: PublishQueue,
     /// Running count of the blocks and bytes that wait for DA.
@@ -309,16 +224,8 @@ impl Executor {
             failure_log: LogThrottle::default(),
             pause_log: LogThrottle::default(),
             in_doubt: None,
-            unsigned: VecDeque::new(),
-            unrecorded: VecDeque::new(),
-            queued_to: Height(0),
-            committed_to: Height(0),
-            signing: false,
-            signing_since: Instant::now(),
-            guard_checked: false,
-            guarded: None,
-            signing_error: None,
-            recording: false,
+            phase: Phase::Starting,
+            signatures: Signatures::new(),
             slot: Instant::now(),
             round_began: Instant::now(),
             round: Span::none(),
@@ -326,11 +233,8 @@ impl Executor {
             last_block_at: None,
             pause: None,
             due: true,
-            between_rounds: true,
-            waiting: None,
             awaits_forced: false,
             stopping: Vec::new(),
-            closed: false,
             publish_queue: PublishQueue::default(),
             pile: PendingSizes::default(),
         }
@@ -379,7 +283,7 @@ impl Executor {
     /// If a stop was requested, closes the executor instead. Closing is deferred while a proposal has an
     /// unknown outcome.
     fn schedule_round(&mut self, pause: Duration, ctx: &mut Context<Self>) {
-        self.between_rounds = true;
+        self.phase.enter(Phase::Scheduled);
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
@@ -395,37 +299,32 @@ impl Executor {
     /// Ends a round that could not proceed. The next round starts when `check_again` is called, or when
     /// `longest` has elapsed.
     fn wait(&mut self, longest: Duration, ctx: &mut Context<Self>) {
-        self.between_rounds = true;
         if !self.stopping.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
-        let timer = Timer::start(ctx, longest, |this: &mut Self, ctx| {
-            this.waiting = None;
-            this.begin_round(ctx);
-        });
-        self.waiting = Some(timer);
+        self.phase.enter(Phase::Waiting(Timer::start(ctx, longest, Self::begin_round)));
     }
 
     /// Starts the next round if it is waiting for an event.
     fn check_again(&mut self, ctx: &mut Context<Self>) {
-        if let Some(timer) = self.waiting.take() {
+        if let Some(timer) = self.phase.end_waiting() {
             timer.cancel(ctx);
             self.begin_round(ctx);
         }
     }
 
     fn close(&mut self) {
-        self.closed = true;
+        self.phase = Phase::Closed;
         for stopped in self.stopping.drain(..) {
             let _ = stopped.send(());
         }
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
-        if self.closed {
+        if self.phase.is_closed() {
             return;
         }
-        self.between_rounds = false;
+        self.phase.enter(Phase::Building);
         self.round_began = Instant::now();
         if let Some(reason) = self.reader.pause() {
             return self.begin_paused_round(&reason, ctx);
@@ -470,9 +369,12 @@ impl Executor {
     /// Returns the reason why no block can be built now, and whether a different leader might be able to
     /// build one.
     fn reason_to_wait(&mut self) -> Option<(String, bool)> {
-        if self.unsigned.len() > MAX_UNSIGNED {
-            let reason = self.signing_error.as_deref().unwrap_or("the signer is slow");
-            return Some((format!("{} blocks are not signed: {reason}", self.unsigned.len()), true));
+        if self.signatures.unsigned.len() > MAX_UNSIGNED {
+            let reason = self.signatures.error.as_deref().unwrap_or("the signer is slow");
+            return Some((
+                format!("{} blocks are not signed: {reason}", self.signatures.unsigned.len()),
+                true,
+            ));
         }
         let tip = self.reader.tip().height;
         let backlog = tip.0.saturating_sub(self.reader.da_progress().included.0);
@@ -574,119 +476,6 @@ impl Executor {
         }));
     }
 
-    fn begin_proposal(&mut self, proposal: Proposal, ctx: &mut Context<Self>) {
-        let Proposal { block, forced } = &proposal;
-        self.forget_recorded();
-        if planted(Mutation::ExecuteBeforeCommit) {
-            self.links.execute.do_send(ExecuteBlock { block: block.clone() });
-        }
-        if planted(Mutation::SignBeforeCommit) {
-            self.links.sign.do_send(SignHeader { grant: self.grant, block: block.clone() });
-        }
-        fail::fail_point!("executor.before_propose");
-        let propose = ProposeBlock {
-            grant: self.grant,
-            block: block.clone(),
-            tail: self.unrecorded.front().cloned(),
-            forced: *forced,
-        };
-        let began = Instant::now();
-        let proposed = self.links.propose.send(propose).timeout(self.config.reply_within).into_actor(self);
-        ctx.spawn(proposed.map(move |reply, this, ctx| {
-            this.metrics.commit.observe(began.elapsed().as_secs_f64());
-            this.end_proposal(&proposal, reply, ctx);
-        }));
-    }
-
-    fn end_proposal(
-        &mut self,
-        proposal: &Proposal,
-        reply: Result<Result<Committed, ProposeError>, MailboxError>,
-        ctx: &mut Context<Self>,
-    ) {
-        let _in_round = self.round.clone().entered();
-        let failure = match reply {
-            Ok(Ok(_)) => return self.committed(&proposal.block, ctx),
-            // This attempt appended nothing to the log. If an earlier attempt had an unknown outcome, that
-            // outcome is still unknown, so `in_doubt` stays unchanged.
-            Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::NoQuorum))) => {
-                Error::Propose(error)
-            }
-            // Too many members are low on disk space. Report the block as not due, because a hand-off would
-            // not help: another leader would have the same problem. Existing blocks are still posted to DA.
-            Ok(Err(error @ ProposeError::NoRoom(_))) => {
-                self.pause(Some(error.to_string()), false);
-                return self.schedule_round(self.config.retry_after, ctx);
-            }
-            // The log has decided this height, so the next round starts from the new tip.
-            Ok(Err(error @ ProposeError::Refused { .. })) => {
-                self.in_doubt = None;
-                self.executed = None;
-                Error::Propose(error)
-            }
-            Ok(Err(error @ (ProposeError::Unknown(_) | ProposeError::Stopped(_)))) => {
-                self.mark_in_doubt(proposal);
-                Error::Propose(error)
-            }
-            Err(source) => {
-                self.mark_in_doubt(proposal);
-                Error::NoReply { callee: "raft", source }
-            }
-        };
-        self.end_in_failure(&failure, ctx);
-    }
-
-    /// Records that a proposal's outcome is unknown. The block may still be committed, so only the same block
-    /// may be proposed again at this height (A6).
-    fn mark_in_doubt(&mut self, proposal: &Proposal) {
-        self.metrics.unknown.inc();
-        self.in_doubt = (!planted(Mutation::RetryWithSibling)).then(|| proposal.clone());
-    }
-
-    /// Starts signing and executing a block, which is allowed only once it is committed (P2, P5).
-    fn committed(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
-        self.in_doubt = None;
-        self.last_block_at = Some(self.round_began);
-        self.count(block);
-        self.committed_to = block.height();
-        fail::fail_point!("executor.after_commit_before_execute");
-        self.begin_recording(ctx);
-        let began = Instant::now();
-        let execute = ExecuteBlock { block: block.clone() };
-        let executed = self.links.execute.send(execute).timeout(self.config.reply_within).into_actor(self);
-        ctx.spawn(executed.map(move |reply, this, ctx| {
-            this.metrics.execution.observe(began.elapsed().as_secs_f64());
-            this.end_execution(reply, ctx);
-        }));
-    }
-
-    fn end_execution(
-        &mut self,
-        reply: Result<Result<Executed, EngineError>, MailboxError>,
-        ctx: &mut Context<Self>,
-    ) {
-        let _in_round = self.round.clone().entered();
-        match reply {
-            Ok(Ok(executed)) => {
-                fail::fail_point!("executor.after_execute");
-                // The engine actor already logs each block. Log the block here too, because only this event
-                // is linked to the tracing span in `failover`.
-                trace!(height = executed.height.0, root = %executed.root, "produced a block");
-                let ready = self.publish_queue.executed(executed.height);
-                self.begin_publishing(ready, ctx);
-                self.executed = Some((executed.height, executed.root));
-                self.metrics.took("block_production", self.round_began);
-                if self.reader.pause().is_none() {
-                    self.pause(None, true);
-                }
-                self.end_round(ctx);
-            }
-            // The block remains committed. The next round waits until the engine has executed it.
-            Ok(Err(error)) => self.end_in_failure(&Error::Engine(error), ctx),
-            Err(source) => self.end_in_failure(&Error::NoReply { callee: "engine", source }, ctx),
-        }
-    }
-
     /// Schedules the next round for the next slot.
     fn end_round(&mut self, ctx: &mut Context<Self>) {
         let now = Instant::now();
@@ -725,20 +514,9 @@ impl Executor {
         }
     }
 
-    fn count(&mut self, block: &Block) {
-        let gauge = |value: usize| i64::try_from(value).unwrap_or(i64::MAX);
-        self.failure_log.is_over();
-        self.metrics.blocks.inc();
-        self.metrics.txs.inc_by(gauge(block.txs().len()));
-        self.metrics.txs_per_block.observe(block.txs().len() as f64);
-        self.metrics.last_txs.set(gauge(block.txs().len()));
-        self.metrics.last_bytes.set(gauge(block.tx_bytes()));
-        self.metrics.last_height.set(i64::try_from(block.height().0).unwrap_or(i64::MAX));
-    }
-
     /// Waits in lazy mode until transactions arrive, the lazy interval ends, or the inbox must be polled.
     fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
-        self.between_rounds = true;
+        self.phase.enter(Phase::Scheduled);
         if !self.stopping.is_empty() {
             return self.close();
         }
@@ -800,9 +578,9 @@ impl Handler<StopProducing> for Executor {
         self.stopping.push(stopped);
         let until_next = self.slot.saturating_duration_since(Instant::now());
         let enough = (self.config.block_time / 2).min(HAND_OFF_ALLOWANCE);
-        let waits = self.waiting.is_some() && self.awaits_signature().is_none();
+        let waits = matches!(self.phase, Phase::Waiting(_)) && self.awaits_signature().is_none();
         let early = until_next >= enough || waits || self.pause.is_some() || !self.due;
-        if self.closed || (self.between_rounds && self.in_doubt.is_none() && early) {
+        if self.phase.is_closed() || (self.phase.is_between_rounds() && self.in_doubt.is_none() && early) {
             self.close();
         }
         Box::pin(async move {

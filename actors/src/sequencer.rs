@@ -25,7 +25,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, SpawnHandle, WrapFuture};
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::sequencer::Receipt;
+use baton_messages::sequencer::{QueueChanged, Receipt};
 use baton_messages::types::{Hash, Height, Place};
 use baton_storage::backend::StoreError;
 use baton_storage::{QueueStore, Reader};
@@ -104,6 +104,8 @@ impl Default for Config {
 pub struct Links {
     /// Forwards transactions to the leader through Raft. `None` on a standalone node.
     pub forward: Option<Recipient<ForwardTxs>>,
+    /// The app's pool, which is notified of every change of the queue. `None` if the app has none.
+    pub pool: Option<Recipient<QueueChanged>>,
 }
 
 pub struct Sequencer {
@@ -231,6 +233,7 @@ impl Sequencer {
         self.scanned_on_disk = checked.unwrap_or_default();
         self.window = Window::new(self.config.replay_window, window::MAX_TXS);
         self.queue = queue;
+        self.notify_pool(|| QueueChanged::Loaded(self.queue.all()));
         self.forwarder.start_over();
         self.generation = Some(generation);
         info!(
@@ -240,6 +243,16 @@ impl Sequencer {
             "loaded the queue"
         );
         Ok(true)
+    }
+
+    /// Notifies the app's pool, if there is one.
+    ///
+    /// `do_send` keeps the order and ignores the mailbox limit. The backlog is still bounded, because every new
+    /// transaction passes through the pool, and a block causes at most two notifications.
+    fn notify_pool(&self, change: impl FnOnce() -> QueueChanged) {
+        if let Some(pool) = &self.links.pool {
+            pool.do_send(change());
+        }
     }
 
     /// Returns the height of the last block before the replay window, assuming that the window has its full
@@ -293,6 +306,12 @@ impl Sequencer {
                     self.waiters.committed(hash, Place { height, index, header_hash });
                 }
             }
+            if !done.is_empty() {
+                self.notify_pool(|| QueueChanged::Scanned {
+                    height: block.height(),
+                    committed: hashes.clone(),
+                });
+            }
             if self.window.push(&block, hashes) {
                 self.store.note_window(self.window_begins(), &block);
             }
@@ -322,8 +341,12 @@ impl Sequencer {
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
-        let loaded_generation = self.generation;
-        match self.catch_up() {
+        let (loaded_generation, scanned) = (self.generation, self.scanned);
+        let caught_up = self.catch_up();
+        if (self.generation, self.scanned) != (loaded_generation, scanned) {
+            self.notify_pool(|| QueueChanged::Scanned { height: self.scanned, committed: Vec::new() });
+        }
+        match caught_up {
             Ok(more) => {
                 if self.generation != loaded_generation {
                     // The reloaded queue may contain transactions that the leader has never received.
@@ -371,8 +394,13 @@ impl Sequencer {
         self.metrics.window_blocks.set(gauge(self.window.blocks()));
     }
 
-    /// Removes transactions that the engine has permanently rejected.
+    /// Removes transactions that no block will contain.
     fn drop_txs<'a>(&mut self, refused: impl Iterator<Item = (Hash, &'a str)>) {
+        let refused: Vec<(Hash, &str)> = refused.collect();
+        if !refused.is_empty() {
+            let owned = refused.iter().map(|(hash, reason)| (*hash, (*reason).to_owned()));
+            self.notify_pool(|| QueueChanged::Dropped(owned.collect()));
+        }
         let mut orders = Vec::new();
         for (hash, reason) in refused {
             orders.extend(self.queue.remove(&hash));
@@ -382,6 +410,15 @@ impl Sequencer {
         }
         self.store.remove(&orders);
         self.gauge();
+    }
+
+    /// Logs one line for a batch of dropped transactions, because clients can cause any number of them. With a
+    /// pool, replacement and eviction make drops routine.
+    fn log_drop(&self, txs: usize, first: &Hash, reason: &str) {
+        match self.links.pool {
+            Some(_) => debug!(txs, %first, reason, "dropping transactions"),
+            None => warn!(txs, %first, reason, "the engine rejected transactions: dropping them"),
+        }
     }
 
     /// Forwards the next batch to the leader if one is due.
@@ -452,8 +489,8 @@ impl Sequencer {
                     let count =
                         if batch.repeated { &self.metrics.sent_again } else { &self.metrics.forwarded };
                     count.inc_by(receipts.len() as u64);
-                    for (hash, reason) in &refused {
-                        warn!(%hash, reason, "the leader's engine rejected a transaction: dropping it");
+                    if let Some((first, reason)) = refused.first() {
+                        self.log_drop(refused.len(), first, reason);
                     }
                     self.drop_txs(refused.into_iter());
                 }

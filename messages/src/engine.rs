@@ -6,6 +6,7 @@
 //! height is idempotent.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
@@ -55,6 +56,9 @@ pub enum FilterStatus {
 }
 
 /// Classify transactions for the next block (P10). The reply has one status per transaction, in order.
+///
+/// Full nodes derive from the statuses of forced transactions which of them the chain owes. These statuses must
+/// therefore be the same on every node and in every version.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<FilterStatus>, EngineError>")]
 pub struct FilterTxs {
@@ -63,6 +67,30 @@ pub struct FilterTxs {
     pub max_bytes: usize,
     /// The number of forced transactions (posted directly to DA) at the start of `txs`.
     pub forced: usize,
+}
+
+/// Choose the transactions of the next block. The engine may execute them in memory to do so.
+///
+/// Sent by the executor. The engine stores and shows nothing of the result unless `ExecuteBlock` follows with the
+/// same transactions and time (P5). A later request discards the result.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<Built, EngineError>")]
+pub struct BuildBlock {
+    /// The candidates: forced transactions, then queued ones in order of priority.
+    pub candidates: FilterTxs,
+    /// The block's timestamp.
+    pub time: Timestamp,
+    /// The time after which the engine executes no further candidate.
+    pub budget: Duration,
+}
+
+/// The engine's choice for the next block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Built {
+    /// One status per candidate, in order.
+    pub statuses: Vec<FilterStatus>,
+    /// Whether the engine has executed its choice. If so, the block must have the requested timestamp.
+    pub is_executed: bool,
 }
 
 /// The result of executing a transaction.

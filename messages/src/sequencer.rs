@@ -104,8 +104,8 @@ pub enum Receipt {
     Queued(Hash),
     /// The transaction is already in a block within the replay window.
     InChain(Hash, Place),
-    /// The leader's engine rejected the transaction permanently, for the given reason. The leader returns
-    /// this receipt when a member forwards the transaction again.
+    /// The transaction is not queued, for the given reason: the app's pool refused it, or a member forwarded
+    /// it again after the leader's engine had rejected it permanently.
     Dropped(Hash, String),
 }
 
@@ -157,8 +157,8 @@ pub enum SubmitError {
 /// Held transactions may fill only a part of each batch, and they take turns in that part. They therefore do
 /// not block the rest of the queue.
 ///
-/// A held transaction is never evicted, because the node has already accepted it. An engine that holds
-/// transactions therefore needs an intake that limits their number.
+/// The sequencer never evicts a held transaction. An engine that holds transactions therefore needs an intake
+/// or a pool that limits their number.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldTxs(pub Vec<Hash>);
@@ -183,13 +183,33 @@ pub struct Batch {
     pub current: bool,
 }
 
-/// Drop transactions that the engine rejected permanently. Sent by the executor after `FilterTxs`.
+/// Remove transactions from the queue. Sent by the executor for those that the engine rejected permanently, and
+/// by the app's pool for those that it replaces, expires or evicts.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct DropTxs {
     pub hashes: Vec<Hash>,
-    /// The engine's reason.
+    /// The reason, which waiting clients receive.
     pub reason: String,
+}
+
+/// The queue has changed. Sent by the sequencer to the app's pool, in the order of the changes.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub enum QueueChanged {
+    /// The queue was read from disk, at startup or after the store was reopened. It holds exactly these
+    /// transactions, in arrival order.
+    Loaded(Vec<Tx>),
+    /// These transactions are now on disk.
+    Added(Vec<(Hash, Tx)>),
+    /// The transactions of all blocks up to `height` have left the queue.
+    Scanned {
+        height: Height,
+        /// The transactions of the block at `height`. May be empty if none of them was queued.
+        committed: Vec<Hash>,
+    },
+    /// These transactions were removed without a block, each for the given reason.
+    Dropped(Vec<(Hash, String)>),
 }
 
 /// Wait until the queue has transactions. Sent by the executor in lazy mode.

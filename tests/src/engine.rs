@@ -11,7 +11,8 @@ use async_trait::async_trait;
 use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
+    BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
+    InitChain, PendingTxs,
 };
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::memory::{Disk, Keep};
@@ -205,6 +206,18 @@ impl FakeEngine {
         }
     }
 
+    fn scripted_statuses(&self, txs: &[Tx], mut statuses: Vec<FilterStatus>) -> Vec<FilterStatus> {
+        let limit = if self.script.state().picky { PICKY_TXS } else { usize::MAX };
+        for (index, (status, tx)) in statuses.iter_mut().zip(txs).enumerate() {
+            if tx.0.starts_with(REJECTED.as_bytes()) {
+                *status = FilterStatus::Remove;
+            } else if index >= limit && *status == FilterStatus::Ok {
+                *status = FilterStatus::Postpone;
+            }
+        }
+        statuses
+    }
+
     fn root(&self, height: Height, root: StateRoot) -> StateRoot {
         match self.script.state().other_root_from {
             Some(from) if height >= from => StateRoot(Hash::of(&root.0).to_bytes()),
@@ -229,18 +242,20 @@ impl Execution for FakeEngine {
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         self.apply_script("filter_txs").await?;
-        let rejected: Vec<bool> =
-            request.txs.iter().map(|tx| tx.0.starts_with(REJECTED.as_bytes())).collect();
-        let mut statuses = self.inner.filter_txs(request).await?;
-        let limit = if self.script.state().picky { PICKY_TXS } else { usize::MAX };
-        for (index, (status, is_rejected)) in statuses.iter_mut().zip(rejected).enumerate() {
-            if is_rejected {
-                *status = FilterStatus::Remove;
-            } else if index >= limit && *status == FilterStatus::Ok {
-                *status = FilterStatus::Postpone;
-            }
-        }
-        Ok(statuses)
+        let txs = request.txs.clone();
+        let statuses = self.inner.filter_txs(request).await?;
+        Ok(self.scripted_statuses(&txs, statuses))
+    }
+
+    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
+        self.apply_script("filter_txs").await?;
+        let txs = request.candidates.txs.clone();
+        let built = self.inner.build_block(request).await?;
+        Ok(Built { statuses: self.scripted_statuses(&txs, built.statuses), ..built })
+    }
+
+    async fn finish_build(&mut self) {
+        self.inner.finish_build().await;
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {

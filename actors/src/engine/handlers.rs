@@ -2,8 +2,8 @@
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::engine::{
-    EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo, GetPosition,
-    InitChain, PendingTxs, Prune, Rollback, SetFinal,
+    BuildBlock, Built, EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo,
+    GetPosition, InitChain, PendingTxs, Prune, Rollback, SetFinal,
 };
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
@@ -50,16 +50,51 @@ impl Handler<FilterTxs> for Engine {
     fn handle(&mut self, message: FilterTxs, ctx: &mut Self::Context) -> Self::Result {
         let call = |mut engine: Box<dyn Execution>| async move {
             let tx_count = message.txs.len();
-            let answer = match engine.filter_txs(message).await {
-                Ok(statuses) if statuses.len() != tx_count => Err(EngineError::Unavailable(format!(
-                    "the engine classified {} of {tx_count} transactions",
-                    statuses.len()
-                ))),
-                answer => answer,
-            };
-            (engine, answer)
+            let answer = engine.filter_txs(message).await;
+            (engine, answer.and_then(|statuses| check_count(&statuses, tx_count).map(|()| statuses)))
         };
         self.queue_call(ctx, "filter_txs", no_lookup, call, unchanged)
+    }
+}
+
+impl Handler<BuildBlock> for Engine {
+    type Result = ResponseFuture<Answer<Built>>;
+
+    fn handle(&mut self, message: BuildBlock, ctx: &mut Self::Context) -> Self::Result {
+        let call = |mut engine: Box<dyn Execution>| async move {
+            let tx_count = message.candidates.txs.len();
+            let answer = engine.build_block(message).await;
+            (engine, answer.and_then(|built| check_count(&built.statuses, tx_count).map(|()| built)))
+        };
+        let end = |this: &mut Self, ctx: &mut Context<Self>, answer: &Answer<Built>| {
+            if answer.as_ref().is_ok_and(|built| built.is_executed) {
+                this.begin_finishing_build(ctx);
+            }
+        };
+        self.queue_call(ctx, "build_block", no_lookup, call, end)
+    }
+}
+
+impl Engine {
+    fn begin_finishing_build(&mut self, ctx: &mut Context<Self>) {
+        let call = |mut engine: Box<dyn Execution>| async move {
+            // The call blocks this thread, so let the reply to `BuildBlock` leave first.
+            tokio::task::yield_now().await;
+            engine.finish_build().await;
+            (engine, Ok(()))
+        };
+        // The call is queued at once, and runs although its result is not awaited.
+        drop(self.queue_call(ctx, "finish_build", no_lookup, call, unchanged));
+    }
+}
+
+/// Checks that the engine returned one status per transaction.
+fn check_count(statuses: &[FilterStatus], tx_count: usize) -> Answer<()> {
+    match statuses.len() {
+        count if count == tx_count => Ok(()),
+        count => {
+            Err(EngineError::Unavailable(format!("the engine classified {count} of {tx_count} transactions")))
+        }
     }
 }
 

@@ -1,12 +1,14 @@
 //! Builds the next block from the inbox's and the sequencer's transactions, filtered by the engine.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use baton_messages::chain::Block;
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
-use baton_messages::engine::{EnginePosition, FilterTxs, GetPosition};
+use baton_messages::engine::{BuildBlock, Built, EnginePosition, FilterTxs, GetPosition};
 use baton_messages::forced::{Forced, NextForced};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
-use baton_messages::types::{Height, StateRoot, Tx};
+use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use baton_storage::Reader;
 use bytes::Bytes;
@@ -15,6 +17,10 @@ use tracing::warn;
 
 use super::{Config, Error, Links, Metrics, Proposal, build};
 use crate::world::World;
+
+/// Bounds of the time that the engine may spend on executing candidates.
+const MIN_BUILD_BUDGET: Duration = Duration::from_millis(10);
+const MAX_BUILD_BUDGET: Duration = Duration::from_secs(1);
 
 /// The inputs for building one block, copied so that the future does not borrow the executor.
 pub(super) struct BlockBuilder {
@@ -41,21 +47,40 @@ impl BlockBuilder {
         };
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
-        let Batch { txs, forced, advances_forced } = self.batch(height).await?;
+        let Batch { txs, forced, advances_forced, time } = self.batch(height, parent.as_deref()).await?;
         if txs.is_empty() && !self.may_be_empty && !advances_forced {
             return Ok(None);
         }
         let genesis = self.reader.genesis();
-        let now = match &parent {
+        let now = time.unwrap_or_else(|| self.time_after(parent.as_deref()));
+        let began = Instant::now();
+        let block = build::next_block(genesis, parent.as_deref(), &root, &self.proposer, now, txs);
+        self.metrics.took("block_encode", began);
+        Ok(Some(Proposal { block: Arc::new(block), forced }))
+    }
+
+    /// Returns the timestamp of a block that is built now.
+    fn time_after(&self, parent: Option<&Block>) -> Timestamp {
+        let now = match parent {
             Some(parent) if self.config.rising_seconds => {
                 self.world.now().max(build::next_second(parent.header().time))
             }
             Some(_) | None => self.world.now(),
         };
-        let began = Instant::now();
-        let block = build::next_block(genesis, parent.as_deref(), &root, &self.proposer, now, txs);
-        self.metrics.took("block_encode", began);
-        Ok(Some(Proposal { block: Arc::new(block), forced }))
+        build::time_after(self.reader.genesis(), parent, now)
+    }
+
+    /// Lets the engine choose among the candidates. It gets half a block time; the other half is for the commit
+    /// and the state root.
+    async fn choose(&self, candidates: FilterTxs, time: Timestamp) -> Result<Built, Error> {
+        let no_reply = |source| Error::NoReply { callee: "engine", source };
+        let Some(build) = &self.links.build else {
+            let statuses = self.links.filter.send(candidates).timeout(self.config.reply_within);
+            return Ok(Built { statuses: statuses.await.map_err(no_reply)??, is_executed: false });
+        };
+        let budget = (self.config.block_time / 2).clamp(MIN_BUILD_BUDGET, MAX_BUILD_BUDGET);
+        let built = build.send(BuildBlock { candidates, time, budget }).timeout(self.config.reply_within);
+        Ok(built.await.map_err(no_reply)??)
     }
 
     async fn root_before(&self, height: Height) -> Result<StateRoot, Error> {
@@ -74,7 +99,7 @@ impl BlockBuilder {
     }
 
     /// Selects the block's transactions: first forced ones, then queued ones.
-    async fn batch(&self, height: Height) -> Result<Batch, Error> {
+    async fn batch(&self, height: Height, parent: Option<&Block>) -> Result<Batch, Error> {
         let began = Instant::now();
         let forced = self.forced().await?;
         let reply_within = self.config.reply_within;
@@ -97,12 +122,12 @@ impl BlockBuilder {
         let txs = build::batch(&forced, queued);
         self.metrics.took("block_choose", began);
         if txs.is_empty() {
-            return Ok(Batch { txs, forced: forced.end, advances_forced: false });
+            return Ok(Batch { txs, forced: forced.end, advances_forced: false, time: None });
         }
         let began = Instant::now();
-        let filter = FilterTxs { txs: txs.clone(), max_bytes, forced: forced.txs.len() };
-        let statuses = self.links.filter.send(filter).timeout(reply_within).await;
-        let statuses = statuses.map_err(|source| Error::NoReply { callee: "engine", source })??;
+        let candidates = FilterTxs { txs: txs.clone(), max_bytes, forced: forced.txs.len() };
+        let time = self.time_after(parent);
+        let Built { statuses, is_executed } = self.choose(candidates, time).await?;
         let filtered = build::filtered(txs, &statuses, forced.txs.len());
         if filtered.forced_out > 0 {
             warn!(txs = filtered.forced_out, "the engine rejected forced transactions: dropping them");
@@ -118,7 +143,12 @@ impl BlockBuilder {
         }
         self.metrics.took("block_filter", began);
         let advances_forced = filtered.forced_out > 0;
-        Ok(Batch { txs: filtered.take, forced: forced.after(filtered.forced), advances_forced })
+        Ok(Batch {
+            txs: filtered.take,
+            forced: forced.after(filtered.forced),
+            advances_forced,
+            time: is_executed.then_some(time),
+        })
     }
 
     async fn next_queued(&self, height: Height, max_bytes: usize) -> Result<QueuedBatch, Error> {
@@ -157,4 +187,6 @@ struct Batch {
     /// If so, a block is produced even if it is empty. Only a block can move the position past the rejected
     /// transactions. The position must move, because later forced transactions have an inclusion deadline.
     advances_forced: bool,
+    /// The timestamp with which the engine has executed the transactions, if it has.
+    time: Option<Timestamp>,
 }

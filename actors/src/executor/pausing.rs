@@ -14,7 +14,7 @@ use baton_messages::chain::Block;
 use baton_messages::raft::Settle;
 use tracing::{debug, warn};
 
-use super::Executor;
+use super::{Executor, Phase};
 
 impl Executor {
     /// Runs a round without building a block.
@@ -23,6 +23,7 @@ impl Executor {
     pub(super) fn begin_paused_round(&mut self, reason: &str, ctx: &mut Context<Self>) {
         self.pause(Some(format!("operator: paused: {reason}")), false);
         let Some(proposal) = self.in_doubt.clone() else { return self.wait(self.config.retry_after, ctx) };
+        self.phase.enter(Phase::Proposing);
         let settled = self.links.settle.send(Settle).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(settled.map(move |reply, this, ctx| match reply {
             Ok(()) => this.end_doubt(&proposal.block, ctx),

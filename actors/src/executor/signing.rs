@@ -3,6 +3,7 @@
 //! The executor checks the guard before its first block. It then signs committed blocks in order, records
 //! each signature in the log, and publishes the signed blocks.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +15,60 @@ use baton_messages::p2p::{NotPublished, PublishBlock, PublishTail};
 use baton_messages::raft::Record;
 use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignAgain, SignError, SignHeader};
 use baton_messages::supervisor::IntegrityStop;
+use baton_messages::types::Height;
 use baton_storage::backend::StoreError;
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
 
 use super::{Executor, MAX_SIGNATURE_WAIT};
+
+/// The state of the signing pipeline.
+pub(super) struct Signatures {
+    /// Blocks committed but not signed, oldest first.
+    pub(super) unsigned: VecDeque<Arc<Block>>,
+    /// Signatures that are not in the log yet, oldest first.
+    pub(super) unrecorded: VecDeque<HeaderSignature>,
+    /// Highest block that is signed or queued for signing.
+    queued_to: Height,
+    /// Highest block that this executor knows to be committed.
+    pub(super) committed_to: Height,
+    signer: SignerState,
+    /// Start of the last signing attempt.
+    since: Instant,
+    /// The height in the guard at the time of the guard check. Set only if more than one block was unsigned
+    /// at that time.
+    guarded: Option<Height>,
+    /// Error from the last signing attempt.
+    pub(super) error: Option<String>,
+    /// Whether a signature is being appended to the log.
+    recording: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SignerState {
+    /// The guard has not been compared with the chain under this grant.
+    Unchecked,
+    Idle,
+    /// A request is in flight, or a failed one waits for its retry.
+    Busy,
+}
+
+impl Signatures {
+    pub(super) fn new() -> Self {
+        Self {
+            unsigned: VecDeque::new(),
+            unrecorded: VecDeque::new(),
+            queued_to: Height(0),
+            committed_to: Height(0),
+            signer: SignerState::Unchecked,
+            since: Instant::now(),
+            guarded: None,
+            error: None,
+            recording: false,
+        }
+    }
+}
 
 impl Executor {
     /// Compares the guard with the chain, which is fully applied at this point (P2).
@@ -43,7 +92,7 @@ impl Executor {
         // A block proposed under an earlier grant may have been committed after this grant was issued. That
         // block must not be published before this node has executed it (P10), so fetch the engine's height.
         let position = self.links.position.send(GetPosition).timeout(within);
-        let view = (self.unsigned.len() > 1).then(|| self.links.signer_view.clone());
+        let view = (self.signatures.unsigned.len() > 1).then(|| self.links.signer_view.clone());
         let checking = async move {
             if let Some(note) = note {
                 // The signer may refuse `NoteSigned`. End the check here only if the error requires manual
@@ -65,8 +114,8 @@ impl Executor {
         ctx.spawn(checking.into_actor(self).map(|reply, this, ctx| match reply {
             Ok(Ok((Err(error), _))) => this.end_in_failed_check(&error.to_string(), ctx),
             Ok(Ok((Ok(position), guarded))) => {
-                this.guard_checked = true;
-                this.guarded = guarded.map(|(height, _)| height);
+                this.signatures.signer = SignerState::Idle;
+                this.signatures.guarded = guarded.map(|(height, _)| height);
                 this.publish_queue.executed(position.height);
                 this.begin_publishing_tail(ctx);
                 this.begin_signing(ctx);
@@ -90,11 +139,11 @@ impl Executor {
     /// Queues the unsigned blocks left by earlier leaders for signing, and returns the last header with a
     /// recorded signature.
     fn find_unsigned(&mut self) -> Result<Option<SignedHeader>, StoreError> {
-        self.unsigned.clear();
+        self.signatures.unsigned.clear();
         let tip = self.reader.tip().height;
         // There is nothing to sign below the initial height.
-        self.queued_to = tip.max(self.reader.initial_height().previous());
-        self.committed_to = tip;
+        self.signatures.queued_to = tip.max(self.reader.initial_height().previous());
+        self.signatures.committed_to = tip;
         let mut height = tip;
         while height >= self.reader.initial_height() {
             if let Some(signed) = self.reader.signed_header(height, &self.signer)? {
@@ -102,7 +151,7 @@ impl Executor {
             }
             let Some(block) = self.reader.block(height)? else { break };
             debug!(height = height.0, "not signed yet");
-            self.unsigned.push_front(block);
+            self.signatures.unsigned.push_front(block);
             height = height.previous();
         }
         Ok(None)
@@ -119,27 +168,29 @@ impl Executor {
 
     /// Returns the number of committed blocks whose signature is not in the log.
     fn outstanding(&self) -> usize {
-        self.unsigned.len() + self.unrecorded.len()
+        self.signatures.unsigned.len() + self.signatures.unrecorded.len()
     }
 
     /// Returns how much longer the next proposal should wait so that it can carry a pending signature.
     pub(super) fn awaits_signature(&self) -> Option<Duration> {
-        let is_signing = self.signing || (self.recording && !self.unsigned.is_empty());
-        let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signing_since.elapsed());
+        let is_signing = self.signatures.signer == SignerState::Busy
+            || (self.signatures.recording && !self.signatures.unsigned.is_empty());
+        let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signatures.since.elapsed());
         // `max_unrecorded` limits how many signatures may be missing from the log. Exceeding the limit would
         // delay the signature of the proposed block. Wait for the pending signature only to avoid that delay.
-        let is_needed = self.outstanding() + usize::from(self.unrecorded.is_empty()) > self.max_unrecorded();
-        (is_signing && is_needed && self.signing_error.is_none() && !left.is_zero()).then_some(left)
+        let is_needed =
+            self.outstanding() + usize::from(self.signatures.unrecorded.is_empty()) > self.max_unrecorded();
+        (is_signing && is_needed && self.signatures.error.is_none() && !left.is_zero()).then_some(left)
     }
 
     /// Queues all committed blocks for signing without gaps, including blocks that another executor proposed.
     ///
     /// If a block cannot be read, the executor's periodic timer causes a retry.
     fn queue_for_signing(&mut self) {
-        while self.queued_to < self.committed_to {
-            let height = self.queued_to.next();
+        while self.signatures.queued_to < self.signatures.committed_to {
+            let height = self.signatures.queued_to.next();
             match self.reader.block(height) {
-                Ok(Some(block)) => self.unsigned.push_back(block),
+                Ok(Some(block)) => self.signatures.unsigned.push_back(block),
                 Ok(None) => {
                     return warn!(
                         height = height.0,
@@ -148,18 +199,20 @@ impl Executor {
                 }
                 Err(error) => return warn!(%error, height = height.0, "not signed yet"),
             }
-            self.queued_to = height;
+            self.signatures.queued_to = height;
         }
     }
 
     fn begin_signing(&mut self, ctx: &mut Context<Self>) {
-        if !self.guard_checked || self.signing || self.unrecorded.len() >= self.max_unrecorded() {
+        if self.signatures.signer != SignerState::Idle
+            || self.signatures.unrecorded.len() >= self.max_unrecorded()
+        {
             return;
         }
-        let Some(block) = self.unsigned.front().cloned() else { return };
-        self.signing = true;
+        let Some(block) = self.signatures.unsigned.front().cloned() else { return };
+        self.signatures.signer = SignerState::Busy;
         let started = Instant::now();
-        self.signing_since = started;
+        self.signatures.since = started;
         ctx.spawn(self.signature(&block).into_actor(self).map(move |reply, this, ctx| {
             this.metrics.signing.observe(started.elapsed().as_secs_f64());
             this.end_signing(block, reply, ctx);
@@ -175,7 +228,12 @@ impl Executor {
         &self,
         block: &Arc<Block>,
     ) -> impl Future<Output = Result<Result<Bytes, SignError>, MailboxError>> + use<> {
-        let guarded = self.unsigned.get(1).filter(|child| Some(child.height()) == self.guarded).cloned();
+        let guarded = self
+            .signatures
+            .unsigned
+            .get(1)
+            .filter(|child| Some(child.height()) == self.signatures.guarded)
+            .cloned();
         let (first, within) = (guarded.as_ref().unwrap_or(block).clone(), self.config.reply_within);
         let signed = self.links.sign.send(SignHeader { grant: self.grant, block: first }).timeout(within);
         let again = guarded.map(|child| (child, self.signer.clone(), self.links.sign_again.clone()));
@@ -198,16 +256,16 @@ impl Executor {
         reply: Result<Result<Bytes, SignError>, MailboxError>,
         ctx: &mut Context<Self>,
     ) {
-        self.signing = false;
+        self.signatures.signer = SignerState::Idle;
         match reply {
             Ok(Ok(signature)) => {
                 debug!(height = block.height().0, "signed");
-                self.unsigned.pop_front();
-                self.signing_error = None;
+                self.signatures.unsigned.pop_front();
+                self.signatures.error = None;
                 let (height, hash) = (block.height(), block.hash());
                 let ready = self.publish_queue.signed(block, signature.clone());
                 self.begin_publishing(ready, ctx);
-                self.unrecorded.push_back(HeaderSignature { height, hash, signature });
+                self.signatures.unrecorded.push_back(HeaderSignature { height, hash, signature });
                 self.begin_recording(ctx);
                 self.check_again(ctx);
             }
@@ -216,8 +274,8 @@ impl Executor {
                 if matches!(self.reader.signature(block.height()), Ok(Some(_))) =>
             {
                 debug!(%error, height = block.height().0, "signed by another leader");
-                self.unsigned.pop_front();
-                self.signing_error = None;
+                self.signatures.unsigned.pop_front();
+                self.signatures.error = None;
                 self.begin_signing(ctx);
                 self.check_again(ctx);
             }
@@ -249,13 +307,13 @@ impl Executor {
         ctx.spawn(published.map(|reply, _, _| end_publishing(reply)));
     }
 
-    /// Schedules a retry after a signing failure. `signing` stays set to block other attempts until then.
+    /// Schedules a retry after a signing failure. The signer counts as busy until then.
     fn end_unsigned(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
         warn!(reason, height = block.height().0, "not signed");
-        self.signing_error = Some(reason.to_owned());
-        self.signing = true;
+        self.signatures.error = Some(reason.to_owned());
+        self.signatures.signer = SignerState::Busy;
         ctx.run_later(self.config.retry_after, |this, ctx| {
-            this.signing = false;
+            this.signatures.signer = SignerState::Idle;
             this.begin_signing(ctx);
         });
     }
@@ -265,7 +323,7 @@ impl Executor {
     /// Normally the next proposal carries that signature. The signature gets its own log entry if the chain
     /// is idle, or if another block cannot be signed until this signature is in the log.
     pub(super) fn begin_recording(&mut self, ctx: &mut Context<Self>) {
-        if self.closed {
+        if self.phase.is_closed() {
             // The executor has stopped for a hand-off. The next leader can take over only once it has the
             // whole log, so any further entry would delay the hand-off.
             return;
@@ -275,15 +333,15 @@ impl Executor {
         self.begin_signing(ctx);
         let idle = self.last_block_at.is_none_or(|at| at.elapsed() >= self.config.record_signature_after);
         let due = idle || self.outstanding() > self.max_unrecorded();
-        if self.recording || !due {
+        if self.signatures.recording || !due {
             return;
         }
-        let Some(signature) = self.unrecorded.front().cloned() else { return };
-        self.recording = true;
+        let Some(signature) = self.signatures.unrecorded.front().cloned() else { return };
+        self.signatures.recording = true;
         let record = Record { grant: self.grant, command: Command::Signature(signature) };
         let recorded = self.links.record.send(record).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(recorded.map(|reply, this, ctx| {
-            this.recording = false;
+            this.signatures.recording = false;
             match reply {
                 Ok(Ok(())) => {
                     this.forget_recorded();
@@ -298,11 +356,11 @@ impl Executor {
 
     /// Drops pending signatures that are now in the log.
     pub(super) fn forget_recorded(&mut self) {
-        while let Some(first) = self.unrecorded.front() {
+        while let Some(first) = self.signatures.unrecorded.front() {
             if !matches!(self.reader.signature(first.height), Ok(Some(_))) {
                 break;
             }
-            self.unrecorded.pop_front();
+            self.signatures.unrecorded.pop_front();
         }
     }
 }

@@ -14,7 +14,7 @@ use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::types::{Role, Tx};
 use tokio::sync::oneshot;
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 
 use super::metrics::Cause;
 use super::{MAX_IDLE, Sequencer, forward};
@@ -59,7 +59,8 @@ impl Handler<ForwardedTxs> for Sequencer {
             self.metrics.take_over_failures.get_or_create(&Cause { cause: forward::cause(&error) }).inc();
             return Box::pin(std::future::ready(Err(error)));
         }
-        if self.refusals.is_empty() {
+        // A pool has just admitted these transactions, so an earlier reason to drop them no longer applies.
+        if self.refusals.is_empty() || self.links.pool.is_some() {
             debug!(%from, txs = txs.len(), "accepted forwarded transactions");
             return self.take_over(txs, ctx);
         }
@@ -203,10 +204,8 @@ impl Handler<DropTxs> for Sequencer {
     type Result = ();
 
     fn handle(&mut self, message: DropTxs, _: &mut Context<Self>) {
-        // Log one line per batch, because clients can submit any number of invalid transactions.
         if let Some(first) = message.hashes.first() {
-            let txs = message.hashes.len();
-            warn!(txs, %first, reason = %message.reason, "the engine rejected transactions: dropping them");
+            self.log_drop(message.hashes.len(), first, &message.reason);
         }
         self.drop_txs(message.hashes.iter().map(|hash| (*hash, message.reason.as_str())));
     }

@@ -8,7 +8,7 @@
 
 use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::sequencer::{PostTxs, Posted, Receipt, SubmitError};
+use baton_messages::sequencer::{PostTxs, Posted, QueueChanged, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Place, Tx};
 use baton_storage::backend::StoreError;
 use hashbrown::{HashMap, HashSet};
@@ -300,6 +300,7 @@ impl Sequencer {
         let (now, mut obsolete) = (Instant::now(), Vec::new());
         let has_new_blocks = submissions.first().is_some_and(|first| self.scanned > first.checked);
         self.metrics.accepted.inc_by(txs.len() as u64);
+        let for_pool = self.links.pool.as_ref().map(|_| txs.clone());
         for (order, (hash, tx)) in orders.iter().zip(txs) {
             // The transaction may have been committed in a block while it was being written to disk.
             let is_in_chain = has_new_blocks && self.window.place(&hash).is_some();
@@ -311,6 +312,10 @@ impl Sequencer {
             }
         }
         self.store.remove(&obsolete);
+        if let Some(mut added) = for_pool {
+            added.retain(|(hash, _)| self.queue.contains(hash));
+            self.notify_pool(|| QueueChanged::Added(added));
+        }
         for mut submission in submissions {
             let posts = std::mem::take(&mut submission.posts).into_iter();
             let mut receipts =

@@ -146,6 +146,12 @@ impl Queue {
         (hashes, orders)
     }
 
+    /// Returns all transactions, in arrival order.
+    #[must_use]
+    pub fn all(&self) -> Vec<Tx> {
+        self.by_order.from(0).map(|(_, queued)| queued.tx.clone()).collect()
+    }
+
     /// Marks transactions as held.
     pub fn hold(&mut self, hashes: &[Hash]) {
         for hash in hashes {

@@ -316,7 +316,7 @@ fn follower(
     answer: impl FnMut(&ForwardTxs) -> Result<Vec<Receipt>, ForwardError> + 'static,
 ) -> (Addr<Sequencer>, Probe<ForwardTxs>) {
     let (forward, sent) = probe(answer);
-    let follower = start_linked(stage, config, sequencer::Links { forward: Some(forward) });
+    let follower = start_linked(stage, config, sequencer::Links { forward: Some(forward), pool: None });
     (follower, sent)
 }
 

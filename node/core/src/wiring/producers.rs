@@ -8,6 +8,7 @@ use baton_actors::reaper::{self, Reaper};
 use baton_actors::supervisor::Producer;
 use baton_actors::world::World;
 use baton_messages::chain;
+use baton_messages::engine::BuildBlock;
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::HoldTxs;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
@@ -24,6 +25,8 @@ pub(super) struct Producers {
     pub(super) world: World,
     pub(super) reader: Reader,
     pub(super) engine: EnginePorts,
+    /// `None` if a test replaces the engine actor.
+    pub(super) build: Option<Recipient<BuildBlock>>,
     pub(super) sequencer: SequencerPorts,
     pub(super) hold_txs: Recipient<HoldTxs>,
     pub(super) raft: RaftPorts,
@@ -62,6 +65,7 @@ impl Producers {
             drop_txs: self.sequencer.drop_txs.clone(),
             hold_txs: self.hold_txs.clone(),
             filter: self.engine.filter.clone(),
+            build: self.build.clone(),
             position: self.engine.position.clone(),
             execute: self.engine.execute.clone(),
             propose: self.raft.propose.clone(),

@@ -11,8 +11,8 @@ use baton::wiring::{EnginePorts, Wiring};
 use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, ExecuteBlock, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain,
-    PendingTxs, SetFinal,
+    BuildBlock, Built, EngineError, EnginePosition, ExecuteBlock, Executed, ExecutionInfo, FilterStatus,
+    FilterTxs, InitChain, PendingTxs, SetFinal,
 };
 use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
 use baton_messages::types::{Height, StateRoot, Tx};
@@ -221,6 +221,14 @@ impl Execution for Observed {
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         self.inner.filter_txs(request).await
+    }
+
+    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
+        self.inner.build_block(request).await
+    }
+
+    async fn finish_build(&mut self) {
+        self.inner.finish_build().await;
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {

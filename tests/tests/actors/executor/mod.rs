@@ -98,6 +98,7 @@ impl Rig {
         let (production, paused) = probe(|_: &ProductionChanged| ());
         let (integrity_stop, alarms) = probe(|_: &IntegrityStop| ());
         let links = executor::Links {
+            build: None,
             next_batch,
             await_txs,
             drop_txs,
