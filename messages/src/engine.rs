@@ -47,8 +47,8 @@ pub enum FilterStatus {
     /// Skip the transaction, because it depends on something else, such as an earlier nonce. Following
     /// transactions may be included.
     Hold,
-    /// Leave the transaction for the next block, because it does not fit. Following transactions may be
-    /// included.
+    /// Leave the transaction for the next block, because it does not fit. Following queued transactions may
+    /// be included, but no following forced one.
     Later,
     /// Include the transaction, and use this value as its sort key. The block's transactions are sorted by
     /// key in ascending order. For a transaction with status `Ok`, the key is its index in the request.

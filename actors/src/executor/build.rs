@@ -91,11 +91,17 @@ pub fn batch(forced: &Forced, queued: Vec<Tx>) -> Vec<Tx> {
 /// Applies the engine's verdicts to `txs`, of which the first `forced` are forced transactions.
 ///
 /// The verdict `Postpone` ends the batch, so that no later transaction overtakes the postponed one. The
-/// verdict `Hold` skips a queued transaction without ending the batch.
+/// verdict `Hold` skips a queued transaction without ending the batch. The verdict `Later` on a forced
+/// transaction leaves all following forced ones too, but lets queued ones use the rest of the block.
 #[must_use]
 pub fn filtered(txs: Vec<Tx>, statuses: &[FilterStatus], forced: usize) -> Filtered {
     let (mut result, mut take) = (Filtered::default(), Vec::with_capacity(txs.len()));
+    let later = statuses.iter().take(forced).position(|status| *status == FilterStatus::Later);
+    let left = later.unwrap_or(forced)..forced;
     for (index, (tx, status)) in txs.into_iter().zip(statuses).enumerate() {
+        if left.contains(&index) {
+            continue;
+        }
         let is_forced = index < forced;
         match status {
             FilterStatus::Ok => take.push((index, tx)),
@@ -105,8 +111,8 @@ pub fn filtered(txs: Vec<Tx>, statuses: &[FilterStatus], forced: usize) -> Filte
             FilterStatus::Remove if is_forced => result.forced_out += 1,
             FilterStatus::Remove => result.remove.push(tx.hash()),
             FilterStatus::Hold if !is_forced => result.hold.push(tx.hash()),
-            FilterStatus::Later if !is_forced => {}
-            FilterStatus::Postpone | FilterStatus::Hold | FilterStatus::Later => break,
+            FilterStatus::Later => {}
+            FilterStatus::Postpone | FilterStatus::Hold => break,
         }
         result.forced += usize::from(is_forced);
     }
@@ -191,6 +197,14 @@ mod tests {
         let (take, hold) = (vec![tx(1), tx(4), tx(3)], vec![tx(2).hash()]);
         let expected = Filtered { take, hold, forced: 1, ..Filtered::default() };
         assert_eq!(result, expected);
+    }
+
+    #[test]
+    fn queued_txs_fill_the_room_that_forced_ones_cannot_use() {
+        let tx = |byte: u8| Tx(Bytes::copy_from_slice(&[byte]));
+        let statuses = [FilterStatus::Ok, FilterStatus::Later, FilterStatus::Ok, FilterStatus::At(3)];
+        let result = filtered(vec![tx(1), tx(2), tx(3), tx(4)], &statuses, 3);
+        assert_eq!(result, Filtered { take: vec![tx(1), tx(4)], forced: 1, ..Filtered::default() });
     }
 
     #[test]
