@@ -10,6 +10,7 @@ pub mod chain;
 pub mod database;
 pub mod deposit;
 pub mod dev;
+pub mod ev_tx;
 pub mod execution;
 pub mod filter;
 pub mod genesis;

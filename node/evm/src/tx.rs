@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use alloy_consensus::transaction::{Recovered, Transaction};
 use alloy_consensus::{Header, TxEnvelope, Typed2718};
 use alloy_eips::eip2718::{Decodable2718, Eip2718Error, Encodable2718};
-use alloy_evm::ToTxEnv;
-use alloy_primitives::{Address, B256, TxKind, U256, keccak256};
+use alloy_evm::{EvmEnv, ToTxEnv};
+use alloy_primitives::{Address, B256, Signature, TxKind, U256, keccak256};
 use baton_messages::types::Tx;
 use revm::context::TxEnv;
 use revm::context::result::InvalidTransaction;
@@ -148,9 +148,28 @@ pub enum Refusal {
     /// The transaction emitted a malformed deposit event (EIP-6110).
     #[error("the deposit contract's event has an invalid layout")]
     Deposit,
+    /// The transaction's cost is too large to compute.
+    #[error("insufficient funds for gas * price + value: the cost overflows")]
+    CostOverflow,
+    /// A transaction of type `0x76` has no calls. This and the next two messages are ev-reth's.
+    #[error("evnode transaction must include at least one call")]
+    NoCalls,
+    /// A transaction of type `0x76` creates a contract after its first call.
+    #[error("only the first call may be CREATE")]
+    LateCreation,
+    /// The sponsor's signature of a transaction of type `0x76` is invalid.
+    #[error("invalid sponsor signature")]
+    Sponsor,
     /// Any other validation error reported by the EVM.
     #[error("{0}")]
     Other(String),
+}
+
+impl Refusal {
+    /// Returns the refusal of a signature from which no sender can be recovered.
+    pub(crate) fn bad_signature() -> Self {
+        Self::Sender("invalid transaction v, r, s values".to_owned())
+    }
 }
 
 /// Decodes a transaction from its EIP-2718 encoding.
@@ -246,18 +265,19 @@ impl Senders {
 }
 
 fn recover(tx: &TxEnvelope) -> Result<Address, Refusal> {
-    let invalid = || Refusal::Sender("invalid transaction v, r, s values".to_owned());
-    let signature = tx.signature();
+    signer(tx.signature(), tx.signature_hash()).ok_or_else(Refusal::bad_signature)
+}
+
+/// Recovers the address that signed `hash`. Returns `None` if the signature is invalid.
+pub(crate) fn signer(signature: &Signature, hash: B256) -> Option<Address> {
     // EIP-2 allows only signatures with a low `s` value.
     if signature.normalize_s().is_some() {
-        return Err(invalid());
+        return None;
     }
     let id = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
-    let bytes = signature.as_bytes();
-    let signature = RecoverableSignature::from_compact(&bytes[..64], id).map_err(|_| invalid())?;
-    let message = Message::from_digest(tx.signature_hash().0);
-    let key = SECP256K1.recover_ecdsa(message, &signature).map_err(|_| invalid())?;
-    Ok(Address::from_slice(&keccak256(&key.serialize_uncompressed()[1..])[12..]))
+    let signature = RecoverableSignature::from_compact(&signature.as_bytes()[..64], id).ok()?;
+    let key = SECP256K1.recover_ecdsa(Message::from_digest(hash.0), &signature).ok()?;
+    Some(Address::from_slice(&keccak256(&key.serialize_uncompressed()[1..])[12..]))
 }
 
 /// Returns the maximum cost of a transaction to its sender, or `None` on overflow.
@@ -275,14 +295,23 @@ pub fn cost(tx: &TxEnvelope) -> Option<U256> {
 ///
 /// Returns an error for the first check that fails.
 pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    let env = chain.next(head, head.timestamp);
+    check_in(chain, head, tx, &chain.next(head, head.timestamp))
+}
+
+/// Like `check`, but accepts init code of any size, for chains that set their own limit.
+///
+/// # Errors
+///
+/// Returns an error for the first check that fails.
+pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
+    let mut env = chain.next(head, head.timestamp);
+    env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
+    check_in(chain, head, tx, &env)
+}
+
+fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(), Refusal> {
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
-    if let Some(id) = tx.chain_id()
-        && id != chain.id()
-    {
-        let want = chain.id();
-        return Err(Refusal::Sender(format!("invalid chain id for signer: have {id} want {want}")));
-    }
+    check_chain_id(chain, tx.inner())?;
     if tx.is_eip7702() {
         if !spec.is_enabled_in(revm::primitives::hardfork::SpecId::PRAGUE) {
             return Err(Refusal::Type(tx.ty()));
@@ -295,6 +324,32 @@ pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     if tx.kind() == TxKind::Create && tx.input().len() > limit {
         return Err(Refusal::InitCode { size: tx.input().len(), limit });
     }
+    check_bounds(env, head, tx.inner())?;
+    let as_run: TxEnv = tx.to_tx_env();
+    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
+        Ok(_) => Ok(()),
+        Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
+            Err(Refusal::IntrinsicGas { have, want })
+        }
+        Err(InvalidTransaction::GasFloorMoreThanGasLimit { gas_floor: want, gas_limit: have }) => {
+            Err(Refusal::FloorGas { have, want })
+        }
+        Err(other) => Err(Refusal::Other(other.to_string())),
+    }
+}
+
+/// Checks that a transaction is signed for this chain, or for every chain.
+pub(crate) fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(), Refusal> {
+    let want = chain.id();
+    match tx.chain_id().filter(|id| *id != want) {
+        Some(id) => Err(Refusal::Sender(format!("invalid chain id for signer: have {id} want {want}"))),
+        None => Ok(()),
+    }
+}
+
+/// Checks the upper bounds of a transaction's gas limit, tip and nonce.
+pub(crate) fn check_bounds(env: &EvmEnv, head: &Header, tx: &impl Transaction) -> Result<(), Refusal> {
+    let cap = revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env);
     if tx.gas_limit() > cap {
         return Err(Refusal::GasCap { cap, gas: tx.gas_limit() });
     }
@@ -307,17 +362,7 @@ pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     if tx.nonce() == u64::MAX {
         return Err(Refusal::NonceMax);
     }
-    let as_run: TxEnv = tx.to_tx_env();
-    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
-        Ok(_) => Ok(()),
-        Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
-            Err(Refusal::IntrinsicGas { have, want })
-        }
-        Err(InvalidTransaction::GasFloorMoreThanGasLimit { gas_floor: want, gas_limit: have }) => {
-            Err(Refusal::FloorGas { have, want })
-        }
-        Err(other) => Err(Refusal::Other(other.to_string())),
-    }
+    Ok(())
 }
 
 #[cfg(test)]
