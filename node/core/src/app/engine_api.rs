@@ -160,7 +160,7 @@ impl App for EngineApi {
         let server =
             server.map(|address| (address, serve(&config, settings, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
-        let opened = Opened::engine(engine);
+        let opened = Opened::engine(engine.with_proposer(genesis.proposer_address.clone()));
         Ok(Opened { server, agreement, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }
 

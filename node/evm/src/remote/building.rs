@@ -10,8 +10,9 @@ use tracing::{info, warn};
 
 use super::client::CallError;
 use super::driver::{BuildError, Fault};
+use super::evolve::{self, Screened, requested};
 use super::execution::{Remote, unavailable};
-use super::payload::{BlockAttributes, ClientBlock, Payload, taken};
+use super::payload::{BlockAttributes, ClientBlock, Payload};
 use super::position::ClientPosition;
 use super::record::Head;
 use super::search::search;
@@ -35,12 +36,17 @@ pub(super) struct BlockOutcome {
 
 /// An error of `search`, the function that finds the transactions that the client rejects. `search` needs an
 /// error type that implements `From<String>`, so this type wraps `EngineError`.
-struct SearchError(EngineError);
+pub(super) struct SearchError(pub(super) EngineError);
 
 impl From<String> for SearchError {
     fn from(reason: String) -> Self {
         Self(unavailable(format!("the engine cannot build a block: {reason}")))
     }
+}
+
+/// Returns one entry per transaction: the skip reason if it is withheld, otherwise `None`.
+fn withheld(txs: &[Screened]) -> Vec<Option<String>> {
+    txs.iter().map(|tx| tx.as_ref().err().cloned()).collect()
 }
 
 impl Remote {
@@ -60,8 +66,10 @@ impl Remote {
         if position.latest.hash != position.at.hash {
             self.roll_back_client(position.number(), position.at.hash, finalized).await?;
         }
+        self.check_proposer(&position.at).await?;
+        let screened = self.screen(txs);
         if let Some(hint) = sharing.hint()
-            && let Some(outcome) = self.verify(&hint, wanted, txs).await?
+            && let Some(outcome) = self.verify(&hint, wanted, &screened).await?
         {
             sharing.used();
             return Ok(outcome);
@@ -69,13 +77,13 @@ impl Remote {
         let mut invalid = None;
         for _ in 0..2 {
             let (payload, skipped) = match self.config.dialect {
-                Dialect::Evolve => self.build_leniently(wanted, txs, finalized).await?,
+                Dialect::Evolve => self.build_evolve(wanted, &screened, finalized).await?,
                 Dialect::Testing => self.build_strictly(&position.at, wanted, txs).await?,
             };
-            // A hint does not list its transactions. Followers take them from the committed block and drop
-            // the malformed ones. Followers cannot identify a transaction that the client skipped for any
-            // other reason. So share the hint only if all skipped transactions are malformed.
-            if sharing.is_wanted() && skipped == self.malformed(txs) {
+            // A hint does not list its transactions. Followers take them from the committed block and screen
+            // them. Followers cannot identify a transaction that was skipped for any other reason, so such a
+            // payload is not shared.
+            if sharing.is_wanted() && skipped == withheld(&screened) {
                 match hint::write(&payload) {
                     Ok(hint) => sharing.share(hint),
                     Err(error) => warn!(%error, "cannot share the engine's payload with the members"),
@@ -105,12 +113,10 @@ impl Remote {
         &self,
         hint: &[u8],
         wanted: &BlockAttributes,
-        txs: &[Tx],
+        txs: &[Screened],
     ) -> Result<Option<BlockOutcome>, EngineError> {
-        let skipped = self.malformed(txs);
-        let runs = txs.iter().zip(&skipped).filter(|(_, skipped)| skipped.is_none());
-        let runs: Vec<Raw> = runs.map(|(tx, _)| Raw(tx.0.clone())).collect();
-        let reason = match hint::read(hint, wanted, &runs, self.config.dialect) {
+        let skipped = withheld(txs);
+        let reason = match hint::read(hint, wanted, &requested(txs), self.config.dialect) {
             Err(reason) => reason,
             Ok(payload) => match self.driver.accept(&payload).await {
                 Ok(()) => {
@@ -127,38 +133,16 @@ impl Remote {
         Ok(None)
     }
 
-    /// Returns one entry per transaction: the skip reason if it is malformed, otherwise `None`. The result
-    /// does not depend on the state.
-    fn malformed(&self, txs: &[Tx]) -> Vec<Option<String>> {
-        let judge = |tx: &Tx| match self.config.dialect {
-            // ev-reth has custom transaction types, so only an empty transaction is certainly malformed.
-            Dialect::Evolve => tx.0.is_empty().then(|| LEFT_OUT.to_owned()),
-            Dialect::Testing => tx::decode(&tx.0).err().map(|refusal| refusal.to_string()),
+    /// Withholds the transactions that the client must not receive. The result does not depend on the state.
+    fn screen(&self, txs: &[Tx]) -> Vec<Screened> {
+        let well_formed = |tx: &Tx| match tx::decode(&tx.0) {
+            Ok(_) => Ok(Raw(tx.0.clone())),
+            Err(refusal) => Err(refusal.to_string()),
         };
-        txs.iter().map(judge).collect()
-    }
-
-    /// Builds a payload with a client that omits invalid transactions by itself (ev-reth).
-    pub(super) async fn build_leniently(
-        &self,
-        wanted: &BlockAttributes,
-        txs: &[Tx],
-        finalized: B256,
-    ) -> Result<(Payload, Vec<Option<String>>), EngineError> {
-        let all: Vec<Raw> = txs.iter().map(|tx| Raw(tx.0.clone())).collect();
-        let requested: Vec<Raw> = all.iter().filter(|tx| !tx.is_empty()).cloned().collect();
-        let payload = match self.driver.build(wanted, &requested, finalized).await {
-            Ok(payload) => payload,
-            Err(BuildError::Fault(fault)) => return Err(fault.into()),
-            Err(error @ BuildError::Refused(_)) => return Err(unavailable(error)),
-        };
-        // Check that the payload matches this request. If ev-reth is still building a payload for an earlier
-        // request with the same timestamp, it returns that earlier payload.
-        let Some(taken) = taken(&all, &payload.txs) else {
-            return Err(unavailable("the engine returned the payload of another list of transactions"));
-        };
-        let skipped = taken.into_iter().map(|taken| (!taken).then(|| LEFT_OUT.to_owned())).collect();
-        Ok((payload, skipped))
+        match self.config.dialect {
+            Dialect::Evolve => evolve::screen(&self.shared.senders, txs),
+            Dialect::Testing => txs.iter().map(well_formed).collect(),
+        }
     }
 
     /// Builds a payload with a client that rejects the whole list if one transaction is invalid (geth).
@@ -179,7 +163,7 @@ impl Remote {
                 Err(BuildError::Fault(fault)) => Err(SearchError(fault.into())),
             }
         };
-        let mut skipped = self.malformed(txs);
+        let mut skipped = withheld(&self.screen(txs));
         let list: Vec<usize> = (0..txs.len()).filter(|index| skipped[*index].is_none()).collect();
         // Try the whole list first. That normally succeeds, because the leader has already filtered the
         // transactions.

@@ -269,7 +269,8 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// Returns `Refused` if the client rejects the whole list, as geth does when one transaction is invalid.
+    /// Returns `Refused` if the client rejects the whole list, as geth does when one transaction is invalid,
+    /// and ev-reth when one is fatal to its builder.
     /// Returns `Fault` if a request fails or the payload does not match `wanted`.
     pub async fn build(
         &self,
@@ -279,7 +280,7 @@ impl Driver {
     ) -> Result<Payload, BuildError> {
         let answer = match self.dialect {
             Dialect::Testing => self.build_testing(wanted, txs).await?,
-            Dialect::Evolve => self.build_evolve(wanted, txs, finalized).await?,
+            Dialect::Evolve => self.build_evolve(wanted, &wanted.attributes_with(txs), finalized).await?,
         };
         let payload = Payload::read(&answer)
             .map_err(|error| Fault::Other(format!("cannot read the engine's payload: {error}")))?;
@@ -317,15 +318,31 @@ impl Driver {
         }
     }
 
-    async fn build_evolve(
+    /// Tests whether ev-reth can build a payload from `txs`. `label` must be different for different lists.
+    ///
+    /// ev-reth caches its last payload under an id that depends on the attributes but not on the transactions.
+    /// The label is sent as the beacon block root, which changes the id and which ev-reth's builder ignores.
+    pub(super) async fn try_evolve(
         &self,
         wanted: &BlockAttributes,
         txs: &[Bytes],
         finalized: B256,
+        label: B256,
+    ) -> Result<(), BuildError> {
+        let mut attributes = wanted.attributes_with(txs);
+        attributes["parentBeaconBlockRoot"] = json!(label);
+        self.build_evolve(wanted, &attributes, finalized).await.map(drop)
+    }
+
+    async fn build_evolve(
+        &self,
+        wanted: &BlockAttributes,
+        attributes: &Value,
+        finalized: B256,
     ) -> Result<Box<RawValue>, BuildError> {
         let head = wanted.parent;
         let state = json!({ "headBlockHash": head, "safeBlockHash": head, "finalizedBlockHash": finalized });
-        let updated = self.forkchoice(&state, Some((&wanted.attributes_with(txs), wanted.number))).await?;
+        let updated = self.forkchoice(&state, Some((attributes, wanted.number))).await?;
         updated.payload_status.judge(head)?;
         let id = updated.payload_id.ok_or(Fault::NoPayload(wanted.number))?;
         let first = self.get_payload.get();
@@ -338,7 +355,10 @@ impl Driver {
                 }
                 answer => {
                     self.get_payload.set(index);
-                    return Ok(answer?);
+                    return answer.map_err(|error| match error {
+                        CallError::Rpc { message, .. } => BuildError::Refused(message),
+                        error => error.into(),
+                    });
                 }
             }
         }

@@ -11,13 +11,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use alloy_consensus::transaction::Transaction;
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::B256;
 use async_trait::async_trait;
 use baton_actors::engine::{Execution, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
-    TxResult,
+    BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
+    InitChain, PendingTxs, TxResult,
 };
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, StoreError};
@@ -27,11 +27,13 @@ use tracing::{error, info, warn};
 
 use super::client::code;
 use super::driver::{Driver, Fault};
-use super::payload::BlockAttributes;
+use super::payload::{BlockAttributes, ClientBlock};
 use super::position::ClientPosition;
+use super::proposer::ProposerCheck;
 use super::record::{Head, Record, Records};
-use super::{Config, rules};
+use super::{Config, Dialect, rules};
 use crate::chain::Chain;
+use crate::ev_tx;
 use crate::pool::Pool;
 use crate::tx::Senders;
 
@@ -65,6 +67,7 @@ pub struct Remote {
     chain: Option<Arc<Chain>>,
     /// Whether the client has been verified to accept requests as large as a full block.
     request_size_checked: bool,
+    proposer: ProposerCheck,
 }
 
 /// Converts a store error into an engine error.
@@ -92,7 +95,23 @@ impl Remote {
     pub fn new(config: Config, store: Arc<dyn Backend>, shared: RemoteHandle) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
-        Ok(Self { config, driver, records, shared, chain: None, request_size_checked: false })
+        let proposer = ProposerCheck::default();
+        Ok(Self { config, driver, records, shared, chain: None, request_size_checked: false, proposer })
+    }
+
+    /// Sets the address of the chain's proposer. Without it, the engine also stops at a block that makes this
+    /// proposer the next one.
+    #[must_use]
+    pub fn with_proposer(self, address: Bytes) -> Self {
+        Self { proposer: ProposerCheck::new(address), ..self }
+    }
+
+    /// Checks that `block` has not handed the chain to another proposer.
+    pub(super) async fn check_proposer(&self, block: &ClientBlock) -> Result<(), EngineError> {
+        match self.config.dialect {
+            Dialect::Evolve => self.proposer.allows_child_of(self.driver.eth(), block).await,
+            Dialect::Testing => Ok(()),
+        }
     }
 
     fn head(&self) -> Result<Head, EngineError> {
@@ -147,12 +166,15 @@ impl Remote {
             info!(height = height.0, block = %outcome.hash, "the engine already had this block");
         } else {
             let finalized = self.finalized(&Head { finalized, ..head.clone() }, height.0)?;
-            self.driver.set_head(outcome.hash, finalized).await?;
+            let executed = self.driver.set_head(outcome.hash, finalized).await?;
+            // The check logs a change at once, because a full node receives no further block after one. This
+            // block is valid in any case, and the check is repeated before the next one.
+            let _ = self.check_proposer(&executed).await;
         }
         self.shared.head.send_replace(height.0);
         self.forget(block.txs());
         let results = block.txs().iter().zip(outcome.skipped).map(|(tx, skipped)| match skipped {
-            None => TxResult::Applied(Bytes::copy_from_slice(keccak256(&tx.0).as_slice())),
+            None => TxResult::Applied(Bytes::copy_from_slice(ev_tx::hash_of(&tx.0).as_slice())),
             Some(reason) => TxResult::Skipped(reason),
         });
         let results = Arc::new(results.collect());
@@ -243,6 +265,14 @@ impl Execution for Remote {
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         self.filter(request).await
+    }
+
+    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
+        // After a change of proposer, transactions must stay queued: no further block can be executed.
+        if self.config.dialect == Dialect::Evolve {
+            self.check_proposer(&self.driver.latest().await?).await?;
+        }
+        Ok(Built { statuses: self.filter(request.candidates).await?, is_executed: false })
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {

@@ -3,7 +3,7 @@
 //! For each executed Baton block, the node's store holds a *record* with the hash of the client's
 //! corresponding block. These client blocks form the *recorded chain*.
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::B256;
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
 use tracing::{info, warn};
@@ -15,6 +15,7 @@ use super::execution::{Remote, failed, unavailable};
 use super::payload::{BlockAttributes, ClientBlock, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
+use crate::ev_tx;
 
 /// The client's position relative to the recorded chain.
 pub(super) struct ClientPosition {
@@ -122,7 +123,7 @@ impl Remote {
         let Some(seen) = self.driver.block(wanted.number).await?.filter(|seen| wanted.is(seen)) else {
             return Ok(None);
         };
-        let tx_hashes: Vec<B256> = txs.iter().map(|tx| keccak256(&tx.0)).collect();
+        let tx_hashes: Vec<B256> = txs.iter().map(|tx| ev_tx::hash_of(&tx.0)).collect();
         let Some(taken) = taken(&tx_hashes, &seen.transactions) else { return Ok(None) };
         if taken.contains(&false) && !self.is_plausible(&position.at, txs, &taken).await {
             return Ok(None);

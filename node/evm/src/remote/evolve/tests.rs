@@ -1,0 +1,252 @@
+//! Tests the execution of committed blocks against a fake of ev-reth.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use alloy_consensus::{SignableTransaction, TxEip1559, TxEip4844, TxEnvelope};
+use alloy_eips::eip2718::Encodable2718;
+use alloy_primitives::{Address, Signature, TxKind};
+use baton_actors::engine::{Execution, Sharing};
+use baton_messages::chain::{Block, Data, Header};
+use baton_messages::engine::{BuildBlock, Executed, FilterStatus, FilterTxs, InitChain, TxResult};
+use baton_messages::types::{Height, Timestamp};
+use baton_storage::memory::Disk;
+
+use super::fake::{CHAIN_ID, EvReth};
+use super::*;
+use crate::dev::Key;
+use crate::ev_tx::tests::{as_sent_by_wallets, sign, transfer as ev_transfer, with_high_s};
+use crate::remote::token::Secret;
+use crate::remote::{Config, Dialect, RemoteHandle};
+
+/// The address of the chain's proposer.
+const PROPOSER: B256 = B256::repeat_byte(0xaa);
+
+/// An engine with its client and its store.
+pub(super) struct Node {
+    pub(super) client: EvReth,
+    pub(super) engine: Remote,
+    url: String,
+    disk: Disk,
+}
+
+impl Node {
+    pub(super) async fn start() -> Self {
+        let (client, url) = EvReth::start().await;
+        Self::open(client, url, Disk::new()).await
+    }
+
+    async fn open(client: EvReth, url: String, disk: Disk) -> Self {
+        let genesis = client.chain().blocks[0].0.hash_slow();
+        let config = Config {
+            eth_url: url.clone(),
+            engine_url: url.clone(),
+            secret: Secret::read(&"07".repeat(32)).unwrap(),
+            genesis,
+            fee_recipient: Address::ZERO,
+            dialect: Dialect::Evolve,
+            within: Duration::from_secs(60),
+            block_bytes: 1 << 20,
+            follows: false,
+            clock: Arc::new(|| 0),
+        };
+        let engine = Remote::new(config, Arc::new(disk.attach()), RemoteHandle::default()).unwrap();
+        let mut engine = engine.with_proposer(PROPOSER.to_vec().into());
+        let init = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "chain".to_owned() };
+        engine.init_chain(init).await.unwrap();
+        Self { client, engine, url, disk }
+    }
+
+    async fn execute(&mut self, number: u64, txs: &[Raw]) -> Result<Executed, EngineError> {
+        self.engine.execute_block(block(number, txs)).await
+    }
+
+    /// Returns the leader's choice among `txs`, of which the first `forced` are forced.
+    pub(super) async fn choose(
+        &mut self,
+        txs: &[Raw],
+        forced: usize,
+    ) -> Result<Vec<FilterStatus>, EngineError> {
+        let candidates = FilterTxs { txs: listed(txs), max_bytes: 1 << 20, forced };
+        let request = BuildBlock { candidates, time: Timestamp(0), budget: Duration::from_secs(1) };
+        Ok(self.engine.build_block(request).await?.statuses)
+    }
+}
+
+pub(super) fn listed(txs: &[Raw]) -> Vec<Tx> {
+    txs.iter().map(|tx| Tx(tx.0.clone())).collect()
+}
+
+/// Returns a block. All blocks have the same second, as ev-reth allows.
+fn block(number: u64, txs: &[Raw]) -> Arc<Block> {
+    let header = Header { height: Height(number), time: Timestamp(101_000_000_000), ..Header::default() };
+    Block::shared(header, Data { metadata: None, txs: listed(txs) })
+}
+
+pub(super) fn unsigned(nonce: u64) -> TxEip1559 {
+    let to = TxKind::Call(Address::ZERO);
+    TxEip1559 {
+        chain_id: CHAIN_ID,
+        nonce,
+        gas_limit: 21_000,
+        max_fee_per_gas: 10,
+        to,
+        ..TxEip1559::default()
+    }
+}
+
+fn transfer(nonce: u64) -> Raw {
+    Key::of(1).raw(unsigned(nonce))
+}
+
+/// Returns a transfer that decodes, but has no sender.
+pub(super) fn without_sender() -> Raw {
+    with_signature(Signature::new(U256::ZERO, U256::ZERO, false))
+}
+
+fn with_signature(signature: Signature) -> Raw {
+    TxEnvelope::from(unsigned(0).into_signed(signature)).encoded_2718().into()
+}
+
+pub(super) fn with_blob() -> Raw {
+    let blob_versioned_hashes = vec![B256::repeat_byte(1)];
+    Key::of(2).raw(TxEip4844 {
+        chain_id: CHAIN_ID,
+        gas_limit: 21_000,
+        blob_versioned_hashes,
+        ..TxEip4844::default()
+    })
+}
+
+fn skipped(executed: &Executed) -> Vec<usize> {
+    let is_skipped = |index: &usize| matches!(executed.results[*index], TxResult::Skipped(_));
+    (0..executed.results.len()).filter(is_skipped).collect()
+}
+
+#[tokio::test]
+async fn fatal_transactions_are_skipped_without_a_search() {
+    let key = Key::of(2);
+    let mut ev_tx = sign(ev_transfer(CHAIN_ID, 0, 1), &key, None);
+    ev_tx.signature = Signature::new(U256::ZERO, U256::ZERO, false);
+    let mut overflowing = ev_transfer(CHAIN_ID, 0, 1);
+    overflowing.calls[0].value = U256::MAX;
+    let fatal = [
+        without_sender(),
+        with_signature(with_high_s(key.sign_hash(unsigned(0).signature_hash()))),
+        ev_tx.encoded(),
+        key.raw(TxEip1559 { value: U256::MAX, ..unsigned(0) }),
+        key.raw(TxEip1559 { max_fee_per_gas: u128::MAX, max_priority_fee_per_gas: u128::MAX, ..unsigned(0) }),
+        // This cost overflows only with the base fee added.
+        key.raw(TxEip1559 {
+            max_fee_per_gas: u128::MAX,
+            max_priority_fee_per_gas: u128::MAX / 21_000,
+            ..unsigned(0)
+        }),
+        sign(overflowing, &key, None).encoded(),
+        with_blob(),
+        Raw::from_static(&[0xc0, 1]),
+        Raw::from_static(&[0x76, 1]),
+        Raw::new(),
+    ];
+    let txs = [&[transfer(0)], &fatal[..], &[transfer(1)]].concat();
+    let (mut leader, mut follower) = (Node::start().await, Node::start().await);
+    for node in [&leader, &follower] {
+        node.client.chain().fatal = fatal.iter().cloned().collect();
+    }
+    let shared = Arc::new(Mutex::new(None));
+    let sender = Arc::clone(&shared);
+    let mut sharing = Sharing::leading(move |hint| *sender.lock().unwrap() = hint);
+    let executed = leader.engine.execute_shared(block(1, &txs), &mut sharing).await.unwrap();
+    assert_eq!(skipped(&executed), (1..=fatal.len()).collect::<Vec<_>>());
+    assert_eq!(executed.results[1], TxResult::Skipped(Refusal::bad_signature().to_string()));
+    let head = leader.client.chain().head();
+    assert_eq!((&head.1[..], leader.client.chain().builds), (&[transfer(0), transfer(1)][..], 1));
+
+    let mut sharing = Sharing::following(shared.lock().unwrap().take());
+    assert_eq!(follower.engine.execute_shared(block(1, &txs), &mut sharing).await, Ok(executed));
+    assert!(sharing.is_used());
+    assert_eq!(follower.client.chain().head(), head);
+}
+
+#[tokio::test]
+async fn transactions_that_ev_reth_can_run_are_not_withheld() {
+    let key = Key::of(2);
+    let mut high_s = sign(ev_transfer(CHAIN_ID, 0, 1), &key, None);
+    high_s.signature = with_high_s(high_s.signature);
+    let generous = key.raw(TxEip1559 { max_fee_per_gas: u128::MAX, ..unsigned(1) });
+    let txs = [high_s.encoded(), generous, Raw::from_static(&[0x77, 0xc0])];
+    let mut node = Node::start().await;
+    node.execute(1, &txs).await.unwrap();
+    assert_eq!(node.client.chain().head().1, txs);
+}
+
+#[tokio::test]
+async fn a_search_finds_other_transactions_that_fail_a_payload() {
+    let txs: Vec<Raw> = (0..9).map(transfer).collect();
+    let mut node = Node::start().await;
+    node.client.chain().fatal = [transfer(2), transfer(7)].into();
+    node.client.chain().dropped = [transfer(4)].into();
+    assert_eq!(skipped(&node.execute(1, &txs).await.unwrap()), [2, 4, 7]);
+    assert_eq!(node.client.chain().head().1, [0, 1, 3, 5, 6, 8].map(transfer));
+}
+
+#[tokio::test]
+async fn a_lost_payload_is_not_blamed_on_a_transaction() {
+    let txs = [transfer(0), transfer(1)];
+    let mut node = Node::start().await;
+    // The first request is lost, and so is the first request of the search.
+    node.client.chain().lost = [1, 2].into();
+    assert_eq!(skipped(&node.execute(1, &txs).await.unwrap()), [0; 0]);
+
+    node.client.chain().lost = (0..100).collect();
+    assert!(matches!(node.execute(2, &txs).await, Err(EngineError::Unavailable(_))));
+    assert_eq!(node.client.chain().blocks.len(), 2);
+}
+
+#[tokio::test]
+async fn a_sponsored_transaction_is_known_by_its_canonical_hash() {
+    let tx = sign(ev_transfer(CHAIN_ID, 0, 1), &Key::of(1), Some(&Key::of(2)));
+    let txs = [as_sent_by_wallets(&tx)];
+    let mut node = Node::start().await;
+    node.client.chain().canonical = [(txs[0].clone(), tx.encoded())].into();
+    let executed = node.execute(1, &txs).await.unwrap();
+    assert_eq!(executed.results[..], [TxResult::Applied(tx.hash().to_vec().into())]);
+
+    // A node without records recognises the client's block.
+    let mut node = Node::open(node.client, node.url, Disk::new()).await;
+    assert_eq!(node.execute(1, &txs).await, Ok(executed));
+    assert_eq!(node.client.chain().builds, 1);
+}
+
+#[tokio::test]
+async fn the_chain_stops_after_a_block_that_changes_the_proposer() {
+    let other = B256::repeat_byte(0xbb);
+    let mut node = Node::start().await;
+    node.client.chain().proposers = vec![PROPOSER, PROPOSER, other];
+    node.execute(1, &[]).await.unwrap();
+    assert_eq!(node.choose(&[], 0).await, Ok(vec![]));
+    node.execute(2, &[transfer(0)]).await.unwrap();
+    for _ in ["before a restart", "after it"] {
+        let stopped = node.execute(3, &[]).await.unwrap_err();
+        assert!(matches!(stopped, EngineError::Poison { height: Height(3), .. }), "{stopped}");
+        assert!(stopped.to_string().contains(&format!("block 2 changed the next proposer to {other}")));
+        assert_eq!(node.choose(&[transfer(1)], 0).await, Err(stopped));
+        assert_eq!(node.engine.position().await.unwrap().height, Height(2));
+        assert_eq!(node.client.chain().blocks.len(), 3);
+        let Node { client, engine, url, disk } = node;
+        drop(engine);
+        node = Node::open(client, url, disk).await;
+    }
+}
+
+#[tokio::test]
+async fn only_a_change_to_another_proposer_stops_the_chain() {
+    let other = B256::repeat_byte(0xbb);
+    for proposers in [vec![], vec![other], vec![other, B256::ZERO], vec![other, PROPOSER]] {
+        let mut node = Node::start().await;
+        node.client.chain().proposers = proposers;
+        for number in 1..=3 {
+            node.execute(number, &[]).await.unwrap();
+        }
+    }
+}
