@@ -12,6 +12,7 @@ mod child;
 mod counter;
 mod da_scan;
 mod devnet;
+#[cfg(feature = "evm")]
 mod ev_reth;
 mod evnode;
 mod follower;
@@ -32,6 +33,7 @@ pub use browser::Browser;
 pub use child::{Child, baton, free_ports};
 pub use counter::Counter;
 pub use devnet::{Devnet, pid};
+#[cfg(feature = "evm")]
 pub use ev_reth::EvReth;
 pub use evnode::{EvNode, peer_address};
 pub use follower::{Follower, hashes};

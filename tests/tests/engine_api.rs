@@ -242,6 +242,11 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
             txs.insert(txs.len() / 2, poor(0));
             txs.push(txs[txs.len() - 1].clone());
             txs.push(poor(1));
+            // These two make ev-reth fail a whole payload: one has no sender, and the other's cost overflows.
+            let mut without_sender = poor(0).0.to_vec();
+            without_sender.iter_mut().rev().take(32).for_each(|byte| *byte = 0xff);
+            txs.insert(1, Tx(without_sender.into()));
+            txs.insert(1, Tx(Key::of(901).transfer(CHAIN_ID, 0, Address::ZERO, U256::MAX, FEE).0));
         }
         let block = block(number, &txs);
         let (theirs, ours) =
@@ -313,6 +318,14 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let mut wrong = engine(config(&B256::repeat_byte(1).to_string()), &Disk::new());
     let refused = wrong.init_chain(init()).await.expect_err("another genesis").to_string();
     assert!(refused.contains("evm.genesis_hash") && refused.contains(&first), "{refused}");
+    // The block that changes the proposer is the last one.
+    if let Some(proxy) = &proxy {
+        proxy.set_next_proposer(41, B256::repeat_byte(2));
+        again.execute_block(block(41, &[])).await.expect("the old proposer signs it");
+        let stopped = again.execute_block(block(42, &[])).await;
+        assert!(matches!(stopped, Err(EngineError::Poison { height: Height(42), .. })), "{stopped:?}");
+        assert_eq!(geth.height().await, 41);
+    }
 }
 
 fn rich() -> Key {

@@ -1,16 +1,29 @@
 //! A proxy that emulates ev-reth's dialect of the Engine API on top of geth.
 //!
-//! In this dialect, the payload attributes carry the transactions and the gas limit. Transactions that cannot
-//! execute are omitted, and the payload ID does not depend on the transactions. The proxy is modelled on
-//! ev-reth's source (`crates/node`). Tests that use it do not run ev-reth itself.
+//! The proxy is modelled on ev-reth's source at version 0.5.2. Tests that use it do not run ev-reth itself.
+//!
+//! - The payload attributes carry the transactions and the gas limit. The beacon block root is ignored.
+//! - Transactions that cannot be decoded or executed are omitted.
+//! - A transaction without a sender, with a cost that overflows or with a malformed deposit event fails the
+//!   whole payload. `engine_getPayload` then reports an unknown payload.
+//! - The payload id does not depend on the transactions, and the last payload is cached under its id.
+//! - `evolve_getNextProposer` returns the proposer that the test has set.
+//!
+//! geth limits the emulation. It cannot execute type `0x76`, so those transactions are omitted. It also cannot
+//! build a block with a blob transaction that has no blobs, so the payload fails, where ev-reth would reject it
+//! in `engine_newPayload`.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use alloy_consensus::{Transaction, TxEnvelope};
+use alloy_primitives::{B256, Bytes, U64, U256};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::post;
 use axum::{Json, Router};
+use baton_evm::ev_tx::SignedEvTx;
+use baton_evm::tx::{self, Senders};
 use baton_messages::types::Hash;
 use serde_json::{Value, json};
 
@@ -20,6 +33,18 @@ use super::geth::Geth;
 #[derive(Clone, Debug)]
 pub struct EvReth {
     url: String,
+    memory: Arc<Mutex<Memory>>,
+}
+
+/// The state that ev-reth has and geth lacks.
+#[derive(Debug, Default)]
+struct Memory {
+    /// The result of each payload job that has not been fetched yet. `None` if the job has failed.
+    jobs: HashMap<String, Option<Value>>,
+    /// The last payload that was fetched, with its id.
+    cached: Option<(String, Value)>,
+    /// The next proposer, by the block that has set it.
+    proposers: BTreeMap<u64, B256>,
 }
 
 #[derive(Clone)]
@@ -27,13 +52,17 @@ struct Proxy {
     http: reqwest::Client,
     eth: String,
     engine: String,
-    payloads: Arc<Mutex<HashMap<String, Value>>>,
+    memory: Arc<Mutex<Memory>>,
 }
 
 type Answer = Result<Value, Value>;
 
 fn refused(code: i64, message: &str) -> Value {
     json!({ "code": code, "message": message })
+}
+
+fn read<T: serde::de::DeserializeOwned>(value: &Value) -> Result<T, Value> {
+    serde_json::from_value(value.clone()).map_err(|error| refused(-32602, &error.to_string()))
 }
 
 impl EvReth {
@@ -43,17 +72,27 @@ impl EvReth {
     ///
     /// Panics if no port is free.
     pub async fn before(geth: &Geth) -> Self {
+        let memory = Arc::default();
         let proxy = Proxy {
             http: reqwest::Client::builder().no_proxy().build().expect("an HTTP client"),
             eth: geth.eth_url(),
             engine: geth.engine_url(),
-            payloads: Arc::default(),
+            memory: Arc::clone(&memory),
         };
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let router = Router::new().route("/", post(answer)).with_state(proxy);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { url }
+        Self { url, memory }
+    }
+
+    /// Makes `proposer` the next proposer from block `number` on, as a call of the proposer control does.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the proxy has panicked.
+    pub fn set_next_proposer(&self, number: u64, proposer: B256) {
+        self.memory.lock().expect("nothing panics").proposers.insert(number, proposer);
     }
 
     /// Returns the URL that serves both the Engine API and Ethereum's JSON-RPC.
@@ -75,18 +114,37 @@ async fn answer(State(proxy): State<Proxy>, headers: HeaderMap, Json(request): J
     Json(proxy.answer(&request, token.as_deref()).await)
 }
 
+/// Returns whether a transaction fails ev-reth's builder before it is executed.
+fn is_fatal(raw: &[u8], base_fee: u64) -> bool {
+    let overflows = |gas: u64, price: u128, value: U256| {
+        price.checked_mul(gas.into()).and_then(|cost| value.checked_add(U256::from(cost))).is_none()
+    };
+    if let Ok(signed) = SignedEvTx::decode(raw) {
+        let tx = &signed.tx;
+        let price = tx.max_fee_per_gas.min(tx.max_priority_fee_per_gas.saturating_add(base_fee.into()));
+        let pays_itself = signed.sponsor_signature.is_none();
+        return signed.sender().is_err() || pays_itself && overflows(tx.gas_limit, price, tx.value());
+    }
+    let fails = |tx: TxEnvelope| {
+        Senders::default().of(&tx).is_err()
+            || overflows(tx.gas_limit(), tx.effective_gas_price(Some(base_fee)), tx.value())
+    };
+    tx::decode(raw).map_or_else(|refusal| refusal == tx::Refusal::Type(3), fails)
+}
+
 impl Proxy {
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().expect("nothing panics")
+    }
+
     async fn answer(&self, request: &Value, token: Option<&str>) -> Value {
         let (method, params) = (request["method"].as_str().unwrap_or_default(), &request["params"]);
         let answer = match method {
             "engine_forkchoiceUpdatedV3" if params[1].is_object() => self.build_payload(params, token).await,
             // The test chain runs the Osaka fork, so the caller must use `engine_getPayloadV5`.
             "engine_getPayloadV4" => Err(refused(-38005, "Unsupported fork")),
-            "engine_getPayloadV5" => {
-                let known =
-                    self.payloads.lock().expect("nothing panics").get(&params[0].to_string()).cloned();
-                known.ok_or_else(|| refused(-38001, "Unknown payload"))
-            }
+            "engine_getPayloadV5" => self.payload(&params[0].to_string()),
+            "evolve_getNextProposer" => self.next_proposer(&params[0]).await,
             "txpoolExt_getTxs" => self.pending_txs().await,
             "testing_buildBlockV1" => Err(refused(-32601, "Method not found")),
             _ => self.forward(method, params.clone(), token).await,
@@ -132,25 +190,58 @@ impl Proxy {
         let head = &params[0]["headBlockHash"];
         let id =
             json!(format!("0x{}", &Hash::of(format!("{head}{attributes}").as_bytes()).to_string()[..16]));
-        if !self.payloads.lock().expect("nothing panics").contains_key(&id.to_string()) {
-            let build = async |txs: &[Value]| {
-                self.forward("testing_buildBlockV1", json!([head, attributes, txs, "0x"]), None).await
-            };
-            let (mut payload, mut kept) = (build(txs).await, vec![]);
-            if payload.is_err() {
-                payload = build(&[]).await;
-                for tx in txs {
-                    kept.push(tx.clone());
-                    match build(&kept).await {
-                        Ok(longer) => payload = Ok(longer),
-                        Err(_) => drop(kept.pop()),
-                    }
-                }
-            }
-            self.payloads.lock().expect("nothing panics").insert(id.to_string(), payload?);
+        if !self.memory().jobs.contains_key(&id.to_string()) {
+            attributes["parentBeaconBlockRoot"] = json!(B256::ZERO);
+            let payload = self.run_job(head, &attributes, txs).await?;
+            self.memory().jobs.insert(id.to_string(), payload);
         }
         updated["payloadId"] = id;
         Ok(updated)
+    }
+
+    /// Builds a payload from the transactions that can run. Returns `None` if the whole payload fails.
+    async fn run_job(&self, head: &Value, attributes: &Value, txs: &[Value]) -> Result<Option<Value>, Value> {
+        let build = async |txs: &[Value]| {
+            self.forward("testing_buildBlockV1", json!([head, attributes, txs, "0x"]), None).await
+        };
+        let mut payload = build(&[]).await?;
+        let base_fee: U64 = read(&payload["executionPayload"]["baseFeePerGas"])?;
+        for tx in txs {
+            if is_fatal(&read::<Bytes>(tx)?, base_fee.to()) {
+                return Ok(None);
+            }
+        }
+        if let Ok(complete) = build(txs).await {
+            return Ok(Some(complete));
+        }
+        let mut kept = vec![];
+        for tx in txs {
+            kept.push(tx.clone());
+            match build(&kept).await {
+                Ok(longer) => payload = longer,
+                Err(error) if error.to_string().contains("failed to parse deposit logs") => return Ok(None),
+                Err(_) => drop(kept.pop()),
+            }
+        }
+        Ok(Some(payload))
+    }
+
+    /// Ends a payload job and returns its payload.
+    fn payload(&self, id: &str) -> Answer {
+        let mut memory = self.memory();
+        if let Some((_, payload)) = memory.cached.as_ref().filter(|(cached, _)| cached == id) {
+            return Ok(payload.clone());
+        }
+        let payload = memory.jobs.remove(id).flatten().ok_or_else(|| refused(-38001, "Unknown payload"))?;
+        memory.cached = Some((id.to_owned(), payload.clone()));
+        Ok(payload)
+    }
+
+    async fn next_proposer(&self, block: &Value) -> Answer {
+        let block = self.forward("eth_getBlockByNumber", json!([block, false]), None).await?;
+        let number: U64 = read(&block["number"]).map_err(|_| refused(-32603, "failed to load state"))?;
+        let proposer = self.memory().proposers.range(..=number.to::<u64>()).next_back().map(|(_, set)| *set);
+        Ok(json!(proposer.unwrap_or_default()))
     }
 
     async fn pending_txs(&self) -> Answer {
