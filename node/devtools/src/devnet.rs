@@ -52,6 +52,10 @@ pub struct Args {
     #[arg(long, value_name = "TEXT")]
     pub engine_options: Vec<String>,
 
+    /// With `--engine evm`: the Ethereum chain id of a new devnet [default: 31337].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+    pub eth_chain_id: Option<u64>,
+
     /// Use TLS between nodes, with certificates made for this devnet.
     #[arg(long)]
     pub tls: bool,
@@ -110,6 +114,19 @@ pub enum Error {
         given: usize,
         /// Number of nodes.
         nodes: u16,
+    },
+    /// `--eth-chain-id` is set for another engine.
+    #[error("--eth-chain-id needs --engine evm")]
+    NoEthereum,
+    /// The devnet's directory holds a chain with another id than `--eth-chain-id`.
+    #[error("--eth-chain-id is {requested}, but the chain in {home} has id {found}: choose another --home")]
+    OtherChainId {
+        /// The value of the flag.
+        requested: u64,
+        /// The id in the existing genesis.
+        found: u64,
+        /// The devnet's directory.
+        home: String,
     },
     /// A block time is zero. Holds the name of the flag.
     #[error("{0} must be longer than zero")]
@@ -175,6 +192,8 @@ impl From<Error> for ExitError {
             Error::Nodes(_)
             | Error::Engine { .. }
             | Error::EngineOptions { .. }
+            | Error::NoEthereum
+            | Error::OtherChainId { .. }
             | Error::NoTime(_)
             | Error::NoRoom(_)
             | Error::NoHome => ExitCode::Usage,
@@ -217,7 +236,9 @@ pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
 
 /// Validates the arguments and ports before any file is created or any process is started.
 fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
-    let members = plan::members(&wish(args, engines)?)?;
+    let options = wish(args, engines)?;
+    let members = plan::members(&options)?;
+    check_chain_id(&options, &members)?;
     check_ports(&members)?;
     let executable = std::env::current_exe()
         .map_err(|source| Error::System { what: "cannot find this program", source })?;
@@ -262,6 +283,9 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
     if !engines.contains(&args.engine.as_str()) {
         return Err(Error::Engine { asked: args.engine.clone(), known: engines.join(", ") });
     }
+    if args.eth_chain_id.is_some() && args.engine != plan::EVM {
+        return Err(Error::NoEthereum);
+    }
     let given = args.engine_options.len();
     if (given > 0 || args.engine == crate::engines::GRPC) && given != usize::from(args.nodes) {
         return Err(Error::EngineOptions { given, nodes: args.nodes });
@@ -287,8 +311,17 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
         tls: args.tls,
         engine: args.engine.clone(),
         engine_options: args.engine_options.clone(),
+        eth_chain_id: args.eth_chain_id,
         node_flags: args.node_flags.clone(),
     })
+}
+
+/// Checks that a resumed chain has the requested Ethereum chain id.
+fn check_chain_id(options: &Options, members: &[Member]) -> Result<(), Error> {
+    let Some(requested) = options.eth_chain_id else { return Ok(()) };
+    let found = members.iter().filter_map(home::eth_chain_id).find(|found| *found != requested);
+    let home = options.home.display().to_string();
+    found.map_or(Ok(()), |found| Err(Error::OtherChainId { requested, found, home }))
 }
 
 /// Briefly binds every port, so that a conflict is reported before any process starts.
@@ -344,6 +377,27 @@ mod tests {
                 assert!(args.windows(2).any(|pair| pair == given), "{args:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_chain_id_flag_sets_the_id_of_a_new_chain_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let plan = |flags: &[&str]| {
+            let words = [&["--engine", "evm", "--home", dir.path().to_str().unwrap()], flags].concat();
+            let options = wish(&parse(&words), &ENGINES)?;
+            let members = plan::members(&options)?;
+            check_chain_id(&options, &members).map(|()| members[1].init.clone())
+        };
+        assert!(plan(&[]).unwrap().contains(&"--eth-chain-id=31337".to_owned()));
+        assert!(plan(&["--eth-chain-id", "7"]).unwrap().contains(&"--eth-chain-id=7".to_owned()));
+
+        let config = dir.path().join("node1/config");
+        std::fs::create_dir_all(&config).unwrap();
+        std::fs::write(config.join("eth-genesis.json"), r#"{"config":{"chainId":7}}"#).unwrap();
+        assert!(plan(&[]).is_ok() && plan(&["--eth-chain-id", "7"]).is_ok());
+        let error = plan(&["--eth-chain-id", "8"]).unwrap_err();
+        assert!(matches!(error, Error::OtherChainId { requested: 8, found: 7, .. }), "{error}");
+        assert!(matches!(wish(&parse(&["--eth-chain-id", "7"]), &ENGINES), Err(Error::NoEthereum)));
     }
 
     #[test]

@@ -59,6 +59,12 @@ pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     Ok(true)
 }
 
+/// Returns the Ethereum chain id in a node's home, or `None` if the home has no readable Ethereum genesis.
+pub fn eth_chain_id(member: &Member) -> Option<u64> {
+    let text = fs::read(member.home.join("config/eth-genesis.json")).ok()?;
+    serde_json::from_slice::<serde_json::Value>(&text).ok()?["config"]["chainId"].as_u64()
+}
+
 /// Creates the CA and the node's certificate if they are missing. Does nothing without TLS.
 pub async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
     let Some(TlsPlace { authority, own }) = &member.tls else { return Ok(()) };

@@ -118,6 +118,8 @@ pub struct Options {
     pub engine: String,
     /// The value of `engine.options` for each node, or an empty list to leave it unset.
     pub engine_options: Vec<String>,
+    /// The Ethereum chain id, or `None` for [`ETH_CHAIN_ID`].
+    pub eth_chain_id: Option<u64>,
     /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
@@ -126,9 +128,9 @@ pub struct Options {
 pub use self::Options as Wish;
 
 /// The `engine.kind` of an Ethereum chain.
-const EVM: &str = "evm";
+pub(super) const EVM: &str = "evm";
 
-/// The Ethereum chain id of a devnet. Common development tools use the same id.
+/// The default Ethereum chain id of a devnet. Common development tools use the same id.
 pub const ETH_CHAIN_ID: u64 = 31_337;
 
 /// The port layout does not fit below 65536.
@@ -256,7 +258,7 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
     args.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
     args.extend(wish.node_flags.iter().cloned());
     let key_of = (number > 1).then(|| wish.home.join(self::name(1)));
-    let mut init = init_args(&home, key_of.as_deref(), &wish.engine);
+    let mut init = init_args(&home, key_of.as_deref(), wish);
     if let Some(options) = options {
         init.extend(["--engine.options".to_owned(), options.clone()]);
     }
@@ -265,7 +267,8 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
 
 /// Returns the arguments of `baton init`. The first node creates the genesis and the key, and the other nodes
 /// copy them.
-fn init_args(home: &Path, key_of: Option<&Path>, engine: &str) -> Vec<String> {
+fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> {
+    let engine = wish.engine.as_str();
     let text = |path: PathBuf| path.display().to_string();
     let mut args = vec![
         "init".to_owned(),
@@ -283,7 +286,8 @@ fn init_args(home: &Path, key_of: Option<&Path>, engine: &str) -> Vec<String> {
         args.extend(["--engine.kind".to_owned(), engine.to_owned()]);
     }
     if engine == EVM && key_of.is_none() {
-        args.extend(["--fund-dev-accounts".to_owned(), format!("--eth-chain-id={ETH_CHAIN_ID}")]);
+        let id = wish.eth_chain_id.unwrap_or(ETH_CHAIN_ID);
+        args.extend(["--fund-dev-accounts".to_owned(), format!("--eth-chain-id={id}")]);
     }
     match key_of {
         None => args.extend(["--chain_id".to_owned(), CHAIN_ID.to_owned()]),
@@ -345,6 +349,7 @@ mod tests {
             tls: false,
             engine: KV.to_owned(),
             engine_options: vec![],
+            eth_chain_id: None,
             node_flags: vec!["--evnode.log.level".to_owned(), "a $b".to_owned()],
         }
     }

@@ -123,6 +123,9 @@ pub enum Detail {
         /// The transaction's receipt, on an Ethereum chain.
         #[serde(skip_serializing_if = "Option::is_none")]
         receipt: Option<serde_json::Value>,
+        /// The Ethereum chain id, on an Ethereum chain.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        chain_id: Option<u64>,
         /// A command that kills the leader.
         #[serde(skip_serializing_if = "Option::is_none")]
         kill: Option<String>,
@@ -163,9 +166,13 @@ pub fn listening_text(listening: &Listening) -> String {
     format!("{} is listening: pid {}  rpc {}{kv}{eth}", listening.name, listening.pid, listening.rpc)
 }
 
-/// Wallet setup instructions for an Ethereum chain.
-const WALLETS: &str = "wallets: any of the addresses above, chain id 31337; the accounts of the mnemonic \"test test test test test \
-                       test test test test test test junk\" have 10 000 ether each; their keys are public";
+/// Returns the wallet setup instructions for an Ethereum chain.
+fn wallets_text(chain_id: u64) -> String {
+    format!(
+        "wallets: any of the addresses above, chain id {chain_id}; the accounts of the mnemonic \"test test test \
+         test test test test test test test test junk\" have 10 000 ether each; their keys are public"
+    )
+}
 
 /// Formats an event as text. Exits and the sample transaction take several lines.
 pub fn event_text(event: &Event) -> String {
@@ -190,15 +197,15 @@ pub fn event_text(event: &Event) -> String {
                 "{name} took over from {from} in term {term}: {gap_ms} ms between two blocks, height {height}"
             )
         }
-        Detail::Sample { tx, height, da_height, curl, receipt, kill } => {
-            let next = match receipt {
+        Detail::Sample { tx, height, da_height, curl, receipt, chain_id, kill } => {
+            let next = match receipt.as_ref().zip(*chain_id) {
                 None => format!("post a transaction with\n    {curl}"),
-                Some(receipt) => {
+                Some((receipt, chain_id)) => {
                     let gas = receipt["gasUsed"]
                         .as_str()
                         .and_then(|gas| u64::from_str_radix(gas.get(2..)?, 16).ok());
                     let gas = gas.unwrap_or_default();
-                    format!("gas used {gas}; get the receipt with\n    {curl}\n{WALLETS}")
+                    format!("gas used {gas}; get the receipt with\n    {curl}\n{}", wallets_text(chain_id))
                 }
             };
             let kill = kill.iter().map(|kill| format!("\nto see a failover, kill the leader:\n    {kill}"));

@@ -39,6 +39,9 @@ pub enum Error {
     /// The reply contains no block height.
     #[error("the reply has no height: {0}")]
     NoHeight(String),
+    /// The reply is not a hex quantity.
+    #[error("the reply is no number: {0}")]
+    NoNumber(String),
     /// The block did not reach the DA layer in time.
     #[error("block {0} did not reach the DA layer in time")]
     NotIncluded(u64),
@@ -69,7 +72,15 @@ pub async fn follow(node: Member) -> Result<Detail, Error> {
     let height = height(&body).ok_or(Error::NoHeight(body))?;
     let da_height = da_height(&client, &node, height).await?;
     let curl = format!("curl -X POST --data 'key=value' '{kv}/tx?wait=executed'");
-    Ok(Detail::Sample { tx: SAMPLE.to_owned(), height, da_height, curl, receipt: None, kill: None })
+    Ok(Detail::Sample {
+        tx: SAMPLE.to_owned(),
+        height,
+        da_height,
+        curl,
+        receipt: None,
+        chain_id: None,
+        kill: None,
+    })
 }
 
 /// Waits until a block's header and data are on the DA layer, and returns the DA height.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{EXECUTION_TIMEOUT, Error, POLL, da_height};
-use crate::devnet::plan::{ETH_CHAIN_ID, Member};
+use crate::devnet::plan::Member;
 use crate::devnet::report::Detail;
 
 /// The maximum fee per gas, in wei: ten times the base fee of a new chain.
@@ -21,17 +21,16 @@ pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<
     let to: Address = dev_accounts()[1].address;
     let ether = U256::from(10).pow(U256::from(18));
     let until = Instant::now() + EXECUTION_TIMEOUT;
-    let receipt = loop {
+    let (chain_id, receipt) = loop {
         let sent = async {
+            let chain_id = number(client, eth, "eth_chainId", json!([])).await?;
             let nonce =
-                call(client, eth, "eth_getTransactionCount", json!([key.address(), "pending"])).await?;
-            let nonce =
-                nonce.as_str().and_then(|nonce| u64::from_str_radix(nonce.trim_start_matches("0x"), 16).ok());
-            let raw = key.transfer(ETH_CHAIN_ID, nonce.unwrap_or(0), to, ether, MAX_FEE);
-            call(client, eth, "eth_sendRawTransactionSync", json!([raw])).await
+                number(client, eth, "eth_getTransactionCount", json!([key.address(), "pending"])).await?;
+            let raw = key.transfer(chain_id, nonce, to, ether, MAX_FEE);
+            Ok((chain_id, call(client, eth, "eth_sendRawTransactionSync", json!([raw])).await?))
         };
         match sent.await {
-            Ok(receipt) => break receipt,
+            Ok(sent) => break sent,
             // Retry while a new cluster is still electing its leader.
             Err(Error::Refused { .. }) if Instant::now() < until => sleep(POLL.0).await,
             Err(error) => return Err(error),
@@ -51,8 +50,16 @@ pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<
         da_height,
         curl,
         receipt: Some(receipt),
+        chain_id: Some(chain_id),
         kill: None,
     })
+}
+
+/// Calls a method that returns a hex quantity.
+async fn number(client: &Client, eth: &str, method: &str, params: Value) -> Result<u64, Error> {
+    let result = call(client, eth, method, params).await?;
+    let number = result.as_str().and_then(|text| u64::from_str_radix(text.trim_start_matches("0x"), 16).ok());
+    number.ok_or_else(|| Error::NoNumber(result.to_string()))
 }
 
 async fn call(client: &Client, eth: &str, method: &str, params: Value) -> Result<Value, Error> {
