@@ -95,7 +95,10 @@ impl DatabaseRef for StateAt<'_> {
     fn code_by_hash_ref(&self, hash: B256) -> Result<Bytecode, ReadError> {
         let code = state::code(self.backend, hash).and_then(|code| {
             let code = code.ok_or_else(|| damaged("code", &format!("that of hash {hash} is missing")))?;
-            Bytecode::new_raw_checked(code.into()).map_err(|error| damaged("code", &error))
+            // A genesis can contain code that starts like an EIP-7702 delegation without being one. As in
+            // geth, it is ordinary code whose first instruction is invalid.
+            let code = alloy_primitives::Bytes::from(code);
+            Ok(Bytecode::new_raw_checked(code.clone()).unwrap_or_else(|_| Bytecode::new_legacy(code)))
         });
         self.record_failure(code)
     }

@@ -37,7 +37,8 @@ pub fn are_valid(chain: &Chain, logs: &[Log]) -> bool {
     let deposits = logs
         .iter()
         .filter(|log| log.address == contract && log.topics().first() == Some(&DepositEvent::SIGNATURE_HASH));
-    deposits.into_iter().all(|log| is_valid(&log.data.data))
+    // The event has no indexed fields, so the block executor fails to decode one with further topics.
+    deposits.into_iter().all(|log| log.topics().len() == 1 && is_valid(&log.data.data))
 }
 
 fn is_valid(data: &[u8]) -> bool {
