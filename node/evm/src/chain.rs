@@ -1,5 +1,14 @@
 //! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
+mod checks;
+mod file;
+mod fingerprint;
+mod json;
+mod reading;
+mod summary;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use alloy_consensus::constants::EMPTY_WITHDRAWALS;
@@ -11,11 +20,12 @@ use alloy_eips::eip7892::BlobScheduleBlobParams;
 use alloy_evm::EvmEnv;
 use alloy_evm::eth::NextEvmEnvAttributes;
 use alloy_evm::eth::spec::EthExecutorSpec;
-use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
+use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 use bytes::Bytes;
 
+pub use self::reading::Reading;
 use crate::state::AccountChange;
 use crate::tables::Account;
 
@@ -35,6 +45,29 @@ pub enum GenesisError {
         /// The requirement that the value violates.
         rule: String,
     },
+    /// A field is missing, malformed or implausible.
+    #[error("{field}: {rule}")]
+    Invalid {
+        /// The field's path in the file.
+        field: String,
+        /// The requirement that the file violates.
+        rule: String,
+    },
+    /// geth and earlier versions of Baton build different chains from a field.
+    #[error(
+        "{field}: {cause}. For geth's reading, {geth}. To join a chain that an earlier version of Baton began \
+         with this file, {legacy}"
+    )]
+    Ambiguous {
+        /// The field's path in the file.
+        field: String,
+        /// The difference between the readings.
+        cause: String,
+        /// The edit that selects geth's reading.
+        geth: String,
+        /// The edit that selects the reading of earlier versions.
+        legacy: String,
+    },
 }
 
 /// The specification of an Ethereum chain.
@@ -46,16 +79,13 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Parses a genesis file in geth's format.
+    /// Parses a genesis file in geth's format, as [`Reading::for_empty_store`] does.
     ///
     /// # Errors
     ///
-    /// Returns an error if the file is malformed or a field has an unsupported value.
+    /// Returns an error if a field is malformed, missing, ambiguous or unsupported.
     pub fn read(text: &str) -> Result<Self, GenesisError> {
-        let text = text.trim_start_matches('\u{feff}');
-        let genesis: Genesis =
-            serde_json::from_str(text).map_err(|error| GenesisError::Malformed(error.to_string()))?;
-        Self::new(genesis)
+        Ok(Reading::for_empty_store(text)?.chain)
     }
 
     /// Validates a genesis and creates the chain specification.
@@ -85,11 +115,10 @@ impl Chain {
         if !begins(config.cancun_time) {
             return refuse("config.cancunTime", "it must be 0, or not later than the genesis timestamp");
         }
-        if config.amsterdam_time.is_some() || config.bogota_time.is_some() {
-            return refuse(
-                "config.amsterdamTime",
-                "not supported: this version of baton executes forks up to Osaka",
-            );
+        let later =
+            [("config.amsterdamTime", config.amsterdam_time), ("config.bogotaTime", config.bogota_time)];
+        if let Some((field, _)) = later.into_iter().find(|(_, time)| time.is_some()) {
+            return refuse(field, "not supported: this version of baton executes forks up to Osaka");
         }
         if config.extra_fields.contains_key("evolve") {
             return refuse("config.evolve", "not supported: only ev-reth has these extensions");
@@ -107,12 +136,7 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        // The fingerprint identifies the chain. It excludes `config`, so that it stays the same when a fork
-        // is scheduled on a running chain.
-        let unscheduled = Genesis { config: ChainConfig::default(), ..genesis.clone() };
-        let text =
-            serde_json::to_vec(&unscheduled).map_err(|error| GenesisError::Malformed(error.to_string()))?;
-        Ok(Self { fingerprint: keccak256(text), blobs, genesis })
+        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.
@@ -150,22 +174,26 @@ impl Chain {
         keccak256(rules)
     }
 
+    /// Returns the forks that are scheduled by time, in order, with their names in the genesis file.
+    fn forks(&self) -> [(&'static str, Option<u64>); 9] {
+        let config = &self.genesis.config;
+        [
+            ("shanghai", config.shanghai_time),
+            ("cancun", config.cancun_time),
+            ("prague", config.prague_time),
+            ("osaka", config.osaka_time),
+            ("bpo1", config.bpo1_time),
+            ("bpo2", config.bpo2_time),
+            ("bpo3", config.bpo3_time),
+            ("bpo4", config.bpo4_time),
+            ("bpo5", config.bpo5_time),
+        ]
+    }
+
     /// Returns the fork activation times, sorted and without duplicates.
     #[must_use]
     pub fn fork_times(&self) -> Vec<u64> {
-        let config = &self.genesis.config;
-        let times = [
-            config.shanghai_time,
-            config.cancun_time,
-            config.prague_time,
-            config.osaka_time,
-            config.bpo1_time,
-            config.bpo2_time,
-            config.bpo3_time,
-            config.bpo4_time,
-            config.bpo5_time,
-        ];
-        let mut times: Vec<u64> = times.into_iter().flatten().collect();
+        let mut times: Vec<u64> = self.forks().into_iter().filter_map(|(_, time)| time).collect();
         times.sort_unstable();
         times.dedup();
         times
@@ -206,12 +234,16 @@ impl Chain {
         (accounts, codes)
     }
 
+    /// Returns the base fee of block 0.
+    fn first_base_fee(&self) -> u64 {
+        self.genesis.base_fee_per_gas.and_then(|fee| u64::try_from(fee).ok()).unwrap_or(INITIAL_BASE_FEE)
+    }
+
     /// Builds the header of block 0 with the given state root.
     #[must_use]
     pub fn first_header(&self, state_root: B256) -> Header {
         let genesis = &self.genesis;
         let prague = self.is_prague_active_at_timestamp(genesis.timestamp);
-        let base_fee = genesis.base_fee_per_gas.and_then(|fee| u64::try_from(fee).ok());
         Header {
             parent_hash: genesis.parent_hash.unwrap_or_default(),
             beneficiary: genesis.coinbase,
@@ -222,7 +254,7 @@ impl Chain {
             extra_data: genesis.extra_data.clone(),
             mix_hash: genesis.mix_hash,
             nonce: genesis.nonce.into(),
-            base_fee_per_gas: Some(base_fee.unwrap_or(INITIAL_BASE_FEE)),
+            base_fee_per_gas: Some(self.first_base_fee()),
             withdrawals_root: Some(EMPTY_WITHDRAWALS),
             blob_gas_used: Some(genesis.blob_gas_used.unwrap_or(0)),
             excess_blob_gas: Some(genesis.excess_blob_gas.unwrap_or(0)),

@@ -37,7 +37,7 @@ impl App for EvmApp {
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, queued } = site;
         let path = genesis::path(files, settings);
-        let chain = Arc::new(genesis::read(&path)?);
+        let chain = Arc::new(genesis::load(&path, store.as_ref())?);
         if genesis.initial_height.0 != 1 {
             return Err(ExitError::config(format!(
                 "{} has initial_height {}, but an Ethereum chain must begin with block 1",

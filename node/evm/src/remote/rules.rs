@@ -68,7 +68,7 @@ fn chain(id: u64, first: B256, forks: &Forks) -> Result<Chain, GenesisError> {
             "terminalTotalDifficulty": 0, "terminalTotalDifficultyPassed": true,
             "shanghaiTime": 0, "cancunTime": 0, "pragueTime": 0, "osakaTime": forks.osaka(),
         },
-        "gasLimit": "0x0", "difficulty": "0x0", "extraData": first, "alloc": {}
+        "gasLimit": 30_000_000, "difficulty": "0x0", "extraData": first, "alloc": {}
     });
     Chain::read(&genesis.to_string())
 }
