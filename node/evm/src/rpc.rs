@@ -12,6 +12,7 @@ mod estimate;
 mod fees;
 mod fill;
 pub mod forward;
+mod hardhat;
 mod hosts;
 mod logs;
 mod methods;

@@ -150,6 +150,7 @@ impl Api {
                 let options = p.optional::<GethDebugTracingOptions>()?.unwrap_or_default();
                 to_json(self.trace_block(id, &options)?)
             }
+            "hardhat_metadata" => self.hardhat_metadata(),
             "txpool_status" => self.pool_status(),
             "txpool_content" => self.pool_content(),
             "txpool_inspect" => self.pool_summary(),
