@@ -137,6 +137,7 @@ impl FollowingNode {
         });
         let clock = SimClock::showing(Timestamp(START.0.saturating_add_signed(plan.clock_offset)));
         let mut following = Following {
+            pool: None,
             settings: settings(plan),
             metrics: Metrics::default(),
             parts: Parts {

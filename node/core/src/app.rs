@@ -9,6 +9,8 @@ pub mod engine_api;
 #[cfg(feature = "evm")]
 pub mod evm;
 pub mod grpc;
+#[cfg(feature = "evm")]
+pub mod pool;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -23,6 +25,7 @@ use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
 use bytes::Bytes;
+use prometheus_client::registry::Registry;
 
 use crate::config::rules::roots;
 use crate::config::{Settings, table};
@@ -33,7 +36,7 @@ use crate::explorer::Explorer;
 use crate::home::Home;
 use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
-use crate::wiring::Make;
+use crate::wiring::{Make, Pool};
 
 /// Store key for the name of the app that owns the state. The key-value app does not write this key.
 const OWNER: &[u8] = b"app";
@@ -144,6 +147,11 @@ pub struct Opened {
     /// Whether users can submit transactions to the engine's own pool. The leader's reaper moves them to the
     /// queue.
     pub has_pool: bool,
+    /// An actor that admits transactions to the queue and orders them for blocks. With `None`, the queue accepts
+    /// everything that fits, and blocks follow the order of arrival.
+    pub pool: Option<Pool>,
+    /// A callback that registers the app's metrics.
+    pub register: Option<Register>,
 }
 
 impl fmt::Debug for Opened {
@@ -151,6 +159,9 @@ impl fmt::Debug for Opened {
         f.debug_struct("Opened").field("agreement", &self.agreement).finish_non_exhaustive()
     }
 }
+
+/// A callback that adds an app's metrics to the node's registry.
+pub type Register = Box<dyn FnOnce(&mut Registry) + Send>;
 
 /// A factory for the app's part of the explorer.
 pub type MakeExplorer = Box<dyn FnOnce(&Intake) -> Arc<dyn Explorer> + Send>;
@@ -173,6 +184,8 @@ impl Opened {
             rising_seconds: false,
             shares_builds: false,
             has_pool: false,
+            pool: None,
+            register: None,
         }
     }
 

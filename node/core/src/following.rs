@@ -100,6 +100,8 @@ pub struct Following {
     pub settings: Settings,
     pub metrics: Metrics,
     pub parts: Parts,
+    /// The app's pool, which shows the transactions that this node has forwarded. `None` if the app has none.
+    pub pool: Option<crate::wiring::Pool>,
     /// Recipients that are notified of each stored block.
     pub applied: Vec<Recipient<Applied>>,
     /// Recipients, in addition to the observer, that are notified if the proposer signed two chains.

@@ -39,6 +39,7 @@ pub fn page() -> String {
         ("All nodes", &(&both - &collected)),
         ("Members", &(&member - &both)),
         ("Full and light nodes", &(&full_node - &both)),
+        ("Nodes of an Ethereum chain", &(&rows(add_ethereum) - &collected)),
     ];
     let mut page = HEAD.to_owned();
     for (heading, rows) in sections {
@@ -61,6 +62,13 @@ fn add_member(registrar: &mut Registrar<'_>) {
 fn add_full_node(registrar: &mut Registrar<'_>) {
     add_shared(registrar);
     following::Metrics::default().add_to(registrar);
+}
+
+fn add_ethereum(registrar: &mut Registrar<'_>) {
+    #[cfg(feature = "evm")]
+    baton_evm::pool::Metrics::default().add_to(registrar);
+    #[cfg(not(feature = "evm"))]
+    let _ = registrar;
 }
 
 fn add_shared(registrar: &mut Registrar<'_>) {

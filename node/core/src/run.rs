@@ -161,6 +161,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         snapshots: for_actors.snapshots,
     };
     let mut wiring = Wiring::new(settings, parts, alarm.start().recipient());
+    wiring.pool = outside.app.as_mut().and_then(|app| app.pool.take());
     wiring.blocks = vec![journal.clone().recipient()];
     wiring.leadership_audit = vec![journal.clone().recipient()];
     wiring.members.push(journal.clone().recipient());

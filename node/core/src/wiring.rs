@@ -9,6 +9,7 @@
 
 mod full_node;
 mod member;
+mod pool;
 mod ports;
 mod producers;
 mod replacing;
@@ -38,6 +39,7 @@ use baton_messages::supervisor::{
 };
 use baton_storage::{Reader, Store};
 
+pub use pool::{Pool, PoolLinks};
 #[doc(hidden)]
 pub use ports::Handles as Hears;
 use ports::port;
@@ -172,6 +174,8 @@ pub struct Wiring {
     /// The remaining ports of a replacement sequencer. The built-in sequencer still runs unless both this
     /// field and `sequencer` are set.
     pub sequencer_events: Option<SequencerEvents>,
+    /// The app's pool, which stands in front of the sequencer. `None` if the app has none.
+    pub pool: Option<Pool>,
     /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,
     /// A replacement for the signer.
@@ -255,6 +259,7 @@ impl Wiring {
             blocks: vec![],
             sequencer: None,
             sequencer_events: None,
+            pool: None,
             engine: None,
             signer: None,
             da: None,

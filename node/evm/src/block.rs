@@ -4,6 +4,7 @@
 //! environment from the chain. When Ethereum's public test suite is run, the environment comes from the
 //! fixture files instead.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use alloy_consensus::proofs::{
@@ -18,7 +19,7 @@ use alloy_evm::eth::receipt_builder::AlloyReceiptBuilder;
 use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthEvmFactory};
 use alloy_evm::{EvmEnv, EvmFactory};
 use alloy_hardforks::EthereumHardforks;
-use alloy_primitives::{Address, B256, Bloom, Log, U256};
+use alloy_primitives::{Address, B256, Bloom, U256};
 use alloy_rlp::Encodable;
 use baton_messages::mutation::{Mutation, planted};
 use baton_storage::{Backend, StoreError};
@@ -81,11 +82,56 @@ pub fn run(
     backend: &dyn Backend,
     env: EvmEnv,
     context: Context,
-    txs: &[Result<Sent, Refusal>],
+    txs: &[Result<impl Borrow<Sent>, Refusal>],
+) -> Result<ExecutionOutput, StoreError> {
+    let context = Context { tx_count_hint: Some(txs.len()), ..context };
+    run_with(chain, backend, env, context, |block| {
+        let mut execute = |tx: &Sent| Ok(block.execute(tx, u64::MAX)?.err());
+        txs.iter()
+            .map(|tx| tx.as_ref().map_or_else(|refusal| Ok(Some(refusal.clone())), |tx| execute(tx.borrow())))
+            .collect()
+    })
+}
+
+/// A block whose transactions are being executed.
+pub(crate) trait OpenBlock {
+    /// Executes a transaction, unless the block's gas used would then exceed `max_gas_used`. A refused transaction
+    /// changes nothing.
+    fn execute(&mut self, tx: &Sent, max_gas_used: u64) -> Result<Result<(), Refusal>, StoreError>;
+
+    fn gas_used(&self) -> u64;
+}
+
+/// An `OpenBlock` around a closure, which hides the type of the EVM.
+struct Steps<F> {
+    /// Executes a transaction that may use the given gas, and returns the gas that it used.
+    execute: F,
+    gas_used: u64,
+}
+
+impl<F: FnMut(&Sent, u64) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
+    fn execute(&mut self, tx: &Sent, max_gas_used: u64) -> Result<Result<(), Refusal>, StoreError> {
+        Ok((self.execute)(tx, max_gas_used.saturating_sub(self.gas_used))?.map(|used| self.gas_used += used))
+    }
+
+    fn gas_used(&self) -> u64 {
+        self.gas_used
+    }
+}
+
+/// Executes a block on the current state. `fill` executes the transactions, and returns for each one that the block
+/// lists the reason why it was skipped, if it was.
+///
+/// Building a block and executing a committed one both use this function, so they have the same rules.
+pub(crate) fn run_with(
+    chain: &Chain,
+    backend: &dyn Backend,
+    env: EvmEnv,
+    context: Context,
+    fill: impl FnOnce(&mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError>,
 ) -> Result<ExecutionOutput, StoreError> {
     let database = StateAt::now(backend);
     let failure = database.failure();
-    let context = Context { tx_count_hint: Some(txs.len()), ..context };
     let mut state = State::builder().with_database(database).with_bundle_update().build();
     let evm = EthEvmFactory::default().create_evm(&mut state, env.clone());
     let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, AlloyReceiptBuilder::default());
@@ -96,27 +142,27 @@ pub fn run(
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let commit_decision = |logs: &[Log]| match prague && !deposit::are_valid(chain, logs) {
-        true => CommitChanges::No,
-        false => CommitChanges::Yes,
-    };
-    let mut skipped = Vec::with_capacity(txs.len());
-    for tx in txs {
-        skipped.push(match tx {
-            Err(refusal) => Some(refusal.clone()),
-            Ok(tx) => match executor.execute_transaction_with_commit_condition(tx, |ran| {
-                commit_decision(ran.result.result.logs())
-            }) {
-                Ok(Some(_)) => None,
-                Ok(None) => Some(Refusal::Deposit),
-                Err(error) => match failure.take() {
-                    Some(failure) => return Err(failure),
-                    None if planted(Mutation::SkippedStands) => None,
-                    None => Some(refusal(&error)),
-                },
-            },
+    let execute = |tx: &Sent, max_gas: u64| {
+        let mut outcome = Ok(0);
+        let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
+            let result = &ran.result.result;
+            outcome = match result.gas().tx_gas_used() {
+                _ if prague && !deposit::are_valid(chain, result.logs()) => Err(Refusal::Deposit),
+                used if used > max_gas => Err(Refusal::BlockGas),
+                used => Ok(used),
+            };
+            if outcome.is_ok() { CommitChanges::Yes } else { CommitChanges::No }
         });
-    }
+        match executed {
+            Ok(_) => Ok(outcome),
+            Err(error) => match failure.take() {
+                Some(failure) => Err(failure),
+                None if planted(Mutation::SkippedStands) => Ok(Ok(0)),
+                None => Ok(Err(refusal(&error))),
+            },
+        }
+    };
+    let skipped = fill(&mut Steps { execute, gas_used: 0 })?;
     let (_, result) = executor.finish().map_err(|error| failed(&error))?;
     state.merge_transitions(BundleRetention::PlainState);
     let bundle = state.take_bundle();
@@ -168,6 +214,12 @@ impl ExecutionOutput {
     /// Returns the indices of the transactions that were not skipped.
     pub fn included(&self) -> impl Iterator<Item = usize> + '_ {
         self.skipped.iter().enumerate().filter(|(_, skipped)| skipped.is_none()).map(|(index, _)| index)
+    }
+
+    /// Returns the number of the block.
+    #[must_use]
+    pub fn number(&self) -> u64 {
+        self.env.block_env.number.saturating_to()
     }
 
     /// Returns the receipts in their storage format.

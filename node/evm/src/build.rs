@@ -1,5 +1,7 @@
 //! Builds Ethereum blocks and adds all their results to a write batch.
 
+use std::borrow::Borrow;
+
 use alloy_consensus::{Header, TxEnvelope};
 use alloy_evm::EvmEnv;
 use alloy_primitives::B256;
@@ -46,7 +48,8 @@ impl Builder<'_> {
             size: first_size(&header),
             header,
         };
-        self.store(&record, &[]);
+        self.store_receipts(0, &[]);
+        store_block(self.batch, &record);
         Ok(record)
     }
 
@@ -60,35 +63,44 @@ impl Builder<'_> {
         env: EvmEnv,
         context: Context,
         chain_hash: B256,
-        txs: &[Result<Sent, Refusal>],
+        txs: &[Result<impl Borrow<Sent>, Refusal>],
     ) -> Result<(ExecutionOutput, BlockRecord), StoreError> {
-        let number = env.block_env.number.saturating_to();
         let ran = block::run(self.chain, self.backend, env, context, txs)?;
-        let state_root = self.state.change(self.backend, self.batch, number, &ran.changes)?;
+        let record = BlockRecord { chain_hash, ..self.seal(&ran, txs)? };
+        store_block(self.batch, &record);
+        Ok((ran, record))
+    }
+
+    /// Computes the state root and the header of an executed block. Adds everything to the batch except the returned
+    /// record, whose `chain_hash` the caller must still set.
+    pub(crate) fn seal(
+        &mut self,
+        ran: &ExecutionOutput,
+        txs: &[Result<impl Borrow<Sent>, Refusal>],
+    ) -> Result<BlockRecord, StoreError> {
+        let state_root = self.state.change(self.backend, self.batch, ran.number(), &ran.changes)?;
         for (hash, code) in &ran.codes {
             self.batch.put(Family::KvState, Key::Code(*hash).bytes(), code.clone());
         }
         let included: Vec<usize> = ran.included().collect();
-        let sent: Vec<&Sent> = included.iter().filter_map(|index| txs[*index].as_ref().ok()).collect();
+        let sent: Vec<&Sent> =
+            included.iter().filter_map(|index| txs[*index].as_ref().ok()).map(Borrow::borrow).collect();
         let envelopes: Vec<&TxEnvelope> = sent.iter().map(|tx| tx.inner()).collect();
         let (header, size) = ran.header(self.chain, state_root, &envelopes);
-        let record = BlockRecord {
+        self.store_receipts(ran.number(), &ran.receipt_records());
+        Ok(BlockRecord {
             hash: header.hash_slow(),
-            chain_hash,
+            chain_hash: B256::ZERO,
             included: included.iter().map(|index| *index as u64).collect(),
             txs: envelopes.iter().map(|tx| *tx.tx_hash()).collect(),
             senders: sent.iter().map(|tx| tx.signer()).collect(),
             size,
             header,
-        };
-        self.store(&record, &ran.receipt_records());
-        Ok((ran, record))
+        })
     }
 
-    fn store(&mut self, record: &BlockRecord, receipts: &[ReceiptRecord]) {
-        let receipts = tables::encode(&receipts.to_vec());
-        self.batch.put(Family::KvState, Key::Receipts(record.header.number).bytes(), receipts);
-        store_block(self.batch, record);
+    fn store_receipts(&mut self, number: u64, receipts: &[ReceiptRecord]) {
+        self.batch.put(Family::KvState, Key::Receipts(number).bytes(), tables::encode(&receipts.to_vec()));
     }
 }
 

@@ -4,35 +4,37 @@
 //! engine's position (how far it has executed). In the store's write-ahead log, that batch comes after the
 //! block itself. After a crash, the engine can therefore be behind the stored blocks but never ahead of them
 //! (P4). Blocks whose results were lost are executed again.
+//!
+//! The leader has already executed a block while building it (`building.rs`), and only stores that result.
 
-use std::sync::{Arc, Mutex, PoisonError};
+mod building;
 
-use alloy_consensus::Header;
-use alloy_consensus::transaction::Transaction;
+use std::sync::Arc;
+
 use alloy_primitives::B256;
 use alloy_trie::EMPTY_ROOT_HASH;
 use async_trait::async_trait;
 use baton_actors::engine::{Execution, ImportProgress, ImportStep};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
-    TxResult,
+    BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
+    InitChain, PendingTxs, TxResult,
 };
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, Batch, Family, StateExport, StoreError};
 use bytes::Bytes;
-use tokio::sync::watch;
 
-use crate::block::{self, ExecutionOutput};
-use crate::build::Builder;
+use self::building::{Candidate, Sealed};
+use crate::build::{Builder, store_block};
 use crate::chain::Chain;
 use crate::filter::Filter;
-use crate::pool::Pool;
+#[doc(hidden)]
+pub use crate::handle::EvmHandle as Shared;
+pub use crate::handle::EvmHandle;
 use crate::snapshot::Import;
 use crate::state::{self, State};
 use crate::tables::{self, BlockRecord, Head, Key, PlaceRecord, ReceiptRecord, damaged};
-use crate::tx::{Refusal, Senders, Sent};
 
 /// Key of the engine's position in `Family::KvMeta`.
 pub(crate) const HEAD: &[u8] = b"evm";
@@ -58,51 +60,6 @@ impl Default for Config {
     }
 }
 
-/// State shared by the engine and the JSON-RPC server.
-#[derive(Clone, Debug)]
-pub struct EvmHandle {
-    pub chain: Arc<Chain>,
-    /// Cache of recovered senders.
-    pub senders: Senders,
-    /// Pending transactions.
-    pub pool: Pool,
-    /// The number of the last executed block.
-    pub head: Arc<watch::Sender<u64>>,
-    /// Header of the last executed block. Set only if the engine runs in this process.
-    newest: Arc<Mutex<Option<Arc<Header>>>>,
-}
-
-#[doc(hidden)]
-pub use self::EvmHandle as Shared;
-
-impl EvmHandle {
-    /// Creates the shared state with an empty pool and no head block.
-    #[must_use]
-    pub fn new(chain: Arc<Chain>) -> Self {
-        Self {
-            chain,
-            senders: Senders::default(),
-            pool: Pool::default(),
-            head: Arc::new(watch::Sender::new(0)),
-            newest: Arc::default(),
-        }
-    }
-
-    /// Returns the header of the last executed block, or `None` before the chain is initialised.
-    ///
-    /// New transactions are validated against this header.
-    #[must_use]
-    pub fn newest(&self) -> Option<Arc<Header>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    fn set_head(&self, header: &Header) {
-        let newest = Some(Arc::new(header.clone()));
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
-        self.head.send_replace(header.number);
-    }
-}
-
 /// The built-in EVM engine.
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
@@ -115,6 +72,8 @@ pub struct Evm {
     needs_reload: bool,
     /// The store generation from which `at` was loaded. The generation changes when the store is reopened.
     generation: u64,
+    /// The block that this engine built last, until a block is executed.
+    candidate: Option<Candidate>,
     /// The snapshot import in progress.
     pub(crate) importing: Import,
 }
@@ -244,7 +203,7 @@ impl Evm {
             shared.set_head(&at.block.header);
         }
         let importing = Import::default();
-        Ok(Self { backend, config, shared, at, needs_reload: false, generation, importing })
+        Ok(Self { backend, config, shared, at, needs_reload: false, generation, candidate: None, importing })
     }
 
     fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
@@ -252,6 +211,7 @@ impl Evm {
         // generation has changed.
         let generation = self.backend.generation();
         if self.needs_reload || generation != self.generation {
+            self.candidate = None;
             self.at = LoadedState::load(self.backend.as_ref()).map_err(failed)?;
             if let Some(at) = &self.at {
                 self.shared.set_head(&at.block.header);
@@ -292,17 +252,6 @@ impl Evm {
         Ok(())
     }
 
-    /// Decodes transactions and recovers their senders. If a transaction is in the pool, its decoded form is
-    /// taken from the pool.
-    fn read(&self, txs: &[Tx]) -> Vec<Result<Sent, Refusal>> {
-        let known = |tx: &Tx| self.shared.pool.by_id(&tx.hash()).map(|waiting| (*waiting.tx).clone());
-        let known: Vec<Option<Sent>> = txs.iter().map(known).collect();
-        let unknown: Vec<&Tx> =
-            txs.iter().zip(&known).filter(|(_, known)| known.is_none()).map(|(tx, _)| tx).collect();
-        let mut read = self.shared.senders.read_all(&unknown).into_iter();
-        known.into_iter().map(|known| known.map_or_else(|| read.next().expect("one for each"), Ok)).collect()
-    }
-
     fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
         let (height, hash) = (block.height(), block.hash());
         let at = self.at()?;
@@ -318,54 +267,24 @@ impl Evm {
         if height.0 != at.head.number + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at.head.number) });
         }
-        let txs = self.read(block.txs());
-        let time = block.header().time.0 / 1_000_000_000;
-        // Execution changes the in-memory state before the batch is written. Set `needs_reload` now, so that
-        // the state is reloaded if execution or the write fails.
-        self.needs_reload = true;
-        let result = self.run(hash, time, &txs);
-        let (ran, batch, head, record) = result.map_err(failed)?;
+        let Sealed { skipped, mut batch, record, state } = self.results_of(block).map_err(failed)?;
+        let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
+        store_block(&mut batch, &record);
+        let (number, root) = (record.header.number, root(record.header.state_root));
+        let at = self.at.as_mut().expect("it was read above");
+        let rules = self.shared.chain.rules_until(record.header.timestamp);
+        let mut head = Head { number, rules, ..at.head.clone() };
+        let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
+        prune_states(self.backend.as_ref(), &mut batch, &mut head, number.saturating_sub(keep))
+            .map_err(failed)?;
+        // The state in memory is now ahead of the store, and must be reloaded if the write fails.
+        (at.state, self.needs_reload) = (state, true);
         self.commit(batch, head, Some(record))?;
-        self.remove_from_pool(&txs);
-        let results = ran.skipped.iter().map(|skipped| match skipped {
+        let results = skipped.iter().map(|skipped| match skipped {
             None => TxResult::Applied(Bytes::new()),
             Some(reason) => TxResult::Skipped(reason.to_string()),
         });
-        let results = Arc::new(results.collect());
-        let at = self.at()?;
-        Ok(Executed { height, hash, root: root(at.block.header.state_root), results })
-    }
-
-    fn run(
-        &mut self,
-        hash: Hash,
-        time: u64,
-        txs: &[Result<Sent, Refusal>],
-    ) -> Result<(ExecutionOutput, Batch, Head, BlockRecord), StoreError> {
-        let backend = self.backend.as_ref();
-        let chain = &self.shared.chain;
-        let at = self.at.as_mut().expect("the caller has read it");
-        let parent = &at.block;
-        // Consecutive blocks may share a timestamp, but timestamps never decrease.
-        let time = time.max(parent.header.timestamp);
-        let (env, context) = (chain.next(&parent.header, time), block::after(parent.hash));
-        let mut batch = Batch::default();
-        let mut builder = Builder { chain, backend, state: &mut at.state, batch: &mut batch };
-        let (ran, record) = builder.block(env, context, B256::from(hash.0), txs)?;
-        let number = record.header.number;
-        let mut head = Head { number, rules: chain.rules_until(record.header.timestamp), ..at.head.clone() };
-        let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
-        prune_states(backend, &mut batch, &mut head, number.saturating_sub(keep))?;
-        Ok((ran, batch, head, record))
-    }
-
-    /// Removes a block's transactions from the pool. For each one, also removes any transaction from the same
-    /// sender that has a lower nonce.
-    fn remove_from_pool(&self, txs: &[Result<Sent, Refusal>]) {
-        for tx in txs.iter().flatten() {
-            self.shared.pool.forget(tx.tx_hash());
-            self.shared.pool.used(tx.signer(), tx.nonce());
-        }
+        Ok(Executed { height, hash, root, results: Arc::new(results.collect()) })
     }
 
     /// Writes the genesis state and block 0, and returns the state root.
@@ -386,7 +305,7 @@ impl Evm {
 
     /// Reverts the last executed block.
     fn revert_last_block(&mut self) -> Result<(), EngineError> {
-        self.needs_reload = true;
+        (self.needs_reload, self.candidate) = (true, None);
         let backend = Arc::clone(&self.backend);
         let at = self.at.as_mut().expect("the caller has read it");
         let (number, record) = (at.head.number, at.block.clone());
@@ -492,6 +411,16 @@ impl Execution for Evm {
         let filter = Filter { chain, head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
         self.retryable_if_reopened(judged.map_err(failed))
+    }
+
+    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
+        self.at()?;
+        let statuses = self.build(&request).map_err(failed);
+        Ok(Built { statuses: self.retryable_if_reopened(statuses)?, is_executed: true })
+    }
+
+    async fn finish_build(&mut self) {
+        self.seal_candidate();
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {

@@ -12,8 +12,10 @@ pub mod deposit;
 pub mod dev;
 pub mod ev_tx;
 pub mod execution;
+mod fill;
 pub mod filter;
 pub mod genesis;
+mod handle;
 pub mod pool;
 pub mod proof;
 mod pruning;
@@ -29,6 +31,7 @@ pub use chain::{Chain, GenesisError};
 #[doc(hidden)]
 pub use execution::EvmHandle as Shared;
 pub use execution::{Config, Evm, EvmHandle, OpenError};
+pub use handle::Clock;
 
 #[cfg(test)]
 mod tests;

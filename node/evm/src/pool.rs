@@ -1,171 +1,328 @@
-//! The transaction pool: an in-memory index of pending transactions by sender and nonce.
+//! The transaction pool: decides which transactions this node queues, and in which order blocks take them.
 //!
-//! The transactions themselves are stored durably in the sequencer's queue. The pool serves queries about
-//! pending transactions. It also admits new transactions by geth's rules, because wallets rely on those
-//! rules. On the leader, the pool also contains the transactions that other members have forwarded.
+//! `intake -> Mempool -> sequencer's queue (durable) -> Mempool -> block`. The [`Mempool`] actor stands in front
+//! of the sequencer, and is the only writer of the pool's index. The index mirrors the queue, from the
+//! sequencer's events. [`Pool`] is the read-only view of that index, and the way to reach the actor.
+//!
+//! A transaction is *ready* if the sender's earlier nonces are mined or ready, the balance covers all of them,
+//! and its fee cap reaches the base fee. Otherwise it *waits*. It leaves the pool in a block, or with a [`Fate`].
+//! See `docs/adr/0025-one-pool.md`.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+mod admit;
+mod fate;
+mod index;
+mod intake;
+mod ledger;
+mod mempool;
+mod metrics;
+mod select;
+mod sender;
+#[cfg(test)]
+pub(crate) mod tests;
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
+
+use actix::Addr;
 use alloy_consensus::transaction::Transaction;
-use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, U256};
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Tx};
 use tokio::sync::broadcast;
 
-use crate::tables::Account;
+pub use self::fate::Fate;
+use self::index::{Index, Origin};
+use self::intake::Submit;
+pub use self::ledger::{AccountState, Ledger, Reading, StoreLedger};
+use self::mempool::{AwaitDeparture, Forget};
+pub use self::mempool::{Mempool, Queue};
+pub use self::metrics::Metrics;
 use crate::tx::{self, Refusal, Sent};
 
 /// Minimum fee increase for a replacement transaction, in percent.
 const PRICE_BUMP: u128 = 10;
 
-/// Maximum number of transactions per sender that wait behind a nonce gap, that is, for a missing earlier
-/// nonce.
-const MAX_GAPPED: usize = 1024;
-
-/// The pool counts as busy once it holds `BUSY_TXS` transactions or `BUSY_BYTES` bytes. A busy pool rejects a
-/// new transaction if an earlier nonce of its sender is missing. Such a transaction can occupy the pool for
-/// hours.
-const BUSY_TXS: usize = 25_000;
-const BUSY_BYTES: usize = 16 << 20;
-
 /// Number of transactions that a slow subscriber may lag behind.
 const FEED_CAPACITY: usize = 4096;
 
-/// A pending transaction.
+/// The order in which blocks take ready transactions. A sender's own transactions are always in nonce order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Order {
+    /// Strictly by arrival. A ready transaction is never evicted.
+    #[default]
+    Arrival,
+    /// By effective tip, then by arrival, as in geth.
+    Tip,
+}
+
+/// The pool's rules and limits.
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    pub order: Order,
+    /// Minimum tip per gas, in wei. It does not apply while the base fee is zero.
+    pub min_tip: u128,
+    /// Maximum number of transactions per sender. Zero disables the limit.
+    pub sender_txs: usize,
+    /// Time since its arrival after which a waiting transaction expires.
+    pub lifetime: Duration,
+    /// Maximum number of transactions in the sequencer's queue.
+    pub max_txs: usize,
+    /// Maximum total size of the transactions in the sequencer's queue.
+    pub max_bytes: usize,
+    /// Maximum number of requests that wait for a transaction to leave the pool.
+    pub max_waiting: usize,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            order: Order::Arrival,
+            min_tip: 0,
+            sender_txs: 0,
+            lifetime: Duration::from_secs(3 * 60 * 60),
+            max_txs: 100_000,
+            max_bytes: 64 << 20,
+            max_waiting: 10_000,
+        }
+    }
+}
+
+/// A transaction with a verified signature, in the terms that the pool needs for any transaction type.
 #[derive(Clone, Debug)]
 pub struct PendingTx {
-    pub tx: Arc<Sent>,
     /// The transaction's id in the sequencer's queue.
     pub id: Hash,
-    /// The arrival time, in seconds: the timestamp of the latest block when the transaction arrived.
-    pub since: u64,
+    /// The Ethereum hash.
+    pub hash: B256,
+    pub sender: Address,
+    pub nonce: u64,
+    pub gas_limit: u64,
+    /// The fee cap per gas, in wei.
+    pub max_fee: u128,
+    /// The tip cap per gas, in wei.
+    pub tip: u128,
+    /// The most that the transaction can cost its sender, in wei.
+    pub cost: U256,
+    pub raw: Tx,
+    /// The decoded transaction, unless its type is not one of Ethereum's.
+    pub decoded: Option<Arc<Sent>>,
 }
 
 #[doc(hidden)]
 pub use self::PendingTx as Waiting;
 
 impl PendingTx {
-    fn bytes(&self) -> usize {
-        self.tx.encode_2718_len()
+    /// Describes an Ethereum transaction. `raw` is its encoding.
+    #[must_use]
+    pub fn new(raw: Tx, tx: Sent) -> Self {
+        Self {
+            id: raw.hash(),
+            hash: *tx.tx_hash(),
+            sender: tx.signer(),
+            nonce: tx.nonce(),
+            gas_limit: tx.gas_limit(),
+            max_fee: tx.max_fee_per_gas(),
+            tip: tx.priority_fee_or_price(),
+            cost: tx::cost(&tx).unwrap_or(U256::MAX),
+            raw,
+            decoded: Some(Arc::new(tx)),
+        }
+    }
+
+    /// Returns whether this transaction pays enough to replace `old`.
+    #[must_use]
+    pub fn replaces(&self, old: &Self) -> bool {
+        let enough = |new: u128, old: u128| new > old && new >= old.saturating_mul(100 + PRICE_BUMP) / 100;
+        enough(self.max_fee, old.max_fee) && enough(self.tip, old.tip)
+    }
+
+    /// Returns the tip per gas that the transaction pays at this base fee.
+    #[must_use]
+    pub fn effective_tip(&self, base_fee: u64) -> u128 {
+        self.tip.min(self.max_fee.saturating_sub(u128::from(base_fee)))
     }
 }
 
-/// Pending transactions, shared by the engine and the JSON-RPC server.
-#[derive(Clone, Debug)]
-pub struct Pool {
-    inner: Arc<Mutex<Inner>>,
-    feed: broadcast::Sender<Arc<Sent>>,
+/// The pool's knowledge of a transaction. The chain takes precedence: another member may still mine a transaction
+/// that this node has dropped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// A block can take the transaction, or has taken it and is being executed.
+    Ready,
+    /// The transaction waits, for the given reason.
+    Waiting(Obstacle),
+    Dropped(Fate),
+    Unknown,
 }
 
-#[derive(Debug, Default)]
-struct Inner {
-    by_sender: HashMap<Address, BTreeMap<u64, PendingTx>>,
-    by_hash: HashMap<B256, (Address, u64)>,
-    by_id: HashMap<Hash, B256>,
-    /// Total encoded size of all transactions.
-    bytes: usize,
+/// The reason why a transaction is not ready.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    #[error("this node lacks the sender's nonce {0}")]
+    NonceGap(u64),
+    #[error("the sender's balance does not cover it and the earlier nonces")]
+    Funds,
+    #[error("its fee cap, or that of an earlier nonce, is below the base fee {0}")]
+    BaseFee(u64),
+    #[error("the sender's account has not been read yet")]
+    AccountUnknown,
+}
+
+/// A handle to the pool. Clones share their state.
+///
+/// The pool removes a mined transaction after its block can be read. A reader that consults both the pool and the
+/// chain must therefore read the chain last, or it can miss the transaction in both.
+#[derive(Clone, Debug)]
+pub struct Pool(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    config: Config,
+    index: RwLock<Index>,
+    feed: broadcast::Sender<Arc<Sent>>,
+    /// Set when the actor starts.
+    mempool: OnceLock<Addr<Mempool>>,
 }
 
 impl Default for Pool {
     fn default() -> Self {
-        Self { inner: Arc::default(), feed: broadcast::channel(FEED_CAPACITY).0 }
+        Self::new(Config::default())
     }
 }
 
+fn not_running() -> Refusal {
+    Refusal::Unavailable("this node is starting or stopping: use another member".to_owned())
+}
+
 impl Pool {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Creates an empty pool. It accepts transactions once a [`Mempool`] runs for it.
+    #[must_use]
+    pub fn new(config: Config) -> Self {
+        let (index, feed) = (RwLock::new(Index::new(config)), broadcast::channel(FEED_CAPACITY).0);
+        Self(Arc::new(Shared { config, index, feed, mempool: OnceLock::new() }))
     }
 
-    /// Validates a new transaction and adds it. `account` is the sender's account at the latest block.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if geth's pool would reject the transaction.
-    pub fn admit(&self, waiting: PendingTx, account: &Account) -> Result<(), Refusal> {
-        let mut inner = self.lock();
-        inner.judge(&waiting, account)?;
-        inner.insert(waiting.clone());
-        drop(inner);
-        let _ = self.feed.send(waiting.tx);
-        Ok(())
+    fn index(&self) -> RwLockReadGuard<'_, Index> {
+        self.0.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a transaction that is already in the sequencer's queue, without admission checks.
-    ///
-    /// If the pool has a transaction with the same sender and nonce, the new transaction is added only if it
-    /// pays enough to replace the old one.
-    pub fn note(&self, waiting: PendingTx) {
-        let mut inner = self.lock();
-        let same_nonce =
-            inner.by_sender.get(&waiting.tx.signer()).and_then(|all| all.get(&waiting.tx.nonce()));
-        if same_nonce.is_none_or(|old| replaces(&waiting.tx, &old.tx)) {
-            inner.insert(waiting.clone());
-            drop(inner);
-            let _ = self.feed.send(waiting.tx);
+    fn index_mut(&self) -> RwLockWriteGuard<'_, Index> {
+        self.0.index.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Admits a client's transactions in order, and returns one result each. An admitted transaction is durable.
+    /// All of them share one disk sync.
+    pub async fn submit(&self, txs: Vec<PendingTx>) -> Vec<Result<(), Refusal>> {
+        self.send(Submit { txs, origin: Origin::Client }).await
+    }
+
+    /// Shows a transaction as pending on a node without a queue, after a member has accepted it.
+    pub async fn show(&self, tx: PendingTx) {
+        self.send(Submit { txs: vec![tx], origin: Origin::Member }).await;
+    }
+
+    async fn send(&self, submit: Submit) -> Vec<Result<(), Refusal>> {
+        let count = submit.txs.len();
+        let results = async { self.0.mempool.get()?.send(submit).await.ok() };
+        results.await.unwrap_or_else(|| vec![Err(not_running()); count])
+    }
+
+    /// Stops showing a transaction on a node without a queue, because the member has dropped it.
+    pub fn forget(&self, hash: B256, reason: String) {
+        if let Some(mempool) = self.0.mempool.get() {
+            mempool.do_send(Forget { hash, reason });
         }
     }
 
-    /// Removes a transaction that is no longer pending.
-    pub fn forget(&self, hash: &B256) {
-        self.lock().remove(hash);
+    /// Waits until a transaction is no longer in the pool. Returns its fate if it was dropped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if too many requests are waiting, or the node is stopping.
+    pub async fn departure(&self, hash: B256) -> Result<Option<Fate>, Refusal> {
+        let mempool = self.0.mempool.get().ok_or_else(not_running)?;
+        let departed = mempool.send(AwaitDeparture(hash)).await.map_err(|_| not_running())??;
+        departed.await.map_err(|_| not_running())
     }
 
-    /// Removes the sender's transactions with a nonce below `next`.
-    pub fn used(&self, sender: Address, next: u64) {
-        let mut inner = self.lock();
-        let Some(waiting) = inner.by_sender.get(&sender) else { return };
-        let old: Vec<B256> = waiting.range(..next).map(|(_, waiting)| *waiting.tx.tx_hash()).collect();
-        old.iter().for_each(|hash| inner.remove(hash));
+    /// Checks a client's transaction against the sender's account and pending transactions, without admitting it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the refusal that `submit` would return. A full pool is not detected.
+    pub fn check(&self, tx: &PendingTx, account: &AccountState, base_fee: u64) -> Result<(), Refusal> {
+        self.index().judge(tx, Some(account), Some(base_fee), Origin::Client)
+    }
+
+    #[must_use]
+    pub fn config(&self) -> &Config {
+        &self.0.config
+    }
+
+    /// Returns the configured minimum tip per gas, in wei.
+    #[must_use]
+    pub fn min_tip(&self) -> u128 {
+        self.0.config.min_tip
+    }
+
+    /// Returns a number that changes whenever the pool does.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.index().version
     }
 
     /// Looks up a transaction by its Ethereum hash.
     #[must_use]
-    pub fn get(&self, hash: &B256) -> Option<PendingTx> {
-        let inner = self.lock();
-        let (sender, nonce) = inner.by_hash.get(hash)?;
-        inner.by_sender.get(sender)?.get(nonce).cloned()
+    pub fn get(&self, hash: &B256) -> Option<Arc<PendingTx>> {
+        self.index().by_hash(hash).map(|entry| Arc::clone(&entry.tx))
     }
 
-    /// Looks up a transaction by its id in the sequencer's queue.
+    /// Looks up transactions by their encoding.
     #[must_use]
-    pub fn by_id(&self, id: &Hash) -> Option<PendingTx> {
-        let hash = *self.lock().by_id.get(id)?;
-        self.get(&hash)
+    pub fn find(&self, txs: &[Tx]) -> Vec<Option<Arc<PendingTx>>> {
+        let ids: Vec<Hash> = txs.iter().map(Tx::hash).collect();
+        let index = self.index();
+        ids.iter().map(|id| index.entry(id).map(|entry| Arc::clone(&entry.tx))).collect()
     }
 
-    /// Returns the sender's next nonce, counting pending transactions. `next` is the account nonce at the
-    /// latest block.
+    #[must_use]
+    pub fn status(&self, hash: &B256) -> Status {
+        self.index().status(hash)
+    }
+
+    /// Returns the sender's next nonce, counting pending transactions. `next` is the account's nonce.
     #[must_use]
     pub fn next_nonce(&self, sender: Address, next: u64) -> u64 {
-        let inner = self.lock();
-        let Some(waiting) = inner.by_sender.get(&sender) else { return next };
-        waiting.range(next..).zip(next..).take_while(|((nonce, _), expected)| *nonce == expected).count()
-            as u64
-            + next
+        self.index().senders.get(&sender).map_or(next, |txs| txs.first_missing_from(next))
     }
 
-    /// Returns all pending transactions, grouped by sender and sorted by nonce.
+    /// Returns up to `max_txs` transactions in the order in which they are expected to run: committed ones that
+    /// are not executed yet, then the candidates for the next block.
     #[must_use]
-    pub fn all(&self) -> BTreeMap<Address, Vec<PendingTx>> {
-        let inner = self.lock();
-        let each = inner.by_sender.iter();
-        each.map(|(sender, waiting)| (*sender, waiting.values().cloned().collect())).collect()
+    pub fn ready(&self, max_txs: usize) -> Vec<Arc<Sent>> {
+        let index = self.index();
+        let committed = index.committed.values().filter_map(|id| index.entry(id)).map(|entry| &entry.tx);
+        let all = committed.chain(index.candidates(usize::MAX, false)).filter_map(|tx| tx.decoded.clone());
+        all.take(max_txs).collect()
     }
 
-    /// Returns the queue ids of the transactions that arrived before `time`, in seconds.
+    /// Returns the transactions of all senders, or of one, sorted by nonce.
     #[must_use]
-    pub fn since_before(&self, time: u64) -> Vec<Hash> {
-        let inner = self.lock();
-        let all = inner.by_sender.values().flat_map(BTreeMap::values);
-        all.filter(|waiting| waiting.since < time).map(|waiting| waiting.id).collect()
+    pub fn content(&self, only: Option<Address>) -> BTreeMap<Address, Content> {
+        let index = self.index();
+        let senders =
+            index.senders.range(only.unwrap_or(Address::ZERO)..=only.unwrap_or(Address::repeat_byte(255)));
+        let content = |txs: &sender::Sender| {
+            let (gapless, gapped) = txs.current().cloned().partition(|tx| tx.nonce < txs.first_missing());
+            Content { gapless, gapped }
+        };
+        senders.map(|(address, txs)| (*address, content(txs))).collect()
     }
 
-    /// Returns the number of pending transactions.
+    /// Returns the number of transactions, including committed ones that are not executed yet.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.lock().by_hash.len()
+        self.index().len()
     }
 
     #[must_use]
@@ -173,116 +330,18 @@ impl Pool {
         self.len() == 0
     }
 
-    /// Subscribes to transactions added after this call.
+    /// Subscribes to transactions that are accepted after this call.
     #[must_use]
     pub fn subscribe(&self) -> broadcast::Receiver<Arc<Sent>> {
-        self.feed.subscribe()
+        self.0.feed.subscribe()
     }
 }
 
-/// Returns whether `new` pays enough to replace `old`.
-#[must_use]
-pub fn replaces(new: &Sent, old: &Sent) -> bool {
-    let enough = |new: u128, old: u128| new > old && new >= old.saturating_mul(100 + PRICE_BUMP) / 100;
-    let tip = |tx: &Sent| tx.max_priority_fee_per_gas().unwrap_or_else(|| tx.max_fee_per_gas());
-    enough(new.max_fee_per_gas(), old.max_fee_per_gas()) && enough(tip(new), tip(old))
-}
-
-impl Inner {
-    fn judge(&self, new: &PendingTx, account: &Account) -> Result<(), Refusal> {
-        let (tx, balance) = (&new.tx, account.balance);
-        if self.by_hash.contains_key(tx.tx_hash()) {
-            return Err(Refusal::Known);
-        }
-        if tx.nonce() < account.nonce {
-            return Err(Refusal::NonceTooLow { next: account.nonce, nonce: tx.nonce() });
-        }
-        let cost = tx::cost(tx).unwrap_or(U256::MAX);
-        if cost > balance {
-            return Err(Refusal::Funds { balance, cost, over: cost - balance });
-        }
-        let none = BTreeMap::new();
-        let waiting = self.by_sender.get(&tx.signer()).unwrap_or(&none);
-        let others = waiting.range(account.nonce..).filter(|(nonce, _)| **nonce != tx.nonce());
-        let (mut queued, mut gapped, mut next) = (U256::ZERO, 0, account.nonce);
-        // Transactions behind a nonce gap do not count against the balance until the gap is filled.
-        let replaces_one = waiting.contains_key(&tx.nonce());
-        for (nonce, other) in others {
-            next += u64::from(replaces_one && next == tx.nonce());
-            if *nonce == next {
-                next += 1;
-                queued = queued.saturating_add(tx::cost(&other.tx).unwrap_or(U256::MAX));
-            } else {
-                gapped += 1;
-            }
-        }
-        if let Some(old) = waiting.get(&tx.nonce())
-            && !replaces(tx, &old.tx)
-        {
-            return Err(Refusal::ReplacementUnderpriced);
-        }
-        let need = queued.saturating_add(cost);
-        if need > balance {
-            return Err(Refusal::QueuedFunds { balance, queued, cost, over: need - balance });
-        }
-        let is_busy = self.by_hash.len() >= BUSY_TXS || self.bytes >= BUSY_BYTES;
-        if tx.nonce() > next && (gapped >= MAX_GAPPED || is_busy) {
-            return Err(Refusal::Full);
-        }
-        Ok(())
-    }
-
-    fn insert(&mut self, waiting: PendingTx) {
-        let (sender, nonce, hash) = (waiting.tx.signer(), waiting.tx.nonce(), *waiting.tx.tx_hash());
-        self.by_hash.insert(hash, (sender, nonce));
-        self.by_id.insert(waiting.id, hash);
-        self.bytes += waiting.bytes();
-        if let Some(old) = self.by_sender.entry(sender).or_default().insert(nonce, waiting) {
-            self.bytes -= old.bytes();
-            // The same transaction can be inserted twice. `old` then has the same index keys as the new
-            // entry, and those keys must stay. So remove the keys only if `old` is a different transaction.
-            if *old.tx.tx_hash() != hash {
-                self.by_hash.remove(old.tx.tx_hash());
-                self.by_id.remove(&old.id);
-            }
-        }
-    }
-
-    fn remove(&mut self, hash: &B256) {
-        let Some((sender, nonce)) = self.by_hash.remove(hash) else { return };
-        let Some(waiting) = self.by_sender.get_mut(&sender) else { return };
-        if let Some(removed) = waiting.remove(&nonce) {
-            self.bytes -= removed.bytes();
-            self.by_id.remove(&removed.id);
-        }
-        if waiting.is_empty() {
-            self.by_sender.remove(&sender);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alloy_consensus::transaction::Recovered;
-
-    use super::*;
-    use crate::dev::Key;
-
-    /// Returns a pending transaction attributed to `sender`, regardless of its signature.
-    fn waiting(sender: u64, nonce: u64) -> PendingTx {
-        let raw = Key::of(1).transfer(1, nonce, Address::ZERO, U256::from(sender), 1);
-        let tx = tx::decode(&raw).unwrap();
-        let tx = Arc::new(Recovered::new_unchecked(tx, Address::left_padding_from(&sender.to_be_bytes())));
-        PendingTx { tx, id: Hash::of(&raw), since: 0 }
-    }
-
-    #[test]
-    fn a_busy_pool_refuses_transactions_behind_a_nonce_gap() {
-        let (pool, rich) = (Pool::default(), Account { balance: U256::MAX, ..Account::EMPTY });
-        pool.admit(waiting(1, 5), &rich).unwrap();
-        (0..BUSY_TXS as u64).for_each(|sender| pool.note(waiting(sender + 10, 0)));
-        assert_eq!(pool.admit(waiting(2, 5), &rich), Err(Refusal::Full));
-        pool.admit(waiting(2, 0), &rich).unwrap();
-        pool.admit(waiting(2, 1), &rich).unwrap();
-    }
+/// One sender's transactions, split as in geth's `txpool` methods.
+#[derive(Clone, Debug, Default)]
+pub struct Content {
+    /// Transactions that follow the account's nonce without a gap. geth calls them `pending`.
+    pub gapless: Vec<Arc<PendingTx>>,
+    /// Transactions behind a missing nonce. geth calls them `queued`.
+    pub gapped: Vec<Arc<PendingTx>>,
 }

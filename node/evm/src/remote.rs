@@ -17,6 +17,7 @@ pub mod feed;
 mod filtering;
 pub mod gateway;
 pub mod hint;
+pub mod ledger;
 pub mod payload;
 mod position;
 mod proposer;

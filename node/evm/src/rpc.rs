@@ -35,10 +35,8 @@ mod unsigned;
 
 use std::sync::Arc;
 
-use actix::Recipient;
 use alloy_eips::BlockId;
 use alloy_primitives::Address;
-use baton_messages::sequencer::PostTxs;
 use baton_storage::{Backend, Reader};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -95,8 +93,8 @@ impl Default for Config {
 /// Destination of submitted transactions.
 #[derive(Debug)]
 pub enum Submission {
-    /// This member's durable queue.
-    Queue(Recipient<PostTxs>),
+    /// This member's pool and durable queue.
+    Queue,
     /// The cluster's members. Used by a full node, which has no queue.
     Forward(Forward),
 }
@@ -176,7 +174,7 @@ impl Api {
         };
         match method {
             "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::AsyncReply,
-            "eth_fillTransaction" if forwards => Needs::AsyncReply,
+            "eth_fillTransaction" | "baton_getTransactionStatus" if forwards => Needs::AsyncReply,
             "eth_getTransactionCount" if forwards && is_pending() => Needs::AsyncReply,
             "eth_chainId" | "eth_blockNumber" | "net_version" | "web3_clientVersion" | "eth_accounts"
             | "eth_syncing" | "net_listening" | "rpc_modules" => Needs::Nothing,
@@ -213,6 +211,9 @@ impl Api {
             ("eth_getTransactionCount", Submission::Forward(members)) => {
                 members.send_request(method, list).await?.result
             }
+            ("baton_getTransactionStatus", Submission::Forward(members)) => {
+                members.send_request(method, list).await?.result
+            }
             (_, Submission::Forward(members)) => {
                 let mut request: serde_json::Map<String, Value> = params.next()?;
                 if request.get("nonce").is_none_or(Value::is_null) {
@@ -224,7 +225,7 @@ impl Api {
                 let (this, params) = (self.clone(), Params::new(json!([request]))?);
                 self.blocking(move || this.read("eth_fillTransaction", params)).await
             }
-            (_, Submission::Queue(_)) => Err(RpcError::no_method(method)),
+            (_, Submission::Queue) => Err(RpcError::no_method(method)),
         }
     }
 }

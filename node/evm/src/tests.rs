@@ -26,6 +26,7 @@ use crate::genesis::{self, Fund};
 use crate::tx::Refusal;
 use crate::{Chain, Config, Evm, EvmHandle, execution, state};
 
+mod building;
 mod ethereum;
 
 const CHAIN: u64 = 1234;
@@ -288,10 +289,10 @@ fn the_filter_orders_each_senders_transactions_by_nonce() {
         transfer(0, 3, 9, 1), // nonce 2 is missing
         transfer(5, 0, 9, 1), // nonce already used
         transfer(2, 0, 9, 60),
-        transfer(2, 1, 9, 60), // exceeds the remaining balance
+        transfer(2, 1, 9, 60), // waits for funds
         Tx(Bytes::from_static(b"garbage")),
     ];
-    assert_eq!(rig.filter(&txs), [At(2), At(1), At(0), Hold, Remove, At(5), Remove, Remove]);
+    assert_eq!(rig.filter(&txs), [At(2), At(1), At(0), Hold, Remove, At(5), Hold, Remove]);
 }
 
 #[test]

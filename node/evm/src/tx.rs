@@ -136,15 +136,18 @@ pub enum Refusal {
     /// The fee increase is too small to replace a pending transaction with the same nonce.
     #[error("replacement transaction underpriced")]
     ReplacementUnderpriced,
-    /// A transaction with the same nonce and a higher fee replaced this one.
-    #[error("replaced by a transaction with the same nonce")]
-    Replaced,
+    /// The tip is below this node's minimum.
+    #[error("transaction gas price below minimum: gas tip cap {tip}, minimum needed {min}")]
+    TipTooLow { tip: u128, min: u128 },
+    /// The sender already has the given maximum number of pending transactions.
+    #[error("txpool is full: a sender may have {0} pending transactions")]
+    SenderLimit(usize),
     /// The pool has no room for the transaction.
     #[error("txpool is full")]
     Full,
-    /// The transaction expired after waiting for the given number of hours.
-    #[error("transaction expired: it waited {0} hours for an earlier nonce or a lower base fee")]
-    Expired(u64),
+    /// This node cannot accept transactions at the moment, but another one might.
+    #[error("{0}")]
+    Unavailable(String),
     /// The transaction emitted a malformed deposit event (EIP-6110).
     #[error("the deposit contract's event has an invalid layout")]
     Deposit,

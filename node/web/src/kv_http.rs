@@ -268,10 +268,16 @@ impl KvHttp {
             None => self.post.send(post).timeout(within).await,
         };
         let refused = match answer {
-            Ok(Ok(posted)) => {
-                self.metrics.accepted.inc_by(count);
-                return Ok(posted);
-            }
+            // An app's pool refuses a post as a whole.
+            Ok(Ok(posted)) => match posted.receipts.first() {
+                Some(Receipt::Dropped(_, reason)) => {
+                    refusal(StatusCode::BAD_REQUEST, "invalid", reason.clone())
+                }
+                Some(Receipt::Queued(_) | Receipt::InChain(..)) | None => {
+                    self.metrics.accepted.inc_by(count);
+                    return Ok(posted);
+                }
+            },
             Ok(Err(error)) => self.refused(&error).await,
             Err(MailboxError::Timeout) => {
                 let reason = format!(

@@ -2,18 +2,20 @@
 
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use baton_actors::signer::files::read_public;
 use baton_actors::world::Clock;
 use baton_evm::remote::client::Client;
 use baton_evm::remote::gateway::{Gateway, Limits};
+use baton_evm::remote::ledger::ClientLedger;
 use baton_evm::remote::token::Secret;
 use baton_evm::remote::{self, Dialect, Remote, RemoteHandle};
 use baton_evm::tx::Senders;
 use baton_messages::types::Tx;
 
-use super::{App, Opened, Serve, Site};
+use super::{App, Opened, Serve, Site, pool};
 use crate::clock::SystemClock;
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table, text};
@@ -24,6 +26,9 @@ use crate::init::args::InitArgs;
 
 /// Maximum size of the JWT secret file, in bytes.
 const MAX_SECRET_BYTES: u64 = 4 << 10;
+
+/// Timeout of the pool's requests to the client. Admission continues without the client after it.
+const LEDGER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Default listen address for wallets. It avoids the standard port 8545, which the Ethereum client uses.
 const ADDRESS: &str = "127.0.0.1:8547";
@@ -122,11 +127,10 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 fn serve(config: &remote::Config, settings: &Settings, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
     let limits = Limits { origins: settings.value(table::ETH_ORIGINS), ..Limits::default() };
     let client = Client::new(&config.eth_url, None, limits.within);
-    let clock = Arc::clone(&config.clock);
-    Box::new(move |intake| {
+    Box::new(move |_| {
         let client = client.expect("the engine has made such a client");
-        let gateway = Gateway::new(limits, client, shared, intake.post.clone(), clock);
-        tokio::spawn(gateway.clone().tend(queued, intake.which_wait.clone()));
+        let gateway = Gateway::new(limits, client, shared);
+        tokio::spawn(gateway.clone().refill(queued));
         gateway.router()
     })
 }
@@ -156,11 +160,14 @@ impl App for EngineApi {
         let rising_seconds = config.dialect.needs_rising_seconds();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let senders = Senders::default().on_threads(threads);
-        let shared = RemoteHandle { senders, ..Default::default() };
+        let shared = RemoteHandle { senders, pool: pool::configured(settings), ..Default::default() };
+        let client = Client::new(&config.eth_url, None, LEDGER_WITHIN).map_err(ExitError::retry_later)?;
+        let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));
         let server =
             server.map(|address| (address, serve(&config, settings, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
-        let opened = Opened::engine(engine.with_proposer(genesis.proposer_address.clone()));
+        let engine = engine.with_proposer(genesis.proposer_address.clone());
+        let opened = pool::add(Opened::engine(engine), pool, ledger);
         Ok(Opened { server, agreement, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }
 

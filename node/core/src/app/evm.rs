@@ -7,7 +7,9 @@ mod member;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
+use baton_actors::world::Clock;
 use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm::pool::StoreLedger;
 use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
 use baton_evm::tx::Senders;
@@ -16,7 +18,8 @@ use baton_messages::types::Tx;
 use baton_storage::Backend;
 
 use self::explorer::Accounts;
-use super::{Admit, App, MakeExplorer, MakeTx, Opened, Serve, Site};
+use super::{Admit, App, MakeExplorer, MakeTx, Opened, Serve, Site, pool};
+use crate::clock::SystemClock;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -35,7 +38,7 @@ impl App for EvmApp {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
-        let Site { files, settings, genesis, store, queued } = site;
+        let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
         if genesis.initial_height.0 != 1 {
@@ -49,6 +52,10 @@ impl App for EvmApp {
         let senders = Senders::default().on_threads(threads);
         let mut shared = EvmHandle::new(Arc::clone(&chain));
         shared.senders = senders;
+        shared.pool = pool::configured(settings);
+        shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
+        let ledger = || StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store));
+        let (pool, pool_ledger) = (shared.pool.clone(), ledger());
         let config = Config { keep_states: settings.value(table::ETH_KEEP_STATES) };
         let engine = Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| match error {
             OpenError::Store(error) => error.into(),
@@ -68,9 +75,10 @@ impl App for EvmApp {
         let members: Vec<_> = members.collect::<Result<_, ExitError>>()?;
         let agreement = format!("evm {} {}", chain.fingerprint(), chain.schedule());
         let admit: Admit = {
-            let (shared, store) = (shared.clone(), Arc::clone(store));
+            let (shared, ledger, store) = (shared.clone(), ledger(), Arc::clone(store));
             Arc::new(move |tx| {
-                admission::admit_again(&shared, store.as_ref(), tx).map_err(|refused| refused.to_string())
+                admission::precheck(&shared, &ledger, store.as_ref(), tx)
+                    .map_err(|refused| refused.to_string())
             })
         };
         let server = settings.non_empty(table::ETH_ADDRESS);
@@ -78,28 +86,31 @@ impl App for EvmApp {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             Box::new(move |intake| {
                 let reader = intake.reader.clone();
-                let submission = Submission::Queue(intake.post.clone());
-                let api = Api::new(rpc, shared, store, reader.clone(), submission);
+                let api = Api::new(rpc, shared, store, reader.clone(), Submission::Queue);
                 Arc::new(Accounts { api, reader })
             })
         };
-        let serve = |store: Arc<dyn Backend>, queued: Vec<Tx>| -> Serve {
+        let serve = |store: Arc<dyn Backend>| -> Serve {
             Box::new(move |intake| {
                 // A node with a queue submits transactions to that queue. A full node has no queue, so it
                 // forwards them to the members.
                 let submission = match intake.which_wait {
-                    Some(_) => Submission::Queue(intake.post.clone()),
+                    Some(_) => Submission::Queue,
                     None => Submission::Forward(Forward::new(members)),
                 };
                 let api = Api::new(rpc, shared, store, intake.reader.clone(), submission);
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
-                tokio::spawn(pending::tend(api.clone(), queued, intake.which_wait.clone()));
+                tokio::spawn(pending::follow_member(api.clone()));
                 api.router()
             })
         };
-        let server = server.map(|address| (address, serve(Arc::clone(store), queued.clone())));
+        let server = server.map(|address| (address, serve(Arc::clone(store))));
         let (admit, explorer) = (Some(admit), Some(explorer));
-        Ok(Opened { server, agreement, admit, explorer, ..Opened::engine(engine) })
+        Ok(pool::add(
+            Opened { server, agreement, admit, explorer, ..Opened::engine(engine) },
+            pool,
+            pool_ledger,
+        ))
     }
 
     /// Generates transfers from the first development account, each to a new account.

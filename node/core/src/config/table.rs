@@ -174,6 +174,10 @@ settings! {
     ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept.");
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
+    ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one.");
+    ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero.");
+    ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit.");
+    ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     // evm
     EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");
     EVM_ENGINE_URL = own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client.");

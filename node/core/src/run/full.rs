@@ -80,6 +80,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             snapshots: for_actors.snapshots,
             threads: Threads::Dedicated,
         },
+        pool: outside.app.as_mut().and_then(|app| app.pool.take()),
         applied: vec![outside.journal.clone().recipient()],
         forks: vec![outside.journal.clone().recipient()],
         integrity_stop: alarm.start().recipient(),

@@ -106,7 +106,7 @@ impl Resources {
         catches_up: bool,
     ) -> Result<(Self, ForActors), ExitError> {
         let has_engine = has_engine(&config);
-        let Engine { execution, view, app } = match has_engine {
+        let Engine { execution, view, mut app } = match has_engine {
             true => Engine::open(&config, &genesis, &store)?,
             false => Engine::default(),
         };
@@ -129,6 +129,9 @@ impl Resources {
         kv_metrics.register(registry.registry());
         rpc_metrics.register(registry.registry());
         disk_metrics.register(registry.registry());
+        if let Some(register) = app.as_mut().and_then(|app| app.register.take()) {
+            register(registry.registry());
+        }
         let outside = Self {
             limits,
             snapshot_files: snapshots.as_ref().map(|plan| plan.snapshots.clone()),

@@ -107,8 +107,9 @@ impl Following {
     }
 
     fn start_engine(&mut self, builder: &Builder, actors: &Actors) -> StartedEngine {
+        let pool = self.pool.take().map(|pool| pool.start_alone(builder.threads).executed);
         let links = engine::Links {
-            executed: vec![port(&actors.observer)],
+            executed: std::iter::once(port(&actors.observer)).chain(pool).collect(),
             health: port(&actors.observer),
             // A hint is a block that the leader's engine has just built. A full node receives each block long
             // after it was built, so it has no use for hints.

@@ -15,6 +15,7 @@ use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::Timekeeper;
 
+use super::ports::PoolPorts;
 use super::producers::Producers;
 use super::replacing::report_executions;
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
@@ -32,6 +33,7 @@ struct Actors {
     supervisor: SupervisorPorts,
     sequencer: SequencerPorts,
     sequencer_events: SequencerEvents,
+    pool: Option<PoolPorts>,
     syncer: SyncerPorts,
     engine: StartedEngine,
     signer: SignerPorts,
@@ -98,9 +100,15 @@ impl Wiring {
         syncer: &Addr<Syncer>,
         supervisor: &Addr<Supervisor>,
     ) -> Actors {
-        let sequencer_events = self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
+        let mut sequencer_events =
+            self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
+        let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
+        let pool = self
+            .pool
+            .take()
+            .map(|pool| pool.start_before(builder.threads, &mut sequencer, &mut sequencer_events));
         let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
-        let engine = self.start_engine(builder, &raft, &sequencer_events, &supervisor);
+        let engine = self.start_engine(builder, &raft, &sequencer_events, pool.as_ref(), &supervisor);
         let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
@@ -114,8 +122,9 @@ impl Wiring {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::of(&raft)),
             raft,
             supervisor,
-            sequencer: self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer)),
+            sequencer,
             sequencer_events,
+            pool,
             syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
             engine,
             signer,
@@ -131,9 +140,11 @@ impl Wiring {
         builder: &Builder,
         raft: &Addr<Raft>,
         sequencer: &SequencerEvents,
+        pool: Option<&PoolPorts>,
         supervisor: &SupervisorPorts,
     ) -> StartedEngine {
-        let executed = vec![sequencer.executed.clone(), supervisor.executed.clone()];
+        let mut executed = vec![sequencer.executed.clone(), supervisor.executed.clone()];
+        executed.extend(pool.map(|pool| pool.executed.clone()));
         if let Some(ports) = self.engine.take() {
             return StartedEngine::substitute(report_executions(ports, executed));
         }
@@ -242,7 +253,10 @@ impl Wiring {
             executor: producers.executor_links(),
             da_submitter: producers.da_submitter_links(),
             reaper: producers.reaper_links(),
-            sequencer: sequencer::Links { forward: Some(port(&actors.raft)), pool: None },
+            sequencer: sequencer::Links {
+                forward: Some(port(&actors.raft)),
+                pool: actors.pool.as_ref().map(|pool| pool.changed.clone()),
+            },
             syncer: self.syncer_links(builder, actors),
             engine_health: actors.supervisor.engine_health.clone(),
             raft: RaftPorts::of(&actors.raft),

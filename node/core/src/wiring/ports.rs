@@ -25,7 +25,7 @@ use baton_messages::raft::{
 };
 use baton_messages::sequencer::{
     AwaitTx, AwaitTxs, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch,
-    PostEach, PostTxs, SubmitTxs,
+    PostEach, PostTxs, QueueChanged, SubmitTxs,
 };
 use baton_messages::signer::{
     CheckGuard, GetSignerView, NoteSigned, SignAgain, SignData, SignEnvelope, SignHeader,
@@ -100,6 +100,21 @@ ports! {
         post_each: PostEach,
         which_wait: CheckQueued,
         shutdown: Shutdown,
+    }
+}
+
+ports! {
+    /// The ports of an app's pool.
+    PoolPorts {
+        submit_txs: SubmitTxs,
+        post_txs: PostTxs,
+        post_each: PostEach,
+        forwarded: ForwardedTxs,
+        next_batch: NextBatch,
+        hold_txs: HoldTxs,
+        drop_txs: DropTxs,
+        changed: QueueChanged,
+        executed: BlockExecuted,
     }
 }
 

@@ -10,7 +10,6 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use alloy_consensus::transaction::Transaction;
 use alloy_primitives::B256;
 use async_trait::async_trait;
 use baton_actors::engine::{Execution, Sharing};
@@ -46,6 +45,8 @@ pub struct RemoteHandle {
     pub pool: Pool,
     /// The number of the last executed block.
     pub head: Arc<watch::Sender<u64>>,
+    /// The chain rules, once the engine has read them from the client.
+    pub chain: Arc<watch::Sender<Option<Arc<Chain>>>>,
 }
 
 #[doc(hidden)]
@@ -53,7 +54,12 @@ pub use self::RemoteHandle as Shared;
 
 impl Default for RemoteHandle {
     fn default() -> Self {
-        Self { senders: Senders::default(), pool: Pool::default(), head: Arc::new(watch::Sender::new(0)) }
+        Self {
+            senders: Senders::default(),
+            pool: Pool::default(),
+            head: Arc::new(watch::Sender::new(0)),
+            chain: Arc::default(),
+        }
     }
 }
 
@@ -63,8 +69,6 @@ pub struct Remote {
     pub(super) driver: Driver,
     pub(super) records: Records,
     pub(super) shared: RemoteHandle,
-    /// The chain rules, or `None` until they have been read from the client.
-    chain: Option<Arc<Chain>>,
     /// Whether the client has been verified to accept requests as large as a full block.
     request_size_checked: bool,
     proposer: ProposerCheck,
@@ -96,7 +100,7 @@ impl Remote {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
         let proposer = ProposerCheck::default();
-        Ok(Self { config, driver, records, shared, chain: None, request_size_checked: false, proposer })
+        Ok(Self { config, driver, records, shared, request_size_checked: false, proposer })
     }
 
     /// Sets the address of the chain's proposer. Without it, the engine also stops at a block that makes this
@@ -119,7 +123,7 @@ impl Remote {
     }
 
     pub(super) fn chain(&self) -> Result<Arc<Chain>, EngineError> {
-        self.chain.clone().ok_or_else(|| unavailable("the engine has not answered yet"))
+        self.shared.chain.borrow().clone().ok_or_else(|| unavailable("the engine has not answered yet"))
     }
 
     async fn execute(&self, block: &Block, sharing: &mut Sharing) -> Result<Executed, EngineError> {
@@ -172,23 +176,12 @@ impl Remote {
             let _ = self.check_proposer(&executed).await;
         }
         self.shared.head.send_replace(height.0);
-        self.forget(block.txs());
         let results = block.txs().iter().zip(outcome.skipped).map(|(tx, skipped)| match skipped {
             None => TxResult::Applied(Bytes::copy_from_slice(ev_tx::hash_of(&tx.0).as_slice())),
             Some(reason) => TxResult::Skipped(reason),
         });
         let results = Arc::new(results.collect());
         Ok(Executed { height, hash, root: root(outcome.root), results })
-    }
-
-    /// Removes a block's transactions from the pool. For each one, also removes any transaction from the same
-    /// sender that has a lower nonce.
-    fn forget(&self, txs: &[Tx]) {
-        let pool = &self.shared.pool;
-        for waiting in txs.iter().filter_map(|tx| pool.by_id(&tx.hash())) {
-            pool.forget(waiting.tx.tx_hash());
-            pool.used(waiting.tx.signer(), waiting.tx.nonce());
-        }
     }
 
     async fn begin(&mut self, genesis: InitChain) -> Result<B256, EngineError> {
@@ -207,7 +200,7 @@ impl Remote {
             )));
         }
         let chain = rules::read(self.driver.eth(), &first).await?;
-        self.chain = Some(Arc::new(chain.map_err(unavailable)?));
+        self.shared.chain.send_replace(Some(Arc::new(chain.map_err(unavailable)?)));
         if !self.request_size_checked && !self.config.follows {
             self.driver.check_request_size(self.config.block_bytes).await?;
             self.request_size_checked = true;

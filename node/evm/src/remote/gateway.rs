@@ -9,9 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Recipient;
 use alloy_primitives::{B256, Bytes, keccak256};
-use baton_messages::sequencer::{CheckQueued, PostTxs, Receipt, SubmitError};
 use baton_messages::types::Tx;
 use serde::Deserialize;
 use serde_json::value::{RawValue, to_raw_value};
@@ -19,24 +17,14 @@ use tokio::sync::Semaphore;
 use tracing::debug;
 
 use super::RemoteHandle;
-use super::client::{CallError, Client, Seconds};
-use crate::pool::PendingTx;
+use super::client::{CallError, Client};
+use crate::admission;
 use crate::rpc::error::RpcError;
 use crate::tx::{MAX_TX_BYTES, Refusal};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 const MAX_WAIT: Duration = Duration::from_secs(60);
-
-/// Interval between comparisons of the node's pool with the queue.
-const SYNC_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Minimum age of a transaction in the node's pool, in seconds, before the gateway checks whether it is still
-/// queued. A younger transaction may not have reached the queue yet.
-const ENQUEUE_GRACE_SECS: u64 = 5;
-
-/// Maximum number of transaction ids per query to the queue.
-const CHUNK: usize = 1_000;
 
 /// Limits and access rules of the gateway.
 #[derive(Clone, Debug)]
@@ -77,8 +65,6 @@ pub struct Gateway {
     pub(super) limits: Arc<Limits>,
     eth: Client,
     pub(super) shared: RemoteHandle,
-    post: Recipient<PostTxs>,
-    clock: Seconds,
     permits: Arc<Semaphore>,
     pub(super) sockets: Arc<Semaphore>,
 }
@@ -179,19 +165,13 @@ fn is_ignorable(message: &str) -> bool {
 }
 
 impl Gateway {
-    /// Creates a gateway that proxies requests to `eth` and submits transactions to `post`.
+    /// Creates a gateway that proxies requests to `eth` and submits transactions to the pool.
     #[must_use]
-    pub fn new(
-        limits: Limits,
-        eth: Client,
-        shared: RemoteHandle,
-        post: Recipient<PostTxs>,
-        clock: Seconds,
-    ) -> Self {
+    pub fn new(limits: Limits, eth: Client, shared: RemoteHandle) -> Self {
         let permits = Arc::new(Semaphore::new(limits.at_a_time));
         let sockets = Arc::new(Semaphore::new(limits.sockets));
         let eth = eth.with_longest(limits.answer_bytes);
-        Self { limits: limits.into(), eth, shared, post, clock, permits, sockets }
+        Self { limits: limits.into(), eth, shared, permits, sockets }
     }
 
     /// Handles one request.
@@ -231,38 +211,18 @@ impl Gateway {
         let hash = keccak256(&raw);
         // Submit to the client's pool first. The client validates the transaction against the state, and
         // returns the error messages that wallets expect.
-        let pooled = match self.call_client("eth_sendRawTransaction", [&raw]).await {
-            Ok(_) => true,
-            Err(error) if is_ignorable(&error.message) => false,
-            Err(error) if error.message == NO_ENGINE => {
-                // The client is unreachable, but the queue works without it. Accept any well-formed
-                // transaction and leave the state checks to the leader.
-                self.shared.senders.read(&raw)?;
-                false
-            }
+        match self.call_client("eth_sendRawTransaction", [&raw]).await {
+            Ok(_) => {}
+            // The queue works without the client. The leader's engine then checks the state.
+            Err(error) if is_ignorable(&error.message) || error.message == NO_ENGINE => {}
             Err(error) => return Err(error),
-        };
-        let tx = Tx(raw.0);
-        if pooled && let Ok(sent) = self.shared.senders.read(&tx.0) {
-            self.shared.pool.note(PendingTx { tx: sent.into(), id: tx.hash(), since: (self.clock)() });
         }
-        let refused = match self.post.send(PostTxs { txs: vec![tx], since: None }).await {
-            Ok(Ok(posted)) => match posted.receipts.into_iter().next() {
-                None | Some(Receipt::Queued(_)) => return Ok(hash),
-                Some(Receipt::InChain(..)) => RpcError::from(Refusal::Known),
-                Some(Receipt::Dropped(_, reason)) => RpcError::server(reason),
-            },
-            Ok(Err(SubmitError::QueueFull { .. })) => Refusal::Full.into(),
-            Ok(Err(SubmitError::TooLarge { bytes: size, limit })) => {
-                Refusal::Oversized { size, limit }.into()
-            }
-            Ok(Err(error @ (SubmitError::Empty | SubmitError::NotReady(_) | SubmitError::TooOld { .. }))) => {
-                RpcError::server(error.to_string())
-            }
-            Err(_) => RpcError::server("this node is stopping: use another member"),
-        };
-        self.shared.pool.forget(&hash);
-        Err(refused)
+        let tx = admission::read(&self.shared.senders, &Tx(raw.0))?;
+        match self.shared.pool.submit(vec![tx]).await.pop().expect("one answer for each") {
+            // The reaper may have been faster, with the copy in the client's pool.
+            Ok(()) | Err(Refusal::Known) => Ok(hash),
+            Err(refusal) => Err(refusal.into()),
+        }
     }
 
     /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
@@ -292,30 +252,12 @@ impl Gateway {
         })
     }
 
-    /// Refills the client's pool after this node restarts, then keeps the node's own pool consistent with the
-    /// queue.
-    ///
-    /// `queued` holds the transactions that were queued before the restart. The function first sends them to
-    /// the client. If the argument `queue` is `None`, the function then returns. Otherwise it runs until the
-    /// node stops, and periodically removes transactions from the node's pool that are no longer queued.
-    pub async fn tend(self, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
+    /// Sends the transactions that were queued before this node restarted to the client's pool.
+    pub async fn refill(self, queued: Vec<Tx>) {
         for tx in queued {
             // A rejection by the client does not affect the queue, so only log it.
             if let Err(error) = self.call_client("eth_sendRawTransaction", [Bytes(tx.0)]).await {
                 debug!(%error, "the engine's pool does not accept a queued transaction");
-            }
-        }
-        let Some(queue) = queue else { return };
-        loop {
-            tokio::time::sleep(SYNC_INTERVAL).await;
-            let cutoff = (self.clock)().saturating_sub(ENQUEUE_GRACE_SECS);
-            for some in self.shared.pool.since_before(cutoff).chunks(CHUNK) {
-                let Ok(waits) = queue.send(CheckQueued(some.to_vec())).await else { return };
-                for (id, _) in some.iter().zip(waits).filter(|(_, waits)| !waits) {
-                    if let Some(waiting) = self.shared.pool.by_id(id) {
-                        self.shared.pool.forget(waiting.tx.tx_hash());
-                    }
-                }
             }
         }
     }

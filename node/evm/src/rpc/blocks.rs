@@ -135,8 +135,11 @@ impl Api {
         if let Some((block, index)) = self.place(hash)? {
             return self.transaction_at(&block, index);
         }
-        let Some(waiting) = self.shared.pool.get(hash) else { return Ok(None) };
-        Ok(Some(pending((*waiting.tx).clone())))
+        if let Some(tx) = self.shared.pool.get(hash).and_then(|tx| tx.decoded.clone()) {
+            return Ok(Some(pending((*tx).clone())));
+        }
+        // The transaction may have moved from the pool to the chain between the two lookups.
+        self.place(hash)?.map_or(Ok(None), |(block, index)| self.transaction_at(&block, index))
     }
 
     /// Returns the transaction at `index` in a block.

@@ -121,7 +121,10 @@ impl From<EvmDatabaseError<ReadError>> for RpcError {
 
 impl From<Refusal> for RpcError {
     fn from(refusal: Refusal) -> Self {
-        Self::server(refusal.to_string())
+        match refusal {
+            Refusal::Unavailable(reason) => Self::unavailable(reason),
+            refusal => Self::server(refusal.to_string()),
+        }
     }
 }
 

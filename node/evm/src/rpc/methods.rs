@@ -45,9 +45,10 @@ impl Api {
             "eth_getBalance" => to_json(self.account(p)?.balance),
             "eth_getTransactionCount" => {
                 let (address, id): (Address, Option<BlockId>) = (p.next()?, p.optional()?);
-                let nonce = self.account_after(address, id)?.nonce;
-                let pending = id.is_some_and(|id| id.is_pending());
-                to_json(U64::from(if pending { self.shared.pool.next_nonce(address, nonce) } else { nonce }))
+                match id.is_some_and(|id| id.is_pending()) {
+                    true => to_json(U64::from(self.pending_nonce(address)?)),
+                    false => to_json(U64::from(self.account_after(address, id)?.nonce)),
+                }
             }
             "eth_getCode" => {
                 let hash = self.account(p)?.code_hash;
@@ -151,6 +152,7 @@ impl Api {
                 to_json(self.trace_block(id, &options)?)
             }
             "hardhat_metadata" => self.hardhat_metadata(),
+            "baton_getTransactionStatus" => to_json(self.transaction_status(&p.next()?)?),
             "txpool_status" => self.pool_status(),
             "txpool_content" => self.pool_content(),
             "txpool_inspect" => self.pool_summary(),

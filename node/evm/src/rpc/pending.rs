@@ -1,75 +1,96 @@
-//! Keeps the in-memory pool consistent with the sequencer's durable queue.
+//! Answers about transactions that are not mined: pending nonces, and the status of one transaction.
 
 use std::time::Duration;
 
-use actix::Recipient;
-use baton_messages::sequencer::CheckQueued;
-use baton_messages::types::{Hash, Tx};
-use baton_storage::StoreError;
+use alloy_primitives::{Address, B256, U64};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use super::Api;
-use crate::pool::PendingTx;
-use crate::state;
-use crate::tables::Account;
+use super::error::RpcError;
+use super::{Api, Submission};
+use crate::pool::{Pool, Status};
+use crate::{execution, state};
 
-/// Interval between comparisons of the pool with the queue.
-const SYNC_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which a full node checks its pending transactions with a member.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Minimum time that a transaction spends in the pool before it is looked up in the queue, in seconds.
-///
-/// A transaction enters the pool before it reaches the queue. A lookup between these two steps would miss the
-/// transaction and drop it from the pool by mistake.
-const ENQUEUE_GRACE_SECS: u64 = 5;
+/// Maximum number of transactions per check. They take turns.
+const MAX_CHECKED_TXS: usize = 100;
 
-/// Lifetime of a pending transaction on a node without a queue, in seconds.
-const EXPIRY_SECS: u64 = 3 * 60 * 60;
+/// The result of `baton_getTransactionStatus`.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "status", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(super) enum TransactionStatus {
+    Mined { block_number: U64 },
+    Ready,
+    Waiting { reason: String },
+    Dropped { cause: String, reason: String },
+    Unknown,
+}
 
-/// Maximum number of transaction ids per query to the queue.
-const CHUNK: usize = 1_000;
+impl From<Status> for TransactionStatus {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Ready => Self::Ready,
+            Status::Waiting(obstacle) => Self::Waiting { reason: obstacle.to_string() },
+            Status::Dropped(fate) => {
+                Self::Dropped { cause: fate.cause().to_owned(), reason: fate.to_string() }
+            }
+            Status::Unknown => Self::Unknown,
+        }
+    }
+}
 
-/// Keeps the pool consistent with the queue until the node stops.
-///
-/// First fills the pool with `queued`, the transactions that were in the queue when the node started. Then
-/// periodically drops transactions from the pool that have left the queue, for example because the leader
-/// rejected them.
-pub async fn tend(api: Api, queued: Vec<Tx>, queue: Option<Recipient<CheckQueued>>) {
-    let noting = api.clone();
-    // Ignore read errors. Such an error only leaves transactions out of the pool. They stay in the queue, and
-    // queries find them once they are in a block.
-    let _ = api.blocking(move || Ok(note(&noting, &queued)?)).await;
-    loop {
-        tokio::time::sleep(SYNC_INTERVAL).await;
-        let now = time(&api);
-        let Some(queue) = &queue else {
-            forget(&api, api.shared.pool.since_before(now.saturating_sub(EXPIRY_SECS)));
-            continue;
+impl Api {
+    /// Returns a sender's next nonce, counting pending transactions.
+    pub(super) fn pending_nonce(&self, address: Address) -> Result<u64, RpcError> {
+        let mined = || {
+            Ok::<_, RpcError>(
+                state::account(self.backend.as_ref(), address)?.map_or(0, |account| account.nonce),
+            )
         };
-        for some in api.shared.pool.since_before(now.saturating_sub(ENQUEUE_GRACE_SECS)).chunks(CHUNK) {
-            let Ok(waits) = queue.send(CheckQueued(some.to_vec())).await else { return };
-            forget(&api, some.iter().zip(waits).filter(|(_, waits)| !waits).map(|(hash, _)| *hash));
+        let pending = self.shared.pool.next_nonce(address, mined()?);
+        // A block may have taken the sender's transactions out of the pool since the first read.
+        Ok(pending.max(mined()?))
+    }
+
+    /// Handles `baton_getTransactionStatus`.
+    pub(super) fn transaction_status(&self, hash: &B256) -> Result<TransactionStatus, RpcError> {
+        let pooled = self.shared.pool.status(hash);
+        Ok(match execution::place(self.backend.as_ref(), hash)? {
+            Some(place) => TransactionStatus::Mined { block_number: U64::from(place.number) },
+            None => pooled.into(),
+        })
+    }
+}
+
+/// Removes transactions from a full node's pool once the member has dropped them. Runs until the node stops, and
+/// returns at once on a member, whose pool follows its own queue.
+pub async fn follow_member(api: Api) {
+    let (Submission::Forward(members), pool) = (&*api.submission, &api.shared.pool) else { return };
+    let mut left = Vec::new();
+    loop {
+        if left.is_empty() {
+            left = hashes(pool);
+        }
+        // Most transactions are mined meanwhile, and need no request.
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        left.retain(|hash| pool.get(hash).is_some());
+        for hash in left.split_off(left.len().saturating_sub(MAX_CHECKED_TXS)) {
+            let Ok(answer) = members.send_request("baton_getTransactionStatus", json!([hash])).await else {
+                break;
+            };
+            // Another member may hold a transaction that this member does not know, so only a drop counts.
+            if let Some(TransactionStatus::Dropped { reason, .. }) =
+                answer.result.ok().and_then(|status| serde_json::from_value(status).ok())
+            {
+                pool.forget(hash, reason);
+            }
         }
     }
 }
 
-fn forget(api: &Api, ids: impl IntoIterator<Item = Hash>) {
-    let pool = &api.shared.pool;
-    let known = ids.into_iter().filter_map(|id| pool.by_id(&id));
-    known.for_each(|waiting| pool.forget(waiting.tx.tx_hash()));
-}
-
-/// Returns the timestamp of the latest block.
-pub(super) fn time(api: &Api) -> u64 {
-    api.shared.newest().map_or(0, |newest| newest.timestamp)
-}
-
-fn note(api: &Api, queued: &[Tx]) -> Result<(), StoreError> {
-    let since = time(api);
-    for raw in queued {
-        let Ok(tx) = api.shared.senders.read(&raw.0) else { continue };
-        let account = state::account(api.backend.as_ref(), tx.signer())?.unwrap_or(Account::EMPTY);
-        if alloy_consensus::Transaction::nonce(tx.inner()) >= account.nonce {
-            api.shared.pool.note(PendingTx { tx: tx.into(), id: raw.hash(), since });
-        }
-    }
-    Ok(())
+fn hashes(pool: &Pool) -> Vec<B256> {
+    let txs = pool.content(None).into_values().flat_map(|txs| txs.gapless.into_iter().chain(txs.gapped));
+    txs.map(|tx| tx.hash).collect()
 }

@@ -50,7 +50,7 @@ impl Api {
             Submission::Forward(_) if headers.contains_key(FORWARDED) => {
                 Self { submission: Arc::new(Submission::Forward(Forward::new(vec![]))), ..self }
             }
-            Submission::Forward(_) | Submission::Queue(_) => self,
+            Submission::Forward(_) | Submission::Queue => self,
         }
     }
 }

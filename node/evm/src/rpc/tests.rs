@@ -1,14 +1,12 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, MessageResult};
 use alloy_primitives::{Address, U256};
 use baton_actors::engine::Execution;
 use baton_messages::chain::{Block, Data, Header, Metadata};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, Verdict};
 use baton_messages::engine::InitChain;
-use baton_messages::sequencer::{PostTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Height, Term, Timestamp, Tip, Tx};
 use baton_storage::Store;
 use baton_storage::memory::{Disk, options};
@@ -21,6 +19,7 @@ use super::socket::Subscriptions;
 use super::{Api, Config, Submission};
 use crate::dev::Key;
 use crate::dev::blocks::{Blocks, CHAIN_ID, funds};
+use crate::pool::tests::{FakeQueue, start};
 use crate::{Chain, Evm, EvmHandle, genesis};
 
 /// Length of the test chain. Blocks 10 and 20 have 60 transactions each.
@@ -88,6 +87,19 @@ impl Node {
     fn api(&self, submission: Submission) -> Api {
         let (backend, reader) = (self.store.backend(), self.store.reader());
         Api::new(Config::default(), self.shared.clone(), backend, reader, submission)
+    }
+
+    /// Starts the pool on a queue with room for `room` transactions, and returns a member's API.
+    async fn member(&self, room: usize) -> (Api, actix::Addr<FakeQueue>) {
+        let queue = FakeQueue::with_room_for(room);
+        start(&self.shared, self.store.backend(), Some(&queue)).await;
+        (self.api(Submission::Queue), queue)
+    }
+
+    /// Starts a pool without a queue, and returns a full node's API.
+    async fn full_node(&self, members: Vec<Box<dyn Member>>) -> Api {
+        start(&self.shared, self.store.backend(), None).await;
+        self.api(Submission::Forward(Forward::new(members)))
     }
 
     /// Returns a read-only API, which rejects transactions.
@@ -182,37 +194,6 @@ async fn subscriptions_begin_and_end_within_a_batch() {
     assert_eq!(refused[0]["error"]["message"], "notifications not supported");
 }
 
-/// A fake queue that accepts `room` more transactions.
-struct Queue {
-    room: usize,
-    /// Number of transactions in each received `PostTxs`.
-    posts: Arc<Mutex<Vec<usize>>>,
-}
-
-impl Queue {
-    fn with_room_for(room: usize) -> Self {
-        Self { room, posts: Arc::default() }
-    }
-}
-
-impl Actor for Queue {
-    type Context = Context<Self>;
-}
-
-impl Handler<PostTxs> for Queue {
-    type Result = MessageResult<PostTxs>;
-
-    fn handle(&mut self, message: PostTxs, _: &mut Context<Self>) -> Self::Result {
-        self.posts.lock().unwrap().push(message.txs.len());
-        let Some(left) = self.room.checked_sub(message.txs.len()) else {
-            return MessageResult(Err(SubmitError::QueueFull { txs: 0, bytes: 0 }));
-        };
-        self.room = left;
-        let receipts = message.txs.iter().map(|tx| Receipt::Queued(tx.hash())).collect();
-        MessageResult(Ok(Posted::new(receipts, Height(0))))
-    }
-}
-
 #[actix::test]
 async fn batched_transactions_share_one_write_but_fail_separately() {
     let node = Node::at(0);
@@ -221,24 +202,21 @@ async fn batched_transactions_share_one_write_but_fail_separately() {
         let raw = key.transfer(CHAIN_ID, nonce, Address::ZERO, U256::ONE, 2_000_000_000);
         json!({ "id": nonce, "method": "eth_sendRawTransaction", "params": [raw] })
     };
-    let errors = async |room, batch: Value| {
-        let queue = Queue::with_room_for(room);
-        let posts = Arc::clone(&queue.posts);
-        let api = node.api(Submission::Queue(queue.start().recipient()));
+    let (api, queue) = node.member(4).await;
+    let errors = async |batch: Value| {
         let answers = parsed(api.respond(batch.to_string().as_bytes(), None).await);
         let answers = answers.as_array().unwrap().clone();
         assert!(
             answers.iter().zip(batch.as_array().unwrap()).all(|(answer, sent)| answer["id"] == sent["id"])
         );
         let errors: Vec<Value> = answers.iter().map(|answer| answer["error"]["message"].clone()).collect();
-        let posts = posts.lock().unwrap().clone();
-        (errors, posts)
+        (errors, FakeQueue::take_writes(&queue).await)
     };
     let unreadable = json!({ "id": 7, "method": "eth_sendRawTransaction", "params": ["0x01"] });
     let missing = json!({ "id": 8, "method": "eth_sendRawTransaction" });
     let count = json!({ "id": 9, "method": "eth_getTransactionCount", "params": [key.address(), "pending"] });
     let (errors_of_all, posts) =
-        errors(10, json!([send(0), unreadable, send(1), missing, send(1), send(2), count])).await;
+        errors(json!([send(0), unreadable, send(1), missing, send(1), send(2), count])).await;
     let null = Value::Null;
     let known = json!("already known");
     assert_eq!(
@@ -249,9 +227,9 @@ async fn batched_transactions_share_one_write_but_fail_separately() {
     assert!(errors_of_all[1].is_string() && errors_of_all[3].is_string());
     assert_eq!(posts, [3]);
 
-    let (errors, posts) = errors(1, json!([send(3), send(4)])).await;
+    let (errors, posts) = errors(json!([send(3), send(4)])).await;
     assert_eq!(errors, [null, json!("txpool is full")]);
-    assert_eq!(posts, [2, 1, 1]);
+    assert_eq!(posts, [2]);
 }
 
 /// A member that runs in this process.
@@ -270,8 +248,8 @@ impl Member for LocalMember {
 #[actix::test]
 async fn a_full_node_uses_a_member_for_submission_and_pending_nonces() {
     let (member, follower) = (Node::at(0), Node::at(0));
-    let near = LocalMember(member.api(Submission::Queue(Queue::with_room_for(10).start().recipient())));
-    let api = follower.api(Submission::Forward(Forward::new(vec![Box::new(near)])));
+    let near = LocalMember(member.member(10).await.0);
+    let api = follower.full_node(vec![Box::new(near)]).await;
     let key = Key::of(0);
     let raw = |nonce| key.transfer(CHAIN_ID, nonce, Address::ZERO, U256::ONE, 2_000_000_000);
     let count = async |tag| api.answer("eth_getTransactionCount", json!([key.address(), tag])).await.unwrap();
@@ -310,9 +288,9 @@ async fn a_resubmission_after_a_lost_reply_counts_as_accepted() {
     }
 
     let (member, follower) = (Node::at(0), Node::at(0));
-    let api = member.api(Submission::Queue(Queue::with_room_for(10).start().recipient()));
+    let api = member.member(10).await.0;
     let members: Vec<Box<dyn Member>> = vec![Box::new(Lossy(api.clone())), Box::new(LocalMember(api))];
-    let api = follower.api(Submission::Forward(Forward::new(members)));
+    let api = follower.full_node(members).await;
     let raw = Key::of(0).transfer(CHAIN_ID, 0, Address::ZERO, U256::ONE, 2_000_000_000);
     let hash = api.answer("eth_sendRawTransaction", json!([raw])).await.unwrap();
     assert_eq!(hash, json!(alloy_primitives::keccak256(&raw)));

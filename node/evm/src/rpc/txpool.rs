@@ -1,51 +1,60 @@
 //! The `txpool_*` methods, which list this node's pending transactions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use alloy_consensus::transaction::Transaction;
 use alloy_primitives::{Address, U64, U256};
 use serde_json::{Map, Value, json};
 
 use super::error::RpcError;
 use super::{Api, blocks, to_json};
-use crate::state;
-use crate::tables::Account;
+use crate::pool::{Content, PendingTx};
+
+/// Maximum number of transactions, and their total size, that one response lists.
+const MAX_LISTED_TXS: usize = 10_000;
+const MAX_LISTED_BYTES: usize = 8 << 20;
 
 /// Transactions by sender and nonce.
 type Pooled = BTreeMap<Address, Map<String, Value>>;
 
 impl Api {
-    /// Splits the pool into executable transactions and those behind a nonce gap. geth calls these `pending`
-    /// and `queued`.
-    fn pooled(&self) -> Result<(Pooled, Pooled), RpcError> {
+    /// Splits the transactions of all senders, or of one, into executable ones and those behind a nonce gap. geth
+    /// calls these `pending` and `queued`.
+    fn pooled(&self, only: Option<Address>) -> Result<(Pooled, Pooled), RpcError> {
+        let content = self.shared.pool.content(only);
+        let all = || content.values().flat_map(|txs| txs.gapless.iter().chain(&txs.gapped));
+        let (txs, bytes) = (all().count(), all().map(|tx| tx.raw.0.len()).sum::<usize>());
+        if txs > MAX_LISTED_TXS || bytes > MAX_LISTED_BYTES {
+            return Err(RpcError::limit(format!(
+                "{txs} transactions of {bytes} bytes are too many to list: use txpool_status, txpool_contentFrom or \
+                 baton_getTransactionStatus"
+            )));
+        }
         let (mut pending, mut queued) = (Pooled::new(), Pooled::new());
-        for (sender, waiting) in self.shared.pool.all() {
-            let account = state::account(self.backend.as_ref(), sender)?.unwrap_or(Account::EMPTY);
-            let next = self.shared.pool.next_nonce(sender, account.nonce);
-            for waiting in waiting {
-                let nonce = waiting.tx.nonce();
-                let pool = if nonce < next { &mut pending } else { &mut queued };
-                let tx = to_json(blocks::pending((*waiting.tx).clone()))?;
-                pool.entry(sender).or_default().insert(nonce.to_string(), tx);
+        for (sender, Content { gapless, gapped }) in content {
+            for (pool, txs) in [(&mut pending, gapless), (&mut queued, gapped)] {
+                for tx in txs {
+                    pool.entry(sender).or_default().insert(tx.nonce.to_string(), listed(&tx)?);
+                }
             }
         }
         Ok((pending, queued))
     }
 
     pub(super) fn pool_status(&self) -> Result<Value, RpcError> {
-        let (pending, queued) = self.pooled()?;
-        let count = |pool: &Pooled| U64::from(pool.values().map(Map::len).sum::<usize>());
-        Ok(json!({ "pending": count(&pending), "queued": count(&queued) }))
+        let content = self.shared.pool.content(None);
+        let count = |of: fn(&Content) -> usize| U64::from(content.values().map(of).sum::<usize>());
+        Ok(json!({ "pending": count(|txs| txs.gapless.len()), "queued": count(|txs| txs.gapped.len()) }))
     }
 
     pub(super) fn pool_content(&self) -> Result<Value, RpcError> {
-        let (pending, queued) = self.pooled()?;
+        let (pending, queued) = self.pooled(None)?;
         Ok(json!({ "pending": pending, "queued": queued }))
     }
 
     /// Handles `txpool_inspect`, which returns a one-line summary per transaction.
     pub(super) fn pool_summary(&self) -> Result<Value, RpcError> {
-        let (pending, queued) = self.pooled()?;
+        let (pending, queued) = self.pooled(None)?;
         let brief = |pool: Pooled| -> Map<String, Value> {
             let lines = |txs: Map<String, Value>| -> Map<String, Value> {
                 txs.into_iter().map(|(nonce, tx)| (nonce, summary(&tx).into())).collect()
@@ -57,9 +66,18 @@ impl Api {
 
     /// Handles `txpool_contentFrom`, which returns the transactions of one sender.
     pub(super) fn pool_of(&self, sender: Address) -> Result<Value, RpcError> {
-        let (mut pending, mut queued) = self.pooled()?;
+        let (mut pending, mut queued) = self.pooled(Some(sender))?;
         let own = |pool: &mut Pooled| pool.remove(&sender).unwrap_or_default();
         Ok(json!({ "pending": own(&mut pending), "queued": own(&mut queued) }))
+    }
+}
+
+fn listed(tx: &Arc<PendingTx>) -> Result<Value, RpcError> {
+    match &tx.decoded {
+        Some(sent) => to_json(blocks::pending((**sent).clone())),
+        None => Ok(
+            json!({ "hash": tx.hash, "from": tx.sender, "nonce": U64::from(tx.nonce), "gas": U64::from(tx.gas_limit) }),
+        ),
     }
 }
 

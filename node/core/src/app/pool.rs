@@ -1,0 +1,40 @@
+//! The Ethereum transaction pool, which both Ethereum apps use.
+
+use baton_evm::pool::{self, Ledger, Mempool, Order, Queue};
+
+use super::Opened;
+use crate::config::{Settings, table};
+use crate::wiring::{Pool, PoolLinks};
+
+/// Creates an empty pool with the configured rules.
+pub(super) fn configured(settings: &Settings) -> pool::Pool {
+    let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
+    pool::Pool::new(pool::Config {
+        order: if settings.value(table::ETH_ORDER) == "tip" { Order::Tip } else { Order::Arrival },
+        min_tip: settings.value(table::ETH_MIN_TIP).into(),
+        sender_txs: size(settings.value(table::ETH_SENDER_TXS)),
+        lifetime: settings.value(table::ETH_TX_LIFETIME),
+        max_txs: size(settings.value(table::QUEUE_MAX_TXS)),
+        max_bytes: size(settings.value(table::QUEUE_MAX_BYTES)),
+        max_waiting: size(settings.value(table::QUEUE_MAX_WAITING)),
+    })
+}
+
+/// Describes the actor that owns `pool`, for a node's wiring.
+pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
+    Pool::new(move |links| {
+        let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs }| Queue {
+            post_each,
+            forwarded,
+            drop_txs,
+        });
+        Mempool::new(pool, ledger, queue, metrics)
+    })
+}
+
+/// Adds the pool's actor and metrics to an app.
+pub(super) fn add(app: Opened, pool: pool::Pool, ledger: impl Ledger + Send) -> Opened {
+    let metrics = pool::Metrics::default();
+    let pool = Some(actor(pool, ledger, metrics.clone()));
+    Opened { pool, register: Some(Box::new(move |registry| metrics.register(registry))), ..app }
+}

@@ -1,0 +1,150 @@
+//! Fills a block by executing candidates, up to its gas limit, its size limit and a time budget.
+//!
+//! Every other node executes the resulting list under the rules of `block.rs`. Only a forced transaction is listed
+//! although it cannot run, because full nodes require it in the chain.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use alloy_consensus::Transaction;
+use alloy_eips::eip1559::DEFAULT_ELASTICITY_MULTIPLIER;
+use alloy_primitives::Address;
+use baton_messages::engine::{BuildBlock, FilterStatus};
+use baton_messages::types::Tx;
+use baton_storage::StoreError;
+use tokio::time::Instant;
+
+use crate::block::OpenBlock;
+use crate::filter::{self, Candidate, Filter};
+use crate::pool::{Order, PendingTx};
+use crate::tables::Account;
+use crate::tx::{self, Refusal, Sent};
+
+/// A transaction in a block's list, or the reason why it cannot be read.
+pub(crate) type Listed = Result<Arc<Sent>, Refusal>;
+
+/// Returns the form of a transaction that the EVM executes.
+pub(crate) fn listed(tx: &PendingTx) -> Listed {
+    tx.decoded.clone().ok_or_else(|| Refusal::Type(tx.raw.0[0]))
+}
+
+/// The chosen transactions.
+#[derive(Default)]
+pub(crate) struct Filled {
+    /// One status per candidate.
+    pub(crate) statuses: Vec<FilterStatus>,
+    /// The block's list, encoded and decoded.
+    pub(crate) txs: Vec<Tx>,
+    pub(crate) listed: Vec<Listed>,
+}
+
+/// A block that is being filled.
+pub(crate) struct Filling<'a> {
+    filter: &'a Filter<'a>,
+    request: &'a BuildBlock,
+    filled: Filled,
+    /// Total encoded size of the listed transactions.
+    bytes: usize,
+}
+
+impl<'a> Filling<'a> {
+    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock) -> Self {
+        Self { filter, request, filled: Filled::default(), bytes: 0 }
+    }
+
+    /// Executes the candidates that fit. Returns for each listed transaction the reason why it was skipped, if it was.
+    pub(crate) fn fill(
+        &mut self,
+        block: &mut dyn OpenBlock,
+        account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
+    ) -> Result<Vec<Option<Refusal>>, StoreError> {
+        let mut skipped = self.add_forced(block)?;
+        self.add_queued(block, account)?;
+        skipped.resize(self.filled.txs.len(), None);
+        Ok(skipped)
+    }
+
+    pub(crate) fn finish(self) -> Filled {
+        self.filled
+    }
+
+    fn list(&mut self, raw: &Tx, tx: Listed) {
+        self.bytes += raw.encoded_len();
+        self.filled.txs.push(raw.clone());
+        self.filled.listed.push(tx);
+    }
+
+    /// Lists forced transactions until one declares more gas than is left.
+    ///
+    /// The same transactions are removed as by `Filter::judge`, and at least as many are listed, because a transaction
+    /// uses at most the gas that it declares. The time budget does not apply, because they have a deadline.
+    fn add_forced(&mut self, block: &mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError> {
+        let (request, limit) = (&self.request.candidates, self.filter.head.gas_limit);
+        let forced = &request.txs[..request.forced.min(request.txs.len())];
+        let mut skipped = Vec::new();
+        for (raw, read) in forced.iter().zip(filter::read(self.filter.pool, self.filter.senders, forced)) {
+            match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= limit) {
+                None => self.filled.statuses.push(FilterStatus::Remove),
+                Some(gas) if gas > limit - block.gas_used() => break,
+                Some(_) => {
+                    let tx = read.and_then(|tx| listed(&tx));
+                    skipped.push(match &tx {
+                        Ok(tx) => block.execute(tx, u64::MAX)?.err(),
+                        Err(refusal) => Some(refusal.clone()),
+                    });
+                    self.list(raw, tx);
+                    self.filled.statuses.push(FilterStatus::Ok);
+                }
+            }
+        }
+        self.filled.statuses.resize(forced.len(), FilterStatus::Later);
+        Ok(skipped)
+    }
+
+    /// Executes queued transactions in the order of the request, and lists those that run.
+    fn add_queued(
+        &mut self,
+        block: &mut dyn OpenBlock,
+        account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
+    ) -> Result<(), StoreError> {
+        let (request, limit) = (&self.request.candidates, self.filter.head.gas_limit);
+        let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
+        let (deadline, forced) = (Instant::now() + self.request.budget, self.filled.txs.len());
+        // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
+        // transactions could then never run again.
+        let target = if self.filter.base_fee == 0 { limit / DEFAULT_ELASTICITY_MULTIPLIER } else { limit };
+        let is_strict = self.filter.pool.config().order == Order::Arrival;
+        let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
+        for (place, Candidate { index, tx }) in runnable {
+            let mut status = FilterStatus::Later;
+            if !is_closed && !stopped_senders.contains(&tx.sender) {
+                let is_first = self.filled.txs.len() == forced;
+                let fits = tx.gas_limit <= limit - block.gas_used()
+                    && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
+                let max_gas_used = if is_first && block.gas_used() == 0 { limit } else { target };
+                match listed(&tx) {
+                    Ok(sent) if fits => {
+                        match block.execute(&sent, max_gas_used)? {
+                            Ok(()) => {
+                                self.list(&tx.raw, Ok(sent));
+                                status = filter::at(place);
+                            }
+                            Err(Refusal::BlockGas) => is_closed = true,
+                            Err(Refusal::Deposit) => status = FilterStatus::Remove,
+                            // An earlier transaction of this block has used the nonce or the funds. The block may not
+                            // be committed, so the transaction stays.
+                            Err(_) => status = FilterStatus::Hold,
+                        }
+                        is_closed |= Instant::now() >= deadline;
+                    }
+                    Ok(_) | Err(_) => is_closed = is_strict,
+                }
+                if !matches!(status, FilterStatus::At(_)) {
+                    stopped_senders.insert(tx.sender);
+                }
+            }
+            self.filled.statuses[index] = status;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! The handle through which the JSON-RPC server follows the engine.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use alloy_consensus::Header;
+use tokio::sync::watch;
+
+use crate::chain::Chain;
+use crate::pool::Pool;
+use crate::tx::Senders;
+
+/// A source of the time in seconds since the Unix epoch. The default always returns zero.
+#[derive(Clone, Default)]
+pub struct Clock(Option<Arc<dyn Fn() -> u64 + Send + Sync>>);
+
+impl Clock {
+    #[must_use]
+    pub fn new(now: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(now)))
+    }
+}
+
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+/// State shared by the engine and the JSON-RPC server.
+#[derive(Clone, Debug)]
+pub struct EvmHandle {
+    pub chain: Arc<Chain>,
+    /// Cache of recovered senders.
+    pub senders: Senders,
+    /// Pending transactions.
+    pub pool: Pool,
+    /// The number of the last executed block.
+    pub head: Arc<watch::Sender<u64>>,
+    /// The node's wall clock.
+    pub clock: Clock,
+    /// Header of the last executed block. Set only if the engine runs in this process.
+    newest: Arc<Mutex<Option<Arc<Header>>>>,
+}
+
+impl EvmHandle {
+    /// Creates the shared state with an empty pool and no head block.
+    #[must_use]
+    pub fn new(chain: Arc<Chain>) -> Self {
+        Self {
+            chain,
+            senders: Senders::default(),
+            pool: Pool::default(),
+            head: Arc::new(watch::Sender::new(0)),
+            clock: Clock::default(),
+            newest: Arc::default(),
+        }
+    }
+
+    /// Returns the header of the last executed block, or `None` before the chain is initialised.
+    #[must_use]
+    pub fn newest(&self) -> Option<Arc<Header>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the wall clock, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.clock.0.as_ref().map_or(0, |now| now())
+    }
+
+    pub(crate) fn set_head(&self, header: &Header) {
+        let newest = Some(Arc::new(header.clone()));
+        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
+        self.head.send_replace(header.number);
+    }
+}

@@ -1,0 +1,247 @@
+//! Admission and eviction. The rules and their messages are geth's, because wallets rely on them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use alloy_primitives::{Address, U256};
+
+use super::index::{Index, Origin};
+use super::sender::{Entry, Sender, Stage};
+use super::{AccountState, Config, Fate, Order, PendingTx};
+use crate::tx::Refusal;
+
+/// Maximum number of transactions per sender that a client can add behind a nonce gap.
+const MAX_GAPPED: usize = 1024;
+
+/// One part in this many of the queue is reserved for replacements. A replaced transaction stays queued until its
+/// replacement is on disk.
+const REPLACEMENT_RESERVE: usize = 64;
+
+/// A transaction's claim to a place in a full pool. The lowest is evicted first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// Whether the transaction is ready and within its sender's limit.
+    is_ready: bool,
+    /// The lowest effective tip of the transaction and its earlier nonces. Zero in arrival order.
+    tip: u128,
+}
+
+impl Rank {
+    fn of(tx: &PendingTx, sender: &Sender, config: &Config, base_fee: u64) -> Self {
+        let is_ready = sender.obstacle(tx.nonce, base_fee).is_none();
+        let earlier = sender.totals_before(tx.nonce);
+        let earlier_tip = earlier.min_tip.min(earlier.min_fee.saturating_sub(u128::from(base_fee)));
+        match config.order {
+            Order::Arrival => Self { is_ready, tip: 0 },
+            Order::Tip => {
+                let position = tx.nonce.saturating_sub(sender.account().map_or(0, |account| account.nonce));
+                let is_in_limit = config.sender_txs == 0 || position < config.sender_txs as u64;
+                Self { is_ready: is_ready && is_in_limit, tip: tx.effective_tip(base_fee).min(earlier_tip) }
+            }
+        }
+    }
+}
+
+/// The senders, ordered by the rank of their last transaction, and the newest first among equals. Only a last
+/// transaction is evicted, so that eviction creates no nonce gap.
+#[derive(Debug, Default)]
+pub(super) struct Ranking {
+    lowest_first: BTreeMap<(Rank, Reverse<u64>), Address>,
+    keys: HashMap<Address, (Rank, Reverse<u64>)>,
+}
+
+impl Ranking {
+    pub(super) fn update(&mut self, address: Address, sender: &Sender, config: &Config, base_fee: u64) {
+        if let Some(old) = self.keys.remove(&address) {
+            self.lowest_first.remove(&old);
+        }
+        if let Some(last) = evictable(sender) {
+            let key = (Rank::of(&last.tx, sender, config, base_fee), Reverse(last.arrival));
+            self.keys.insert(address, key);
+            self.lowest_first.insert(key, address);
+        }
+    }
+}
+
+/// Returns a sender's last transaction, if it is in the queue and its account has been read.
+fn evictable(sender: &Sender) -> Option<&Entry> {
+    let (_, slot) = sender.slots().last_key_value().filter(|_| sender.account().is_some())?;
+    slot.entries.first().filter(|entry| slot.entries.len() == 1 && entry.stage == Stage::Stored)
+}
+
+impl Index {
+    /// Checks a transaction against the sender's account and pending transactions. Rules that need an unknown
+    /// account or base fee are left out.
+    ///
+    /// A member has already acknowledged its transaction, so that is not refused for a condition that can pass.
+    pub(super) fn judge(
+        &self,
+        tx: &PendingTx,
+        account: Option<&AccountState>,
+        base_fee: Option<u64>,
+        origin: Origin,
+    ) -> Result<(), Refusal> {
+        if self.by_hash(&tx.hash).is_some() {
+            return Err(Refusal::Known);
+        }
+        if let (Origin::Member, Some(Fate::Invalid(reason))) = (origin, self.fates.get(&tx.hash)) {
+            return Err(Refusal::Other(reason.clone()));
+        }
+        let none = Sender::default();
+        let sender = self.senders.get(&tx.sender).unwrap_or(&none);
+        let account = [sender.account(), account].into_iter().flatten().max_by_key(|account| account.block);
+        if let Some(account) = account {
+            if tx.nonce < account.nonce {
+                return Err(Refusal::NonceTooLow { next: account.nonce, nonce: tx.nonce });
+            }
+            if let Some(code) = account.contract {
+                return Err(Refusal::Contract { sender: tx.sender, code });
+            }
+        }
+        if tx.tip < self.config.min_tip && base_fee.is_some_and(|base_fee| base_fee > 0) {
+            return Err(Refusal::TipTooLow { tip: tx.tip, min: self.config.min_tip });
+        }
+        if let Some(account) = account.filter(|account| origin == Origin::Client && tx.cost > account.balance)
+        {
+            return Err(Refusal::Funds {
+                balance: account.balance,
+                cost: tx.cost,
+                over: tx.cost - account.balance,
+            });
+        }
+        match sender.slots().get(&tx.nonce) {
+            Some(slot) if !tx.replaces(&slot.current().tx) => Err(Refusal::ReplacementUnderpriced),
+            Some(slot) if slot.is_committed() => {
+                Err(Refusal::NonceTooLow { next: tx.nonce + 1, nonce: tx.nonce })
+            }
+            Some(_) | None if origin == Origin::Member => Ok(()),
+            Some(_) | None => self.judge_client(tx, sender, account),
+        }
+    }
+
+    /// Checks the sender's total cost and limits.
+    fn judge_client(
+        &self,
+        tx: &PendingTx,
+        sender: &Sender,
+        account: Option<&AccountState>,
+    ) -> Result<(), Refusal> {
+        let replaced = sender.slots().get(&tx.nonce).map(|slot| &slot.current().tx);
+        let next = sender.first_missing_from(account.map_or(0, |account| account.nonce));
+        // Transactions behind a nonce gap do not count against the balance until the gap is filled.
+        if let Some(&AccountState { nonce, balance, .. }) = account {
+            let freed =
+                replaced.filter(|old| old.nonce < sender.first_missing()).map_or(U256::ZERO, |old| old.cost);
+            let queued = sender.cost_from(nonce).saturating_sub(freed);
+            let need = queued.saturating_add(tx.cost);
+            if need > balance {
+                return Err(Refusal::QueuedFunds { balance, queued, cost: tx.cost, over: need - balance });
+            }
+        }
+        // A replacement takes no further room, and the first missing nonce must always be admitted.
+        let fills_gap = tx.nonce == next && sender.slots().range(next..).next().is_some();
+        if replaced.is_some() || fills_gap {
+            return Ok(());
+        }
+        let limit = self.config.sender_txs;
+        if limit > 0 && sender.slots().len() >= limit {
+            return Err(Refusal::SenderLimit(limit));
+        }
+        match tx.nonce > next && sender.slots().range(next..).nth(MAX_GAPPED - 1).is_some() {
+            true => Err(Refusal::Full),
+            false => Ok(()),
+        }
+    }
+
+    /// Admits all of these transactions or none, evicting others if necessary.
+    ///
+    /// A transaction that is pending, or whose nonce is used, may repeat an earlier request. It does not fail the
+    /// others, and gets its refusal as its own result.
+    pub(super) fn admit(
+        &mut self,
+        txs: &[Arc<PendingTx>],
+        accounts: &BTreeMap<Address, AccountState>,
+        origin: Origin,
+    ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
+        let (mut results, mut evicted) = (Vec::with_capacity(txs.len()), Vec::new());
+        for tx in txs {
+            match self.admit_one(tx, accounts.get(&tx.sender), origin, &mut evicted) {
+                result @ (Ok(()) | Err(Refusal::Known | Refusal::NonceTooLow { .. })) => results.push(result),
+                Err(refusal) => {
+                    for (tx, _) in txs.iter().zip(&results).filter(|(_, result)| result.is_ok()).rev() {
+                        self.take(&tx.id);
+                    }
+                    for (entry, account) in evicted.into_iter().rev() {
+                        self.insert_with(entry, Some(&account));
+                    }
+                    return Err(refusal);
+                }
+            }
+        }
+        for (entry, _) in evicted {
+            self.depart(entry, Some(Fate::Evicted));
+        }
+        Ok(results)
+    }
+
+    fn insert_with(&mut self, entry: Entry, account: Option<&AccountState>) {
+        let address = entry.tx.sender;
+        self.insert(entry);
+        if let Some(account) = account {
+            self.change(address, |sender| sender.learn(*account));
+        }
+    }
+
+    fn admit_one(
+        &mut self,
+        tx: &Arc<PendingTx>,
+        account: Option<&AccountState>,
+        origin: Origin,
+        evicted: &mut Vec<(Entry, AccountState)>,
+    ) -> Result<(), Refusal> {
+        self.judge(tx, account, account.map(|_| self.head.base_fee), origin)?;
+        let entry = self.new_entry(Arc::clone(tx), Stage::Storing);
+        self.insert_with(entry, account);
+        let sender = &self.senders[&tx.sender];
+        let is_replacement = sender.slots()[&tx.nonce].entries.len() > 1;
+        let rank = Rank::of(tx, sender, &self.config, self.head.base_fee);
+        while self.is_overfull(is_replacement) {
+            let Some(victim) = self.evict_below(rank) else {
+                self.take(&tx.id);
+                // A member retries after `Full`, and its later transactions wait meanwhile. That is right only
+                // if they must not overtake this one.
+                let is_retried =
+                    origin == Origin::Client || (self.config.order == Order::Arrival && rank.is_ready);
+                return Err(if is_retried {
+                    Refusal::Full
+                } else {
+                    Refusal::Other(Fate::Evicted.to_string())
+                });
+            };
+            evicted.push(victim);
+        }
+        Ok(())
+    }
+
+    fn is_overfull(&self, may_use_reserve: bool) -> bool {
+        let usable = |limit: usize| if may_use_reserve { limit } else { limit - limit / REPLACEMENT_RESERVE };
+        self.queued_txs > usable(self.config.max_txs) || self.queued_bytes > usable(self.config.max_bytes)
+    }
+
+    /// Removes the transaction with the lowest rank, if that is below `rank`. Returns it with its sender's account.
+    fn evict_below(&mut self, rank: Rank) -> Option<(Entry, AccountState)> {
+        let ranking = self.ranking.get_or_insert_with(|| {
+            let mut ranking = Ranking::default();
+            for (address, sender) in &self.senders {
+                ranking.update(*address, sender, &self.config, self.head.base_fee);
+            }
+            ranking
+        });
+        let (_, address) =
+            ranking.lowest_first.first_key_value().filter(|((lowest, _), _)| *lowest < rank)?;
+        let sender = &self.senders[address];
+        let (id, account) = (evictable(sender)?.tx.id, *sender.account()?);
+        Some((self.take(&id)?, account))
+    }
+}

@@ -1,0 +1,321 @@
+//! The pool's handlers for new transactions: from JSON-RPC, `POST /tx`, the reaper and other members.
+//!
+//! Every path takes the same steps: decode, read the senders' accounts, admit to the index, store in the sequencer's
+//! queue, and remove from the index what was not stored. Only the third and the last step change the index. The
+//! others run outside the actor, so that a slow disk or client delays no block.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Addr, AsyncContext, Context, Handler, MailboxError, Message, MessageResult, ResponseFuture};
+use baton_messages::cluster::{ForwardError, ForwardedTxs};
+use baton_messages::sequencer::{PostEach, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
+use baton_messages::types::{Hash, Height, Tx};
+
+use super::index::Origin;
+use super::sender::Stage;
+use super::{Fate, Ledger, Mempool, PendingTx, Pool, Queue, Reading};
+use crate::tx::Refusal;
+
+/// Number of signatures that are verified before other work on the thread gets a turn.
+const DECODE_STEP: usize = 128;
+
+/// Timeout for the sequencer to store transactions.
+const STORE_WITHIN: Duration = Duration::from_secs(30);
+
+/// Transactions that are admitted together or not at all, or the reason why one of them is invalid.
+type Group = Result<Vec<Arc<PendingTx>>, Refusal>;
+
+/// The result of admitting a group. See `Index::admit`.
+type Verdict = Result<Vec<Result<(), Refusal>>, Refusal>;
+
+/// The resources of one request.
+struct Intake {
+    mempool: Addr<Mempool>,
+    pool: Pool,
+    ledger: Rc<dyn Ledger>,
+    queue: Option<Queue>,
+    /// The transactions that this request has added to the index.
+    admitted: Vec<Arc<PendingTx>>,
+}
+
+impl Mempool {
+    fn intake(&self, ctx: &Context<Self>) -> Intake {
+        let (pool, ledger, queue) = (self.pool.clone(), Rc::clone(&self.ledger), self.queue.clone());
+        Intake { mempool: ctx.address(), pool, ledger, queue, admitted: Vec::new() }
+    }
+}
+
+fn no_reply(error: MailboxError) -> String {
+    match error {
+        MailboxError::Closed => "this node is stopping: use another member".to_owned(),
+        MailboxError::Timeout => {
+            "the queue did not reply in time: sending the transaction again is safe".to_owned()
+        }
+    }
+}
+
+impl Intake {
+    async fn decode(&self, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
+        let mut decoded = Vec::with_capacity(txs.len());
+        for (step, txs) in txs.chunks(DECODE_STEP).enumerate() {
+            if step > 0 {
+                tokio::task::yield_now().await;
+            }
+            let txs: Vec<&Tx> = txs.iter().collect();
+            decoded.extend(self.ledger.decode(&txs).into_iter().map(|tx| tx.map(Arc::new)));
+        }
+        decoded
+    }
+
+    async fn admit(&mut self, mut groups: Vec<Group>, origin: Origin) -> Vec<Verdict> {
+        let count = groups.len();
+        let senders: BTreeSet<_> = groups.iter().flatten().flatten().map(|tx| tx.sender).collect();
+        let reading = match self.ledger.read(&senders).await {
+            Ok(reading) => Some(reading),
+            // The leader's engine checks these transactions before they enter a block.
+            Err(_) if origin == Origin::Member || self.ledger.is_external() => None,
+            Err(reason) => return vec![Err(Refusal::Unavailable(reason)); count],
+        };
+        if let Some(Reading { header, .. }) = &reading {
+            for group in &mut groups {
+                if let Err(refusal) = group.iter().flatten().try_for_each(|tx| self.ledger.check(header, tx))
+                {
+                    *group = Err(refusal);
+                }
+            }
+        }
+        match self.mempool.send(Admit { groups, reading, origin }).await {
+            Ok((verdicts, admitted)) => {
+                self.admitted = admitted;
+                verdicts
+            }
+            Err(error) => vec![Err(Refusal::Unavailable(no_reply(error))); count],
+        }
+    }
+
+    /// Admits each transaction on its own. Returns those that the sequencer must see, and the refusal of each other one.
+    async fn admit_each(&mut self, txs: Vec<Tx>, origin: Origin) -> (Vec<Tx>, Vec<Option<(Hash, Refusal)>>) {
+        let groups = self.decode(&txs).await.into_iter().map(|tx| tx.map(|tx| vec![tx])).collect();
+        let (mut passed, mut refused) = (Vec::with_capacity(txs.len()), Vec::with_capacity(txs.len()));
+        for (tx, verdict) in txs.into_iter().zip(self.admit(groups, origin).await) {
+            refused.push(verdict.err().map(|refusal| (tx.hash(), refusal)));
+            passed.extend(refused.last().is_some_and(Option::is_none).then_some(tx));
+        }
+        (passed, refused)
+    }
+
+    async fn store(&self, posts: Vec<PostTxs>) -> Vec<Result<Posted, SubmitError>> {
+        let count = posts.len();
+        let Some(queue) = self.queue.as_ref().filter(|_| count > 0) else {
+            return vec![Err(SubmitError::NotReady("this node has no queue".to_owned())); count];
+        };
+        let stored = queue.post_each.send(PostEach(posts)).timeout(STORE_WITHIN).await;
+        stored.unwrap_or_else(|error| vec![Err(SubmitError::NotReady(no_reply(error))); count])
+    }
+
+    /// Ends the request. The sequencer reports stored transactions before it replies, so afterwards the index is
+    /// complete, and a client that has its reply sees its transaction.
+    async fn finish(self) {
+        if !self.admitted.is_empty() {
+            // An error means that the node is stopping.
+            let _ = self.mempool.send(Finish(self.admitted)).await;
+        }
+    }
+
+    async fn post(mut self, posts: Vec<PostTxs>) -> Vec<Result<Posted, SubmitError>> {
+        let all: Vec<Tx> = posts.iter().flat_map(|post| post.txs.iter().cloned()).collect();
+        let mut decoded = self.decode(&all).await.into_iter();
+        // Take a post's transactions whole before collecting stops at an error.
+        let group =
+            |post: &PostTxs| decoded.by_ref().take(post.txs.len()).collect::<Vec<_>>().into_iter().collect();
+        let verdicts = self.admit(posts.iter().map(group).collect(), Origin::Client).await;
+        let passed = posts.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok());
+        let mut stored = self.store(passed.map(|(post, _)| post.clone()).collect()).await.into_iter();
+        let result = |(post, verdict): (&PostTxs, Verdict)| match verdict {
+            Ok(_) => stored.next().expect("one for each"),
+            Err(Refusal::Full | Refusal::SenderLimit(_)) => {
+                let index = self.pool.index();
+                Err(SubmitError::QueueFull { txs: index.queued_txs, bytes: index.queued_bytes })
+            }
+            Err(Refusal::Unavailable(reason)) => Err(SubmitError::NotReady(reason)),
+            Err(refusal) => {
+                let receipts = post.txs.iter().map(|tx| Receipt::Dropped(tx.hash(), refusal.to_string()));
+                Ok(Posted::new(receipts.collect(), post.since.unwrap_or_default()))
+            }
+        };
+        let results = posts.iter().zip(verdicts).map(result).collect();
+        self.finish().await;
+        results
+    }
+}
+
+/// Merges the sequencer's receipts with the pool's refusals, in the order of the request.
+fn merge(receipts: Vec<Receipt>, refused: Vec<Option<(Hash, Refusal)>>) -> Vec<Receipt> {
+    let mut receipts = receipts.into_iter();
+    let receipt = |refused: Option<(Hash, Refusal)>| match refused {
+        Some((id, refusal)) => Some(Receipt::Dropped(id, refusal.to_string())),
+        None => receipts.next(),
+    };
+    refused.into_iter().filter_map(receipt).collect()
+}
+
+/// Converts the sequencer's reply for one new transaction. `executed` is the block after which its nonce was unused.
+fn accepted(stored: Result<Posted, SubmitError>, executed: Height) -> Result<(), Refusal> {
+    match stored.map(|mut posted| posted.receipts.pop()) {
+        Ok(None | Some(Receipt::Queued(_))) => Ok(()),
+        Ok(Some(Receipt::InChain(_, place))) if place.height <= executed => {
+            Err(Refusal::Other(Fate::Skipped(place.height.0).to_string()))
+        }
+        Ok(Some(Receipt::InChain(..))) => Err(Refusal::Known),
+        Ok(Some(Receipt::Dropped(_, reason))) => Err(Refusal::Other(reason)),
+        Err(SubmitError::QueueFull { .. }) => Err(Refusal::Full),
+        Err(SubmitError::TooLarge { bytes: size, limit }) => Err(Refusal::Oversized { size, limit }),
+        Err(error @ SubmitError::NotReady(_)) => Err(Refusal::Unavailable(error.to_string())),
+        Err(error @ (SubmitError::Empty | SubmitError::TooOld { .. })) => {
+            Err(Refusal::Other(error.to_string()))
+        }
+    }
+}
+
+/// Admit and store decoded transactions, each on its own. Sent by the JSON-RPC server.
+#[derive(Debug, Message)]
+#[rtype(result = "Vec<Result<(), Refusal>>")]
+pub(super) struct Submit {
+    pub(super) txs: Vec<PendingTx>,
+    pub(super) origin: Origin,
+}
+
+impl Handler<Submit> for Mempool {
+    type Result = ResponseFuture<Vec<Result<(), Refusal>>>;
+
+    fn handle(&mut self, Submit { txs, origin }: Submit, ctx: &mut Context<Self>) -> Self::Result {
+        let (mut intake, executed) = (self.intake(ctx), Height(self.pool.index().head.number));
+        Box::pin(async move {
+            let groups = txs.into_iter().map(|tx| Ok(vec![Arc::new(tx)])).collect();
+            let verdicts = intake.admit(groups, origin).await.into_iter();
+            let mut results: Vec<_> =
+                verdicts.map(|verdict| verdict?.pop().expect("a group of one")).collect();
+            if intake.queue.is_some() {
+                let posts =
+                    intake.admitted.iter().map(|tx| PostTxs { txs: vec![tx.raw.clone()], since: None });
+                let stored = intake.store(posts.collect()).await;
+                for (result, stored) in results.iter_mut().filter(|result| result.is_ok()).zip(stored) {
+                    *result = accepted(stored, executed);
+                }
+            }
+            intake.finish().await;
+            results
+        })
+    }
+}
+
+impl Handler<PostEach> for Mempool {
+    type Result = ResponseFuture<Vec<Result<Posted, SubmitError>>>;
+
+    fn handle(&mut self, PostEach(posts): PostEach, ctx: &mut Context<Self>) -> Self::Result {
+        Box::pin(self.intake(ctx).post(posts))
+    }
+}
+
+impl Handler<PostTxs> for Mempool {
+    type Result = ResponseFuture<Result<Posted, SubmitError>>;
+
+    fn handle(&mut self, post: PostTxs, ctx: &mut Context<Self>) -> Self::Result {
+        let results = self.intake(ctx).post(vec![post]);
+        Box::pin(async move { results.await.pop().expect("each post has a result") })
+    }
+}
+
+/// Transactions from an external client's own pool. That pool keeps a refused one, and the reaper offers it again.
+impl Handler<SubmitTxs> for Mempool {
+    type Result = ResponseFuture<Result<Vec<Receipt>, SubmitError>>;
+
+    fn handle(&mut self, SubmitTxs { txs }: SubmitTxs, ctx: &mut Context<Self>) -> Self::Result {
+        let mut intake = self.intake(ctx);
+        Box::pin(async move {
+            let (txs, refused) = intake.admit_each(txs, Origin::Client).await;
+            let post = (!txs.is_empty()).then_some(PostTxs { txs, since: None });
+            let stored = intake.store(post.into_iter().collect()).await.pop().transpose();
+            intake.finish().await;
+            Ok(merge(stored?.map(|posted| posted.receipts).unwrap_or_default(), refused))
+        })
+    }
+}
+
+impl Handler<ForwardedTxs> for Mempool {
+    type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
+
+    fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
+        let mut intake = self.intake(ctx);
+        Box::pin(async move {
+            let (txs, refused) = intake.admit_each(message.txs, Origin::Member).await;
+            let stored = match &intake.queue {
+                Some(queue) => {
+                    queue.forwarded.send(ForwardedTxs { txs, ..message }).timeout(STORE_WITHIN).await
+                }
+                None => Err(MailboxError::Closed),
+            };
+            intake.finish().await;
+            let receipts = stored.map_err(|error| ForwardError::NoLeader(no_reply(error)))??;
+            // The member keeps the batch and sends it again. The transactions that were stored are then duplicates.
+            for (_, refusal) in refused.iter().flatten() {
+                match refusal {
+                    Refusal::Full => return Err(ForwardError::Full),
+                    Refusal::Unavailable(reason) => return Err(ForwardError::NoLeader(reason.clone())),
+                    _ => {}
+                }
+            }
+            Ok(merge(receipts, refused))
+        })
+    }
+}
+
+/// Add groups of transactions to the index. The reply has one verdict per group, and the added transactions.
+#[derive(Message)]
+#[rtype(result = "(Vec<Verdict>, Vec<Arc<PendingTx>>)")]
+struct Admit {
+    groups: Vec<Group>,
+    reading: Option<Reading>,
+    origin: Origin,
+}
+
+impl Handler<Admit> for Mempool {
+    type Result = MessageResult<Admit>;
+
+    fn handle(&mut self, Admit { groups, reading, origin }: Admit, _: &mut Context<Self>) -> Self::Result {
+        let (none, mut admitted) = (BTreeMap::new(), Vec::new());
+        let accounts = reading.as_ref().map_or(&none, |reading| &reading.accounts);
+        let verdicts = self.update(|index| {
+            reading.iter().for_each(|reading| index.learn(reading));
+            let admit = |group: Group| {
+                let txs = group?;
+                let results = index.admit(&txs, accounts, origin)?;
+                admitted.extend(
+                    txs.into_iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(tx, _)| tx),
+                );
+                Ok(results)
+            };
+            groups.into_iter().map(admit).collect()
+        });
+        if self.queue.is_none() {
+            self.stored(&admitted);
+        }
+        MessageResult((verdicts, admitted))
+    }
+}
+
+/// Remove those of the admitted transactions that the sequencer has not stored.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Finish(Vec<Arc<PendingTx>>);
+
+impl Handler<Finish> for Mempool {
+    type Result = ();
+
+    fn handle(&mut self, Finish(txs): Finish, _: &mut Context<Self>) {
+        self.update(|index| txs.iter().rev().for_each(|tx| index.remove(&tx.id, Stage::Storing, None)));
+    }
+}

@@ -1,0 +1,156 @@
+//! The pool's view of the chain, and its implementation for the embedded EVM.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use alloy_consensus::{Header, Transaction};
+use alloy_eips::eip7702::constants::EIP7702_DELEGATION_DESIGNATOR;
+use alloy_primitives::{Address, B256, U256};
+use async_trait::async_trait;
+use baton_messages::types::Tx;
+use baton_storage::{Backend, StoreError};
+
+use super::PendingTx;
+use crate::chain::Chain;
+use crate::tables::Account;
+use crate::tx::{self, Refusal, Senders};
+use crate::{admission, execution, state};
+
+/// Maximum number of blocks whose changed accounts are listed.
+const MAX_CHANGED_BLOCKS: u64 = 64;
+
+/// An account after a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccountState {
+    /// The number of that block.
+    pub block: u64,
+    pub nonce: u64,
+    pub balance: U256,
+    /// The code hash, if the account is a contract. An EIP-7702 delegation does not make it one.
+    pub contract: Option<B256>,
+}
+
+/// The last executed block, and some accounts after it.
+#[derive(Clone, Debug)]
+pub struct Reading {
+    pub header: Arc<Header>,
+    /// The base fee of the next block.
+    pub base_fee: u64,
+    pub accounts: BTreeMap<Address, AccountState>,
+}
+
+/// The pool's access to a chain's rules and state.
+#[async_trait(?Send)]
+pub trait Ledger: 'static {
+    /// Decodes transactions and verifies their signatures.
+    fn decode(&self, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>>;
+
+    /// Runs the checks that need no account, for the block after `head`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for the first check that fails.
+    fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal>;
+
+    /// Reads the last executed block and the given accounts.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the state cannot be read at the moment.
+    async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String>;
+
+    /// Returns accounts that the blocks after `from`, up to `to`, have changed. The list may be incomplete, because
+    /// the pool also rereads all its senders in turn. `None` makes the pool reread all of them at once.
+    fn changed(&self, from: u64, to: u64) -> Option<Vec<Address>>;
+
+    /// Returns whether an external client executes the blocks. Blocks are then filled by declared gas, and clients'
+    /// transactions are accepted while the state cannot be read.
+    fn is_external(&self) -> bool;
+}
+
+/// The ledger of the embedded EVM, which reads the node's store.
+pub struct StoreLedger {
+    chain: Arc<Chain>,
+    senders: Senders,
+    backend: Arc<dyn Backend>,
+    /// The last header that was read, with the store's generation at that time.
+    header: Mutex<Option<(u64, Arc<Header>)>>,
+}
+
+impl std::fmt::Debug for StoreLedger {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoreLedger").finish_non_exhaustive()
+    }
+}
+
+impl StoreLedger {
+    #[must_use]
+    pub fn new(chain: Arc<Chain>, senders: Senders, backend: Arc<dyn Backend>) -> Self {
+        Self { chain, senders, backend, header: Mutex::default() }
+    }
+
+    /// Reads the last executed block and the given accounts, on the calling thread.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the chain has not begun or the store cannot be read.
+    pub fn read_now(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {
+        let unreadable = |error: StoreError| format!("the node cannot read its store: {error}");
+        let header = self.header().map_err(unreadable)?;
+        let header = header.ok_or("the chain has not begun: this node waits for its cluster")?;
+        let accounts = addresses.iter().map(|address| Ok((*address, self.account(*address, header.number)?)));
+        let accounts = accounts.collect::<Result<_, StoreError>>().map_err(unreadable)?;
+        Ok(Reading { base_fee: Chain::next_base_fee(&header), header, accounts })
+    }
+
+    fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {
+        let (backend, generation) = (self.backend.as_ref(), self.backend.generation());
+        let Some(head) = execution::head(backend)? else { return Ok(None) };
+        let mut cached = self.header.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.as_ref().is_none_or(|(of, header)| (*of, header.number) != (generation, head.number)) {
+            *cached =
+                execution::block_record(backend, head.number)?.map(|block| (generation, block.header.into()));
+        }
+        Ok(cached.as_ref().map(|(_, header)| Arc::clone(header)))
+    }
+
+    fn account(&self, address: Address, block: u64) -> Result<AccountState, StoreError> {
+        let backend = self.backend.as_ref();
+        let Account { nonce, balance, code_hash, .. } =
+            state::account_at(backend, address, block)?.unwrap_or(Account::EMPTY);
+        let is_contract = code_hash != Account::EMPTY.code_hash
+            && !state::code(backend, code_hash)?
+                .is_some_and(|code| code.starts_with(&EIP7702_DELEGATION_DESIGNATOR));
+        Ok(AccountState { block, nonce, balance, contract: is_contract.then_some(code_hash) })
+    }
+}
+
+#[async_trait(?Send)]
+impl Ledger for StoreLedger {
+    fn decode(&self, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
+        admission::read_all(&self.senders, txs)
+    }
+
+    fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        admission::check_size(&tx.raw)?;
+        match tx.decoded.as_deref() {
+            Some(sent) if sent.chain_id().is_none() => Err(Refusal::Unprotected),
+            Some(sent) => tx::check(&self.chain, head, sent),
+            None => Err(Refusal::Type(tx.raw.0[0])),
+        }
+    }
+
+    async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {
+        self.read_now(addresses)
+    }
+
+    fn changed(&self, from: u64, to: u64) -> Option<Vec<Address>> {
+        let blocks = (to - from <= MAX_CHANGED_BLOCKS).then_some(from + 1..=to)?;
+        let changes = blocks.map(|number| Some(state::undo(self.backend.as_ref(), number).ok()?.accounts));
+        Some(changes.collect::<Option<Vec<_>>>()?.concat())
+    }
+
+    fn is_external(&self) -> bool {
+        false
+    }
+}
