@@ -22,6 +22,7 @@ use baton_actors::engine::kv::{self, Kv};
 pub use baton_base::engines::KV;
 use baton_messages::genesis::Genesis;
 use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
+use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
 use bytes::Bytes;
@@ -207,6 +208,8 @@ pub struct Intake {
     pub await_tx: Recipient<AwaitTx>,
     /// Reports which transactions are still queued. `None` on nodes without a queue.
     pub which_wait: Option<Recipient<CheckQueued>>,
+    /// Reports the node's role and sync progress.
+    pub status: Recipient<GetNodeStatus>,
     /// Read access to the chain.
     pub reader: Reader,
 }

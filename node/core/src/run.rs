@@ -18,7 +18,7 @@ use std::mem::ManuallyDrop;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Addr};
+use actix::{Actor, Addr, Recipient};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da::{self, DaLayer};
 use baton_actors::journal::{self, Journal};
@@ -28,6 +28,7 @@ use baton_actors::signer::key::FileKey;
 use baton_actors::signer::{self, FileGuard};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
+use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use ports::Servers;
@@ -188,6 +189,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default() };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
+    let intake = intake(&node, config.engine.kv_pool, condition.node_status.clone());
     let running = Running {
         condition,
         position: node.engine.position.clone(),
@@ -198,7 +200,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             blobs: has_engine.then(|| node.da.get.clone()),
             ..outside.about()
         },
-        intake: intake(&node, config.engine.kv_pool),
+        intake,
         gather: (!config.engine.kv_pool).then(|| PostBatcher::to(node.post_each.clone())),
         cluster: Some(node.cluster.view.clone()),
         disk: node.disk.clone(),
@@ -273,7 +275,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
 }
 
 /// Builds the intake, which sends transactions to the sequencer's queue or to the key-value app's pool.
-fn intake(node: &Node, has_pool: bool) -> Intake {
+fn intake(node: &Node, has_pool: bool, status: Recipient<GetNodeStatus>) -> Intake {
     let pool = node.engine.pool.clone().filter(|_| has_pool);
     let post = match pool {
         None => node.sequencer.post_txs.clone(),
@@ -288,6 +290,7 @@ fn intake(node: &Node, has_pool: bool) -> Intake {
         post,
         await_tx: node.sequencer.await_tx.clone(),
         which_wait: Some(node.which_wait.clone()),
+        status,
         reader: node.reader.clone(),
     }
 }
@@ -350,6 +353,7 @@ fn seed() -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::status::GetNodeStatus;
     use baton_messages::types::Tx;
     use baton_storage::memory::{Disk, options};
     use bytes::Bytes;

@@ -1,6 +1,7 @@
 //! The handle through which the JSON-RPC server follows the engine.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_consensus::Header;
@@ -41,6 +42,7 @@ pub struct EvmHandle {
     pub clock: Clock,
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Arc<Header>>>>,
+    rollbacks: Arc<AtomicU64>,
 }
 
 impl EvmHandle {
@@ -54,6 +56,7 @@ impl EvmHandle {
             head: Arc::new(watch::Sender::new(0)),
             clock: Clock::default(),
             newest: Arc::default(),
+            rollbacks: Arc::default(),
         }
     }
 
@@ -69,7 +72,15 @@ impl EvmHandle {
         self.clock.0.as_ref().map_or(0, |now| now())
     }
 
+    /// Returns how often the head has moved backwards.
+    pub(crate) fn rollbacks(&self) -> u64 {
+        self.rollbacks.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn set_head(&self, header: &Header) {
+        if header.number < *self.head.borrow() {
+            self.rollbacks.fetch_add(1, Ordering::SeqCst);
+        }
         let newest = Some(Arc::new(header.clone()));
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
         self.head.send_replace(header.number);

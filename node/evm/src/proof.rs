@@ -18,7 +18,7 @@ use crate::tables::{Account, damaged};
 use crate::trie::Trie;
 
 /// Maximum age of a block whose tries can be rebuilt, in blocks. Matches geth.
-const MAX_AGE_BLOCKS: u64 = 128;
+pub(crate) const MAX_AGE_BLOCKS: u64 = 128;
 
 /// Number of attempts to read the tries. A read fails if a block is executed concurrently.
 const READ_ATTEMPTS: usize = 5;

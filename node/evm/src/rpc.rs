@@ -7,13 +7,18 @@
 mod accounts;
 mod blocks;
 mod calls;
+mod capabilities;
+mod cursor;
 pub mod error;
 mod estimate;
 mod fees;
 mod fill;
+mod filters;
 pub mod forward;
 mod hardhat;
+pub mod history;
 mod hosts;
+mod indexed;
 mod logs;
 mod methods;
 mod params;
@@ -29,9 +34,12 @@ mod simulate;
 mod slots;
 mod socket;
 mod submit;
+mod subscriptions;
+mod syncing;
 mod traces;
 mod txpool;
 mod unsigned;
+mod watch;
 
 use std::sync::Arc;
 
@@ -55,7 +63,7 @@ pub struct Config {
     pub call_gas: u64,
     /// Maximum block range of a log query.
     pub log_blocks: u64,
-    /// Maximum number of logs in a response.
+    /// Maximum number of logs in a response, unless they all belong to one block.
     pub logs: usize,
     /// Maximum number of requests that read the store or run the EVM concurrently. Further requests wait.
     pub at_a_time: usize,
@@ -71,6 +79,8 @@ pub struct Config {
     pub origins: Vec<String>,
     /// Allowed names in the `Host` header. `*` allows all. IP addresses and `localhost` are always allowed.
     pub hosts: Vec<String>,
+    /// Settings for queries of blocks, receipts and logs.
+    pub history: history::Config,
 }
 
 impl Default for Config {
@@ -86,6 +96,7 @@ impl Default for Config {
             sockets: 1_000,
             origins: vec!["*".to_owned()],
             hosts: vec!["*".to_owned()],
+            history: history::Config::default(),
         }
     }
 }
@@ -119,7 +130,10 @@ pub struct Api {
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
-    filters: Arc<logs::Filters>,
+    filters: Arc<filters::Filters>,
+    block_cache: Arc<indexed::BlockCache>,
+    horizon: tokio::sync::watch::Sender<syncing::Horizon>,
+    opened_states: history::OpenedStates,
     blocking_permits: Arc<Semaphore>,
     sockets: Arc<Semaphore>,
 }
@@ -147,7 +161,19 @@ impl Api {
         let blocking_permits = Arc::new(Semaphore::new(config.at_a_time));
         let sockets = Arc::new(Semaphore::new(config.sockets));
         let (config, submission, filters) = (config.into(), submission.into(), Arc::default());
-        Self { config, shared, backend, reader, submission, filters, blocking_permits, sockets }
+        Self {
+            config,
+            shared,
+            backend,
+            reader,
+            submission,
+            filters,
+            block_cache: Arc::default(),
+            horizon: Default::default(),
+            opened_states: Default::default(),
+            blocking_permits,
+            sockets,
+        }
     }
 
     /// Runs a closure on a blocking thread. At most `Config::at_a_time` closures run concurrently.
@@ -177,7 +203,7 @@ impl Api {
             "eth_fillTransaction" | "baton_getTransactionStatus" if forwards => Needs::AsyncReply,
             "eth_getTransactionCount" if forwards && is_pending() => Needs::AsyncReply,
             "eth_chainId" | "eth_blockNumber" | "net_version" | "web3_clientVersion" | "eth_accounts"
-            | "eth_syncing" | "net_listening" | "rpc_modules" => Needs::Nothing,
+            | "eth_syncing" | "eth_coinbase" | "net_listening" | "rpc_modules" => Needs::Nothing,
             _ => Needs::BlockingThread,
         }
     }

@@ -66,6 +66,16 @@ impl App for EvmApp {
             log_blocks: settings.value(table::ETH_LOG_BLOCKS),
             origins: settings.value(table::ETH_ORIGINS),
             hosts: settings.value(table::ETH_HOSTS),
+            history: rpc::history::Config {
+                filters_per_client: settings
+                    .value(table::ETH_CLIENT_FILTERS)
+                    .try_into()
+                    .unwrap_or(usize::MAX),
+                strict_lookups: settings.value(table::ETH_STRICT_LOOKUPS),
+                keep_blocks: settings.value(table::NODE_KEEP_BLOCKS),
+                keep_states: config.keep_states,
+                ..rpc::history::Config::default()
+            },
             ..rpc::Config::default()
         };
         let members = settings.value(table::ETH_FORWARD).into_iter().map(|url| {
@@ -101,6 +111,7 @@ impl App for EvmApp {
                 let api = Api::new(rpc, shared, store, intake.reader.clone(), submission);
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));
+                tokio::spawn(api.track_sync(intake.status.clone()));
                 api.router()
             })
         };

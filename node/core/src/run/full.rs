@@ -99,11 +99,11 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         max_behind: config.node.readiness_max_behind,
         readiness_window: config.node.readiness_window,
     };
-    let board = board::Board::new(board, node.observer.clone(), node.sync.clone(), store.clone());
+    let board = board::Board::new(board, node.observer.clone(), node.sync.clone(), store.clone()).start();
     let no_intake = NoIntake.start();
     let running = Running {
         condition: rpc::Condition {
-            node_status: board.start().recipient(),
+            node_status: board.clone().recipient(),
             now: outside.now.clone(),
             stale_after: None,
         },
@@ -114,6 +114,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             post: no_intake.clone().recipient(),
             await_tx: no_intake.recipient(),
             which_wait: None,
+            status: board.recipient(),
             reader: store.reader(),
         },
         gather: None,

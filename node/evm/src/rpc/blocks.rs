@@ -1,18 +1,23 @@
 //! Looks up blocks, transactions and receipts, and converts them to their JSON-RPC types.
 
+use std::sync::Arc;
+
 use alloy_consensus::transaction::{Recovered, Transaction as _};
 use alloy_consensus::{Eip658Value, Receipt, ReceiptEnvelope, Sealed, TxEnvelope, TxType};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::{BlockId, BlockNumberOrTag, RpcBlockHash};
 use alloy_primitives::{B256, Bytes, TxKind, U256};
 use alloy_rpc_types_eth::{Block, BlockTransactions, Header, Log, Transaction, TransactionReceipt};
+use baton_messages::chain::Block as Body;
 use baton_messages::types::Height;
-use baton_storage::Family;
+use baton_storage::{Family, StoreError};
 
 use super::Api;
 use super::error::RpcError;
+use super::history::chain_changed;
+use super::indexed::IndexedBlock;
 use crate::execution;
-use crate::tables::{BlockRecord, Key, ReceiptRecord};
+use crate::tables::{BlockRecord, Key, ReceiptRecord, damaged};
 use crate::tx;
 
 /// The executed transactions of a block, with their senders.
@@ -26,7 +31,7 @@ impl Api {
 
     /// Returns the number of the last final block, which the DA layer holds.
     fn finalized(&self) -> Result<u64, RpcError> {
-        Ok(execution::head(self.backend.as_ref())?.map_or(0, |head| head.finalized))
+        Ok(self.position()?.finalized.min(self.head()))
     }
 
     /// Resolves a block tag to a number. `safe` means the same as `latest`: a block is executed only after a
@@ -46,25 +51,32 @@ impl Api {
         Ok(bytes.and_then(|bytes| Some(u64::from_be_bytes(bytes.as_ref().try_into().ok()?))))
     }
 
+    /// Looks up a block number by hash. An unknown hash is an error if this node lacks old blocks.
+    pub(super) fn find_hash(&self, hash: &B256) -> Result<Option<u64>, RpcError> {
+        match self.number_by_hash(hash)? {
+            Some(number) => Ok(Some(number)),
+            None => self.expect_full_index().map(|()| None),
+        }
+    }
+
     /// Looks up a block. Returns `None` if it is unknown, and an error if it was pruned.
     pub(super) fn block(&self, id: BlockId) -> Result<Option<BlockRecord>, RpcError> {
         let number = match id {
             BlockId::Number(tag) => Some(self.number_of(tag)?),
-            BlockId::Hash(RpcBlockHash { block_hash, .. }) => self.number_by_hash(&block_hash)?,
+            BlockId::Hash(RpcBlockHash { block_hash, .. }) => self.find_hash(&block_hash)?,
         };
-        match number {
-            Some(number) if number <= self.head() => {
-                self.expect_kept(number, number)?;
-                Ok(execution::block_record(self.backend.as_ref(), number)?)
-            }
-            _ => Ok(None),
+        let Some(number) = number.filter(|number| *number <= self.head()) else { return Ok(None) };
+        let block = self.stored_block(number)?;
+        match id.as_block_hash().is_none_or(|hash| hash == block.hash) {
+            true => Ok(Some(block)),
+            false => Err(chain_changed()),
         }
     }
 
     /// Returns an error if this node lacks any block in `from..=to`. A block is missing if it was pruned, or
     /// if the node started from a snapshot that did not contain it. Block 0 is always available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {
-        let first = execution::first_block(self.backend.as_ref())?;
+        let first = self.first_block()?;
         match from.max(1) < first && to > 0 {
             true => Err(RpcError::pruned(first)),
             false => Ok(()),
@@ -75,40 +87,55 @@ impl Api {
     pub(super) fn block_with_state(&self, id: Option<BlockId>) -> Result<BlockRecord, RpcError> {
         let block =
             self.block(id.unwrap_or_default())?.ok_or_else(|| RpcError::server("header not found"))?;
-        let oldest = execution::head(self.backend.as_ref())?.map_or(0, |head| head.oldest);
-        match block.header.number < oldest {
-            true => Err(RpcError::server(format!(
-                "historical state {} is not available: this node keeps states from block {oldest} on",
-                block.header.state_root
-            ))),
-            false => Ok(block),
+        self.open_state(&block)?;
+        Ok(block)
+    }
+
+    /// Returns the Baton block from which `block` was executed.
+    pub(super) fn body(&self, block: &BlockRecord) -> Result<Arc<Body>, RpcError> {
+        let number = block.header.number;
+        let body = self.reader.block(Height(number))?.ok_or_else(|| self.missing_body(number))?;
+        match body.hash().0 == block.chain_hash.0 {
+            true => Ok(body),
+            false => Err(chain_changed()),
         }
     }
 
-    /// Returns the executed transactions of a block, or `None` if the block's body is not stored.
-    pub(super) fn bodies(&self, block: &BlockRecord) -> Result<Option<Bodies>, RpcError> {
+    /// Returns the executed transactions of a block.
+    pub(super) fn bodies(&self, block: &BlockRecord) -> Result<Bodies, RpcError> {
         if block.included.is_empty() {
-            return Ok(Some(vec![]));
+            return Ok(vec![]);
         }
-        let Some(body) = self.reader.block(Height(block.header.number))? else { return Ok(None) };
-        let sent = block.included.iter().zip(&block.senders).map(|(index, sender)| {
-            let raw = usize::try_from(*index).ok().and_then(|index| body.txs().get(index))?;
-            Some(Recovered::new_unchecked(tx::decode(&raw.0).ok()?, *sender))
-        });
-        Ok(sent.collect())
+        let body = self.body(block)?;
+        (0..block.included.len()).map(|index| Ok(executed_tx(block, &body, index)?)).collect()
     }
 
     /// Returns the stored receipts of a block, in order.
     pub(super) fn records(&self, block: &BlockRecord) -> Result<Vec<ReceiptRecord>, RpcError> {
-        let missing = || RpcError::server("the receipts of this block are not kept");
-        execution::receipts(self.backend.as_ref(), block.header.number)?.ok_or_else(missing)
+        let indexed = self.indexed(block.header.number)?;
+        if indexed.record.hash != block.hash {
+            return Err(chain_changed());
+        }
+        (0..block.txs.len()).map(|index| Ok(indexed.receipt(index)?)).collect()
     }
 
-    /// Returns the block that contains a transaction, and the transaction's index in it.
+    /// Returns the number of the block that contains a transaction, and the transaction's index in it.
+    fn tx_location(&self, hash: &B256) -> Result<Option<(u64, usize)>, RpcError> {
+        let place = execution::place(self.backend.as_ref(), hash)?;
+        // A block is stored just before it becomes the head. Other methods do not know it until then.
+        let place = place.filter(|place| place.number <= self.head());
+        Ok(place.and_then(|place| Some((place.number, usize::try_from(place.index).ok()?))))
+    }
+
+    /// Returns the block that contains a transaction, and the transaction's index in it. An unknown hash is an
+    /// error if this node lacks old blocks.
     pub(super) fn place(&self, hash: &B256) -> Result<Option<(BlockRecord, usize)>, RpcError> {
-        let Some(place) = execution::place(self.backend.as_ref(), hash)? else { return Ok(None) };
-        let block = execution::block_record(self.backend.as_ref(), place.number)?;
-        Ok(block.zip(usize::try_from(place.index).ok()))
+        let Some((number, index)) = self.tx_location(hash)? else {
+            return self.expect_full_index().map(|()| None);
+        };
+        let block = self.stored_block(number)?;
+        expect_tx(&block, index, hash)?;
+        Ok(Some((block, index)))
     }
 
     /// Converts a block to its JSON-RPC type, with full transactions or only their hashes.
@@ -116,8 +143,7 @@ impl Api {
         let transactions = match full {
             false => BlockTransactions::Hashes(block.txs.clone()),
             true => {
-                let missing = || RpcError::server("the transactions of this block are not kept");
-                let bodies = self.bodies(&block)?.ok_or_else(missing)?;
+                let bodies = self.bodies(&block)?;
                 let txs = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
                 BlockTransactions::Full(txs.collect())
             }
@@ -132,14 +158,18 @@ impl Api {
 
     /// Looks up an executed or pending transaction.
     pub(super) fn transaction(&self, hash: &B256) -> Result<Option<Transaction>, RpcError> {
-        if let Some((block, index)) = self.place(hash)? {
-            return self.transaction_at(&block, index);
+        // Read the pool first. In the other order, both lookups miss a transaction that is executed between
+        // them.
+        let waiting = self.shared.pool.get(hash).and_then(|tx| tx.decoded.clone());
+        if let Some((number, index)) = self.tx_location(hash)? {
+            let (block, body) = self.indexed_with_body(number)?;
+            expect_tx(&block.record, index, hash)?;
+            return Ok(Some(mined(&block.record, index, executed_tx(&block.record, &body, index)?)));
         }
-        if let Some(tx) = self.shared.pool.get(hash).and_then(|tx| tx.decoded.clone()) {
-            return Ok(Some(pending((*tx).clone())));
+        match waiting {
+            Some(waiting) => Ok(Some(pending((*waiting).clone()))),
+            None => self.expect_unknown_tx().map(|()| None),
         }
-        // The transaction may have moved from the pool to the chain between the two lookups.
-        self.place(hash)?.map_or(Ok(None), |(block, index)| self.transaction_at(&block, index))
     }
 
     /// Returns the transaction at `index` in a block.
@@ -148,50 +178,65 @@ impl Api {
         block: &BlockRecord,
         index: usize,
     ) -> Result<Option<Transaction>, RpcError> {
-        let bodies = self.bodies(block)?.unwrap_or_default();
-        Ok(bodies.into_iter().nth(index).map(|tx| mined(block, index, tx)))
+        if index >= block.txs.len() {
+            return Ok(None);
+        }
+        let body = self.body(block)?;
+        Ok(Some(mined(block, index, executed_tx(block, &body, index)?)))
     }
 
     /// Returns all receipts of a block.
     pub(super) fn receipts(&self, block: &BlockRecord) -> Result<Vec<TransactionReceipt>, RpcError> {
-        let missing = || RpcError::server("the transactions of this block are not kept");
-        let bodies = self.bodies(block)?.ok_or_else(missing)?;
-        let (mut gas_before, mut log_index) = (0, 0);
-        let receipts = self.records(block)?.into_iter().zip(bodies).enumerate();
-        Ok(receipts
-            .map(|(index, (record, tx))| {
-                let gas = record.cumulative_gas_used;
-                let logs = record.logs.len() as u64;
-                let receipt = receipt(block, index, tx, record, gas_before, log_index);
-                (gas_before, log_index) = (gas, log_index + logs);
-                receipt
-            })
-            .collect())
+        if block.txs.is_empty() {
+            return Ok(vec![]);
+        }
+        let (indexed, body) = self.indexed_with_body(block.header.number)?;
+        if indexed.record.hash != block.hash {
+            return Err(chain_changed());
+        }
+        (0..block.txs.len()).map(|index| Ok(receipt(&indexed, &body, index)?)).collect()
     }
 
-    /// Returns the receipt of an executed transaction.
+    /// Returns the receipt of a transaction, or `None` if no stored block has executed it.
     pub(super) fn receipt(&self, hash: &B256) -> Result<Option<TransactionReceipt>, RpcError> {
-        let Some((block, index)) = self.place(hash)? else { return Ok(None) };
-        Ok(self.receipts(&block)?.into_iter().nth(index))
+        let Some((number, index)) = self.tx_location(hash)? else { return Ok(None) };
+        let (block, body) = self.indexed_with_body(number)?;
+        expect_tx(&block.record, index, hash)?;
+        Ok(Some(receipt(&block, &body, index)?))
+    }
+
+    /// Handles `eth_getTransactionReceipt`.
+    pub(super) fn transaction_receipt(&self, hash: &B256) -> Result<Option<TransactionReceipt>, RpcError> {
+        let is_pending = self.shared.pool.get(hash).is_some();
+        let receipt = self.receipt(hash)?;
+        if receipt.is_none() && !is_pending {
+            self.expect_unknown_tx()?;
+        }
+        Ok(receipt)
     }
 
     /// Returns the EIP-2718 encoding of an executed or pending transaction.
     pub(super) fn raw(&self, hash: &B256) -> Result<Option<Bytes>, RpcError> {
         Ok(self.transaction(hash)?.map(|tx| tx.inner.encoded_2718().into()))
     }
+}
 
-    /// Returns the logs of a block, with their block and transaction metadata.
-    pub(super) fn logs(&self, block: &BlockRecord) -> Result<Vec<Log>, RpcError> {
-        let mut logs = Vec::new();
-        for (index, record) in self.records(block)?.into_iter().enumerate() {
-            let hash = block.txs.get(index).copied();
-            for log in record.logs {
-                let log_index = logs.len() as u64;
-                logs.push(located(block, hash, index, log_index, log));
-            }
-        }
-        Ok(logs)
+/// Checks that a block still has the transaction that the hash index placed at `index`.
+fn expect_tx(block: &BlockRecord, index: usize, hash: &B256) -> Result<(), RpcError> {
+    match block.txs.get(index) == Some(hash) {
+        true => Ok(()),
+        false => Err(chain_changed()),
     }
+}
+
+/// Decodes the executed transaction at `index` from the block's body.
+fn executed_tx(block: &BlockRecord, body: &Body, index: usize) -> Result<Recovered<TxEnvelope>, StoreError> {
+    let position = block.included.get(index).and_then(|position| usize::try_from(*position).ok());
+    let found = position.and_then(|position| body.txs().get(position)).zip(block.senders.get(index));
+    let (raw, sender) =
+        found.ok_or_else(|| damaged("a block", &format!("transaction {index} is missing")))?;
+    let tx = tx::decode(&raw.0).map_err(|error| damaged("an executed transaction", &error))?;
+    Ok(Recovered::new_unchecked(tx, *sender))
 }
 
 /// Converts a header to its JSON-RPC type, leaving the block size unset.
@@ -211,7 +256,7 @@ fn mined(block: &BlockRecord, index: usize, tx: Recovered<TxEnvelope>) -> Transa
 }
 
 /// Converts a pending transaction to its JSON-RPC type.
-pub(super) fn pending(tx: Recovered<TxEnvelope>) -> Transaction {
+pub(crate) fn pending(tx: Recovered<TxEnvelope>) -> Transaction {
     Transaction {
         effective_gas_price: Some(tx.max_fee_per_gas()),
         inner: tx,
@@ -222,35 +267,26 @@ pub(super) fn pending(tx: Recovered<TxEnvelope>) -> Transaction {
     }
 }
 
-fn located(
-    block: &BlockRecord,
-    hash: Option<B256>,
-    index: usize,
-    log_index: u64,
-    log: alloy_primitives::Log,
-) -> Log {
+/// Converts the log at `position` in a block, emitted by the transaction at `index`, to its JSON-RPC type.
+pub(super) fn located(block: &BlockRecord, index: usize, position: usize, log: alloy_primitives::Log) -> Log {
     Log {
         inner: log,
         block_hash: Some(block.hash),
         block_number: Some(block.header.number),
         block_timestamp: Some(block.header.timestamp),
-        transaction_hash: hash,
+        transaction_hash: block.txs.get(index).copied(),
         transaction_index: Some(index as u64),
-        log_index: Some(log_index),
+        log_index: Some(position as u64),
         removed: false,
     }
 }
 
-fn receipt(
-    block: &BlockRecord,
-    index: usize,
-    tx: Recovered<TxEnvelope>,
-    record: ReceiptRecord,
-    gas_before: u64,
-    log_index: u64,
-) -> TransactionReceipt {
-    let hash = *tx.tx_hash();
-    let logs = (log_index..).zip(record.logs).map(|(at, log)| located(block, Some(hash), index, at, log));
+/// Builds the receipt at `index`. No other transaction or receipt of the block is decoded.
+fn receipt(indexed: &IndexedBlock, body: &Body, index: usize) -> Result<TransactionReceipt, StoreError> {
+    let (block, record) = (&indexed.record, indexed.receipt(index)?);
+    let tx = executed_tx(block, body, index)?;
+    let (gas_before, logs_before) = indexed.totals_before(index);
+    let logs = (logs_before..).zip(record.logs).map(|(position, log)| located(block, index, position, log));
     let inner = Receipt {
         status: Eip658Value::Eip658(record.success),
         cumulative_gas_used: record.cumulative_gas_used,
@@ -269,9 +305,9 @@ fn receipt(
         TxType::Eip7702 => ReceiptEnvelope::Eip7702(inner),
     };
     let created = tx.kind() == TxKind::Create;
-    TransactionReceipt {
+    Ok(TransactionReceipt {
         inner,
-        transaction_hash: hash,
+        transaction_hash: *tx.tx_hash(),
         transaction_index: Some(index as u64),
         block_hash: Some(block.hash),
         block_number: Some(block.header.number),
@@ -282,5 +318,5 @@ fn receipt(
         from: tx.signer(),
         to: tx.to(),
         contract_address: created.then(|| tx.signer().create(tx.nonce())),
-    }
+    })
 }

@@ -6,7 +6,6 @@ use alloy_rpc_types_eth::FeeHistory;
 
 use super::Api;
 use super::error::RpcError;
-use crate::execution;
 use crate::tables::BlockRecord;
 
 /// Suggested priority fee, in wei. Transactions are ordered by arrival, so a higher fee gains nothing.
@@ -48,8 +47,7 @@ impl Api {
         let mut rewards = Vec::new();
         let mut next = 0;
         for number in history.oldest_block..=last {
-            let block = execution::block_record(self.backend.as_ref(), number)?;
-            let block = block.ok_or_else(|| RpcError::server("header not found"))?;
+            let block = self.stored_block(number)?;
             let header = &block.header;
             history.base_fee_per_gas.push(header.base_fee_per_gas.unwrap_or_default().into());
             history.gas_used_ratio.push(header.gas_used as f64 / header.gas_limit.max(1) as f64);
@@ -68,7 +66,7 @@ impl Api {
 
     /// Returns a block's priority fees at the given percentiles, weighted by gas used.
     fn rewards(&self, block: &BlockRecord, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
-        let bodies = self.bodies(block)?.unwrap_or_default();
+        let bodies = self.bodies(block)?;
         if bodies.is_empty() {
             return Ok(vec![0; percentiles.len()]);
         }

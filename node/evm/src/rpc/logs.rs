@@ -1,33 +1,24 @@
-//! Log queries, and filters that clients poll for changes.
+//! Log criteria and `eth_getLogs`.
+//!
+//! A response contains all matching logs of the requested range. A query that exceeds a limit fails, and the
+//! error names a shorter range. The logs of a single block are exempt from the limits, because a client cannot
+//! request less than one block.
 
-use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
-
+use alloy_consensus::{Header, Sealed};
 use alloy_eips::BlockNumberOrTag;
-use alloy_primitives::{B256, U256};
-use alloy_rpc_types_eth::{Filter, FilterBlockOption, FilterChanges, Log, Transaction};
+use alloy_primitives::{Bloom, U64};
+use alloy_rpc_types_eth::{Filter, FilterBlockOption, Log};
 use serde::Deserialize;
-use serde_json::Value;
-use tokio::sync::broadcast;
-use tokio::time::{Duration, Instant};
+use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::Api;
+use super::cursor::{Budget, Cursor, Step, Stop, Unit};
 use super::error::RpcError;
-use crate::execution;
-use crate::tx::Sent;
-
-/// Time after which a filter that is not polled expires. Matches geth.
-const FILTER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-
-/// Maximum number of installed filters.
-const MAX_FILTERS: usize = 10_000;
-
-/// Time limit of a log search.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The criteria of a log query.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LogQuery {
+pub(crate) struct LogQuery {
     filter: Filter,
     /// Minimum number of topics that a log must have to match. It equals the length of the query's topic
     /// list, including trailing `null` entries. A `null` matches any topic, but not a missing one.
@@ -47,173 +38,95 @@ impl<'de> Deserialize<'de> for LogQuery {
     }
 }
 
-/// The installed filters, by id.
-#[derive(Debug, Default)]
-pub(super) struct Filters(Mutex<HashMap<U256, InstalledFilter>>);
+impl LogQuery {
+    /// Returns the first and the last block of the query. A missing bound means `latest`.
+    pub(super) fn bounds(&self) -> (BlockNumberOrTag, BlockNumberOrTag) {
+        let (from, to) = self.filter.block_option.as_range();
+        (from.copied().unwrap_or_default(), to.copied().unwrap_or_default())
+    }
 
-#[derive(Debug)]
-struct InstalledFilter {
-    kind: FilterKind,
-    last_poll: Instant,
-}
+    /// Returns the number of addresses, followed by the number of alternatives at each topic position.
+    pub(super) fn term_counts(&self) -> impl Iterator<Item = usize> {
+        std::iter::once(self.filter.address.len()).chain(self.filter.topics.iter().map(|topic| topic.len()))
+    }
 
-#[derive(Debug)]
-enum FilterKind {
-    /// New blocks. Holds the number of the last reported block.
-    Blocks(u64),
-    /// New matching logs. Holds the number of the last searched block.
-    Logs(Box<LogQuery>, u64),
-    /// New pending transactions. The flag selects full transactions instead of hashes.
-    Pending(broadcast::Receiver<std::sync::Arc<Sent>>, bool),
+    /// Returns `false` if the block certainly has no matching log.
+    pub(super) fn may_match(&self, header: &Sealed<Header>) -> bool {
+        header.logs_bloom != Bloom::ZERO
+            && self.filter.get_block_hash().is_none_or(|hash| hash == header.hash())
+            && self.filter.matches_bloom(header.logs_bloom)
+    }
+
+    pub(super) fn matches(&self, log: &alloy_primitives::Log) -> bool {
+        log.topics().len() >= self.topics && self.filter.matches(log)
+    }
 }
 
 impl Api {
     /// Handles `eth_getLogs`.
     pub(super) fn find_logs(&self, query: &LogQuery) -> Result<Vec<Log>, RpcError> {
-        let (from, to) = match query.filter.block_option {
-            FilterBlockOption::AtBlockHash(hash) => {
-                let number = self.number_by_hash(&hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
-                (number, number)
-            }
-            FilterBlockOption::Range { from_block, to_block } => {
-                let number = |tag: Option<BlockNumberOrTag>| self.number_of(tag.unwrap_or_default());
-                (number(from_block)?, number(to_block)?)
-            }
-        };
-        if from > to {
-            return Err(RpcError::params("invalid block range params"));
-        }
-        let to = to.min(self.head());
-        if to.saturating_sub(from) > self.config.log_blocks {
-            return Err(RpcError::params(format!("exceed maximum block range {}", self.config.log_blocks)));
-        }
-        self.logs_between(query, from, to)
-    }
-
-    /// Returns the matching logs of the blocks `from..=to`.
-    pub(super) fn logs_between(&self, query: &LogQuery, from: u64, to: u64) -> Result<Vec<Log>, RpcError> {
+        let (from, to) = self.log_range(query)?;
         self.expect_kept(from, to)?;
-        let (mut found, since) = (Vec::new(), Instant::now());
-        let matches = |log: &Log| log.topics().len() >= query.topics && query.filter.matches(&log.inner);
-        for number in from..=to {
-            let Some(block) = execution::block_record(self.backend.as_ref(), number)? else { continue };
-            if since.elapsed() > SEARCH_TIMEOUT {
-                return Err(RpcError::limit("the search takes too long, try with a smaller block range"));
-            }
-            if !query.filter.matches_bloom(block.header.logs_bloom) {
-                continue;
-            }
-            found.extend(self.logs(&block)?.into_iter().filter(matches));
-            if found.len() > self.config.logs {
-                return Err(RpcError::limit(format!(
-                    "query returned more than {} results, try with a smaller block range",
-                    self.config.logs
-                )));
-            }
+        let config = &self.config;
+        if to - from > config.log_blocks {
+            let error = RpcError::params(format!("exceed maximum block range {}", config.log_blocks));
+            return Err(with_range(error, from, from + config.log_blocks));
         }
-        Ok(found)
+        let deadline = Instant::now() + config.history.search_timeout;
+        let budget = Budget { items: config.logs, bytes: config.answer_bytes, deadline };
+        let Step { items, next, stop } = self.read_logs(query, Cursor::at(from), to, budget, Unit::Block)?;
+        let searched = next.block - 1;
+        let (reason, last) = match stop {
+            Stop::End => return Ok(items),
+            Stop::Items => (format!("query returned more than {} results", config.logs), searched),
+            Stop::Bytes => (format!("query returned more than {} bytes", config.answer_bytes), searched),
+            // Suggest half of the searched range, because the next search may run more slowly.
+            Stop::Deadline => ("the search takes too long".to_owned(), from.midpoint(searched)),
+        };
+        Err(with_range(RpcError::limit(reason), from, last))
     }
 
-    fn install_filter(&self, kind: FilterKind) -> Result<U256, RpcError> {
-        let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
-        filters.retain(|_, installed| installed.last_poll.elapsed() < FILTER_TIMEOUT);
-        if filters.len() >= MAX_FILTERS {
-            return Err(RpcError::limit("too many filters"));
+    /// Resolves the query's bounds to executed blocks.
+    fn log_range(&self, query: &LogQuery) -> Result<(u64, u64), RpcError> {
+        if let FilterBlockOption::AtBlockHash(hash) = query.filter.block_option {
+            let number = self.find_hash(&hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
+            return Ok((number, number));
         }
-        let id = loop {
-            // Ids are random, so that clients cannot guess each other's filters.
-            let id = U256::from_be_slice(uuid::Uuid::new_v4().as_bytes());
-            if !filters.contains_key(&id) {
-                break id;
-            }
-        };
-        filters.insert(id, InstalledFilter { kind, last_poll: Instant::now() });
-        Ok(id)
-    }
-
-    pub(super) fn new_log_filter(&self, query: LogQuery) -> Result<U256, RpcError> {
-        self.install_filter(FilterKind::Logs(Box::new(query), self.head()))
-    }
-
-    pub(super) fn new_block_filter(&self) -> Result<U256, RpcError> {
-        self.install_filter(FilterKind::Blocks(self.head()))
-    }
-
-    pub(super) fn new_pending_filter(&self, full: bool) -> Result<U256, RpcError> {
-        self.install_filter(FilterKind::Pending(self.shared.pool.subscribe(), full))
-    }
-
-    pub(super) fn uninstall_filter(&self, id: U256) -> bool {
-        self.filters.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&id).is_some()
-    }
-
-    /// Returns the changes since the filter was last polled.
-    pub(super) fn filter_changes(&self, id: U256) -> Result<FilterChanges, RpcError> {
-        // Release the lock before the search, which can be slow and would block all other filters.
-        let (filter, from) = {
-            let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let installed = filters.get_mut(&id).ok_or_else(|| RpcError::server("filter not found"))?;
-            installed.last_poll = Instant::now();
-            let head = self.head();
-            match &mut installed.kind {
-                FilterKind::Logs(filter, seen) => (Some(filter.clone()), std::mem::replace(seen, head)..head),
-                FilterKind::Blocks(seen) => (None, std::mem::replace(seen, head)..head),
-                FilterKind::Pending(feed, full) => return Ok(new_pending(feed, *full)),
-            }
-        };
-        let (first, last) = (from.start + 1, from.end);
-        match filter {
-            Some(filter) => Ok(FilterChanges::Logs(self.logs_between(&filter, first, last)?)),
-            None => {
-                let mut hashes: Vec<B256> = Vec::new();
-                for number in first..=last {
-                    let block = execution::block_record(self.backend.as_ref(), number)?;
-                    hashes.extend(block.map(|block| block.hash));
-                }
-                Ok(FilterChanges::Hashes(hashes))
-            }
+        let ((from, to), head) = (query.bounds(), self.head());
+        let (from, to) = (self.log_bound(from, head)?, self.log_bound(to, head)?);
+        if from > to {
+            return Err(invalid_range());
         }
+        if to > head {
+            return Err(RpcError::params("block range extends beyond current head block"));
+        }
+        Ok((from, to))
     }
 
-    /// Returns all logs that match an installed log filter.
-    pub(super) fn filter_logs(&self, id: U256) -> Result<Vec<Log>, RpcError> {
-        let filter = {
-            let mut filters = self.filters.0.lock().unwrap_or_else(PoisonError::into_inner);
-            match filters.get_mut(&id) {
-                Some(InstalledFilter { kind: FilterKind::Logs(filter, _), last_poll }) => {
-                    *last_poll = Instant::now();
-                    filter.clone()
-                }
-                _ => return Err(RpcError::server("filter not found")),
-            }
-        };
-        self.find_logs(&filter)
+    /// Resolves one bound. Both bounds must use the same `head`, because the chain can grow between them.
+    pub(super) fn log_bound(&self, tag: BlockNumberOrTag, head: u64) -> Result<u64, RpcError> {
+        Ok(match tag {
+            BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => head,
+            BlockNumberOrTag::Finalized => self.position()?.finalized.min(head),
+            BlockNumberOrTag::Earliest => 0,
+            BlockNumberOrTag::Number(number) => number,
+        })
     }
 }
 
-fn new_pending(feed: &mut broadcast::Receiver<std::sync::Arc<Sent>>, full: bool) -> FilterChanges {
-    let mut new = Vec::new();
-    loop {
-        match feed.try_recv() {
-            Ok(tx) => new.push(tx),
-            // A client that polls too rarely misses some transactions.
-            Err(broadcast::error::TryRecvError::Lagged(_)) => {}
-            Err(broadcast::error::TryRecvError::Empty | broadcast::error::TryRecvError::Closed) => break,
-        }
-    }
-    match full {
-        false => FilterChanges::Hashes(new.iter().map(|tx| *tx.tx_hash()).collect()),
-        true => {
-            let txs = new.iter().map(|tx| super::blocks::pending((**tx).clone()));
-            FilterChanges::Transactions(txs.collect::<Vec<Transaction>>())
-        }
-    }
+/// Creates the error for a range that ends before it begins.
+pub(super) fn invalid_range() -> RpcError {
+    RpcError::params("invalid block range params")
+}
+
+/// Adds a range that is within the exceeded limit, both to the message and as data.
+fn with_range(error: RpcError, from: u64, to: u64) -> RpcError {
+    let message = format!("{}. Try with this block range [{from:#x}, {to:#x}].", error.message);
+    RpcError { message, data: Some(json!({ "from": U64::from(from), "to": U64::from(to) })), ..error }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -15,7 +15,12 @@ use crate::state;
 
 impl Api {
     /// Handles a method that needs only this node's local data.
-    pub(super) fn read(&self, method: &str, mut params: Params) -> Result<Value, RpcError> {
+    pub(super) fn read(&self, method: &str, params: Params) -> Result<Value, RpcError> {
+        self.consistently(|api| api.dispatch(method, params))
+    }
+
+    fn dispatch(&self, method: &str, mut params: Params) -> Result<Value, RpcError> {
+        let client = std::net::IpAddr::from([0, 0, 0, 0]);
         let p = &mut params;
         let chain = &self.shared.chain;
         match method {
@@ -28,7 +33,9 @@ impl Api {
             ),
             "net_peerCount" => to_json(U64::ZERO),
             "eth_chainId" => to_json(U64::from(chain.id())),
-            "eth_syncing" => to_json(false),
+            "eth_syncing" => to_json(self.syncing()),
+            "eth_coinbase" => to_json(chain.fee_recipient()),
+            "eth_capabilities" => to_json(self.capabilities()?),
             "eth_accounts" => to_json(Vec::<Address>::new()),
             "eth_blockNumber" => to_json(U64::from(self.head())),
             "eth_gasPrice" => {
@@ -94,15 +101,15 @@ impl Api {
                 to_json(hash.map(|hash| self.raw(&hash)).transpose()?.flatten())
             }
             "eth_getRawTransactionByHash" | "debug_getRawTransaction" => to_json(self.raw(&p.next()?)?),
-            "eth_getTransactionReceipt" => to_json(self.receipt(&p.next()?)?),
+            "eth_getTransactionReceipt" => to_json(self.transaction_receipt(&p.next()?)?),
             "eth_getBlockReceipts" => {
                 to_json(self.block(p.next()?)?.map(|block| self.receipts(&block)).transpose()?)
             }
             "eth_getLogs" => to_json(self.find_logs(&p.next()?)?),
-            "eth_newFilter" => to_json(self.new_log_filter(p.next()?)?),
-            "eth_newBlockFilter" => to_json(self.new_block_filter()?),
+            "eth_newFilter" => to_json(self.new_log_filter(client, p.next()?)?),
+            "eth_newBlockFilter" => to_json(self.new_block_filter(client)?),
             "eth_newPendingTransactionFilter" => {
-                to_json(self.new_pending_filter(p.optional()?.unwrap_or(false))?)
+                to_json(self.new_pending_filter(client, p.optional()?.unwrap_or(false))?)
             }
             "eth_getFilterChanges" => to_json(self.filter_changes(p.next()?)?),
             "eth_getFilterLogs" => to_json(self.filter_logs(p.next()?)?),

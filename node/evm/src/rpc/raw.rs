@@ -27,8 +27,7 @@ impl Api {
     /// Returns the encoded block, or empty bytes for an unknown block number.
     pub(super) fn raw_block(&self, id: BlockId) -> Result<Bytes, RpcError> {
         let Some(block) = self.known(id)? else { return Ok(Bytes::new()) };
-        let missing = || RpcError::server("the transactions of this block are not kept");
-        let bodies = self.bodies(&block)?.ok_or_else(missing)?;
+        let bodies = self.bodies(&block)?;
         let transactions = bodies.into_iter().map(|tx| tx.into_inner()).collect();
         let body = BlockBody { transactions, ommers: vec![], withdrawals: Some(Default::default()) };
         Ok(alloy_rlp::encode(Block { header: block.header, body }).into())

@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 use super::Api;
 use super::error::RpcError;
 use crate::Chain;
-use crate::execution;
 
 /// EIP-7910 names of the precompiles in address order, grouped into Cancun, Prague and Osaka.
 const CANCUN: [&str; 10] = [
@@ -38,12 +37,11 @@ impl Api {
     /// Returns the configurations of three forks: the current one, the next one, and the last one that is
     /// scheduled.
     pub(super) fn fork_config(&self) -> Result<Value, RpcError> {
-        let missing = || RpcError::server("unable to load genesis");
-        let genesis = execution::block_record(self.backend.as_ref(), 0)?.ok_or_else(missing)?;
+        let genesis = self.stored_header(0)?;
         let now = self.block_with_state(None)?.header.timestamp;
         let chain = &self.shared.chain;
         let times = chain.fork_times();
-        let config = |time: &u64| config(chain, genesis.hash, *time);
+        let config = |time: &u64| config(chain, genesis.hash(), *time);
         let current = times.iter().rfind(|time| **time <= now).map(config);
         let next = times.iter().find(|time| **time > now).map(config);
         let last = next.is_some().then(|| times.last().map(config));

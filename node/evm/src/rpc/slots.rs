@@ -40,13 +40,12 @@ impl Api {
         most: u64,
     ) -> Result<Value, RpcError> {
         let block = self.block(id)?.ok_or_else(|| RpcError::server("block not found"))?;
-        let missing = || RpcError::server("the transactions of this block are not kept");
         let earlier = usize::try_from(index).unwrap_or(usize::MAX);
         if earlier > 0 && earlier >= block.txs.len() {
             let reason = format!("transaction index {index} out of range for block {}", block.hash);
             return Err(RpcError::server(reason));
         }
-        let bodies = self.bodies(&block)?.ok_or_else(missing)?;
+        let bodies = self.bodies(&block)?;
         let mut sandbox = self.before(&block)?;
         for tx in &bodies[..earlier] {
             run_again(&mut sandbox, &tx.to_tx_env())?;

@@ -6,22 +6,19 @@ use std::sync::Arc;
 use alloy_primitives::{B128, hex};
 use axum::extract::ws::{Message, WebSocket};
 use serde_json::{Value, json};
-use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Notify, broadcast, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 
+use super::Api;
 use super::error::RpcError;
-use super::logs::LogQuery;
 use super::params::Params;
 use super::respond::Request;
-use super::{Api, blocks, to_json};
-use crate::execution;
-use crate::tx::Sent;
+use super::subscriptions::Feed;
 
 /// Maximum number of subscriptions per connection.
 const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// Maximum number of undelivered notifications. The connection is closed if a slow client exceeds this limit.
+/// Maximum number of undelivered notifications. Subscriptions pause at this limit.
 const MAX_NOTIFICATIONS: usize = 1_000;
 
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
@@ -97,29 +94,10 @@ impl Subscriptions {
         if self.tasks.len() >= MAX_SUBSCRIPTIONS {
             return Err(RpcError::limit("too many subscriptions"));
         }
-        let mut params = Params::new(params)?;
-        let kind: String = params.next()?;
+        let feed = api.subscription(Params::new(params)?)?;
         let id = hex::encode_prefixed(B128::from(*uuid::Uuid::new_v4().as_bytes()));
-        let (notifications, broken) = (self.notifications.clone(), Arc::clone(&self.broken));
-        // Subscribe before spawning the task, so that no event is missed if the task starts late.
-        let (mut heads, pool) = (api.shared.head.subscribe(), api.shared.pool.subscribe());
-        let seen = *heads.borrow_and_update();
-        let feed = Feed { api: api.clone(), id: id.clone(), notifications, broken };
-        let task = match kind.as_str() {
-            "newHeads" => tokio::spawn(feed.blocks(heads, seen, None)),
-            "logs" => {
-                let query = params.optional::<LogQuery>()?.unwrap_or_default();
-                tokio::spawn(feed.blocks(heads, seen, Some(query.into())))
-            }
-            "newPendingTransactions" => tokio::spawn(feed.pending(pool, params.optional()?.unwrap_or(false))),
-            // The node never reports itself as syncing, so this subscription has no events.
-            "syncing" => tokio::spawn(std::future::pending()),
-            other => {
-                let name: String = other.chars().take(100).collect();
-                let reason = format!("no \"{name}\" subscription in eth namespace");
-                return Err(RpcError::new(-32601, reason));
-            }
-        };
+        let task =
+            tokio::spawn(notify(feed, id.clone(), self.notifications.clone(), Arc::clone(&self.broken)));
         self.tasks.insert(id.clone(), task.abort_handle());
         Ok(id.into())
     }
@@ -133,75 +111,16 @@ impl Subscriptions {
     }
 }
 
-/// The sender of one subscription's notifications.
-struct Feed {
-    api: Api,
-    id: String,
-    notifications: mpsc::Sender<Vec<u8>>,
-    broken: Arc<Notify>,
-}
-
-impl Feed {
-    /// Queues a notification. If the client reads too slowly, returns `false` and closes the connection, so
-    /// that the client notices that it has missed notifications.
-    fn send(&self, result: &Value) -> bool {
-        let params = json!({ "subscription": self.id, "result": result });
-        let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
-        let is_queued = self.notifications.try_send(message.to_string().into_bytes()).is_ok();
-        if !is_queued {
-            self.broken.notify_one();
-        }
-        is_queued
-    }
-
-    /// Sends the header of each block after `seen`. With a filter, sends the block's matching logs instead.
-    async fn blocks(self, mut heads: watch::Receiver<u64>, mut seen: u64, filter: Option<Arc<LogQuery>>) {
-        while heads.changed().await.is_ok() {
-            let head = *heads.borrow_and_update();
-            // Adjust `seen` in two cases. After a rollback, lower it to the head, so that re-executed blocks
-            // are reported again. After a snapshot import, raise it to skip the blocks that this node does
-            // not have.
-            let Ok(first) = execution::first_block(self.api.backend.as_ref()) else { return };
-            seen = seen.min(head).max(first.saturating_sub(1));
-            while seen < head {
-                let (api, filter, number) = (self.api.clone(), filter.clone(), seen + 1);
-                let found = self.api.blocking(move || match filter {
-                    Some(filter) => api
-                        .logs_between(&filter, number, number)?
-                        .iter()
-                        .map(to_json)
-                        .collect::<Result<Vec<_>, _>>(),
-                    None => {
-                        let block = execution::block_record(api.backend.as_ref(), number)?;
-                        block.iter().map(|block| to_json(blocks::header(block))).collect()
-                    }
-                });
-                match found.await {
-                    Ok(found) if found.iter().all(|result| self.send(result)) => seen += 1,
-                    Ok(_) => return,
-                    // The block cannot be reported. Close the connection, so that the client notices that it
-                    // has missed notifications.
-                    Err(_) => return self.broken.notify_one(),
-                }
-            }
-        }
-    }
-
-    /// Sends each new pending transaction, in full or as a hash.
-    async fn pending(self, mut feed: broadcast::Receiver<Arc<Sent>>, full: bool) {
-        loop {
-            let tx = match feed.recv().await {
-                Ok(tx) => tx,
-                Err(RecvError::Lagged(_)) => continue,
-                Err(RecvError::Closed) => return,
-            };
-            let result = match full {
-                true => to_json(blocks::pending((*tx).clone())),
-                false => to_json(tx.tx_hash()),
-            };
-            if !result.is_ok_and(|result| self.send(&result)) {
+/// Queues a feed's notifications. If the feed fails, closes the connection, so that the client notices the gap.
+async fn notify(mut feed: Feed, id: String, notifications: mpsc::Sender<Vec<u8>>, broken: Arc<Notify>) {
+    while let Ok(chunk) = feed.next().await {
+        for result in chunk {
+            let params = json!({ "subscription": id, "result": result });
+            let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
+            if notifications.send(message.to_string().into_bytes()).await.is_err() {
                 return;
             }
         }
     }
+    broken.notify_one();
 }

@@ -1,5 +1,8 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
+mod events;
+mod history;
+
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};

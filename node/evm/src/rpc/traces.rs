@@ -66,8 +66,7 @@ impl Api {
         only: Option<usize>,
         options: &GethDebugTracingOptions,
     ) -> Result<Vec<TraceResult>, RpcError> {
-        let missing = || RpcError::server("the transactions of this block are not kept");
-        let bodies = self.bodies(block)?.ok_or_else(missing)?;
+        let bodies = self.bodies(block)?;
         let mut sandbox = self.before(block)?;
         let mut traces = Vec::new();
         for (index, sent) in bodies.iter().enumerate() {

@@ -1,0 +1,145 @@
+//! The sources of subscription notifications.
+//!
+//! A [`Feed`] buffers no events. It holds a position in the chain and reads the next chunk on request, so a
+//! connection sets its own pace, and a block of any size takes bounded memory.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_rpc_types_eth::{FilterChanges, Header};
+use serde::Serialize;
+use serde_json::json;
+use serde_json::value::{RawValue, to_raw_value};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::Api;
+use super::cursor::{Budget, Cursor, HEADER_BYTES, Stop};
+use super::error::RpcError;
+use super::logs::LogQuery;
+use super::params::Params;
+use super::watch::{LogWatch, PendingWatch, stopping};
+
+/// Size limit of a chunk, in bytes. A larger notification is a chunk of its own.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// Time after which a search for the next chunk releases its thread.
+const TIME_SLICE: Duration = Duration::from_millis(50);
+
+/// The `result` values of consecutive notifications.
+type Chunk = Vec<Box<RawValue>>;
+
+/// The notifications of one subscription.
+#[derive(Debug)]
+pub(super) struct Feed {
+    api: Api,
+    heads: watch::Receiver<u64>,
+    source: Source,
+}
+
+#[derive(Debug)]
+enum Source {
+    /// New logs that match `logs`, or new headers if it is `None`.
+    Chain {
+        logs: Option<Arc<LogWatch>>,
+        next: Cursor,
+    },
+    Pending(PendingWatch),
+    /// Changes of the sync status. Holds the last reported status.
+    Syncing(bool),
+}
+
+impl Api {
+    /// Creates the feed for the parameters of `eth_subscribe`. It reports all events after this call.
+    pub(super) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
+        let source = match params.next::<String>()?.as_str() {
+            "newHeads" => Source::Chain { logs: None, next: self.cursor_after_head() },
+            "logs" => {
+                // Expired filters still hold a share of the budget for criteria.
+                self.filters.expire();
+                let (watch, next) = self.watch_logs(params.optional::<LogQuery>()?.unwrap_or_default())?;
+                Source::Chain { logs: Some(watch), next }
+            }
+            "newPendingTransactions" => {
+                let full = params.optional()?.unwrap_or(false);
+                Source::Pending(PendingWatch::new(self.shared.pool.subscribe(), full))
+            }
+            "syncing" => Source::Syncing(false),
+            other => {
+                let name: String = other.chars().take(100).collect();
+                return Err(RpcError::new(-32601, format!("no \"{name}\" subscription in eth namespace")));
+            }
+        };
+        Ok(Feed { api: self.clone(), heads: self.shared.head.subscribe(), source })
+    }
+
+    /// Reads the next headers or logs, and returns them with the new position.
+    fn read_chunk(&self, logs: Option<&LogWatch>, next: Cursor) -> Result<(Chunk, Cursor, Stop), RpcError> {
+        let budget = Budget { items: usize::MAX, bytes: CHUNK_BYTES, deadline: Instant::now() + TIME_SLICE };
+        if let Some(watch) = logs {
+            let step = self.next_logs(watch, next, budget)?;
+            return Ok((encode(&step.items)?, step.next, step.stop));
+        }
+        let budget = Budget { items: CHUNK_BYTES / HEADER_BYTES, ..budget };
+        let step = self.read_headers(next, self.head(), budget, Header::from_sealed)?;
+        Ok((encode(&step.items)?, step.next, step.stop))
+    }
+}
+
+impl Feed {
+    /// Waits for the next notifications, and returns at least one. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the next notification is unavailable, for example because its block was pruned.
+    /// The subscription must then end, so that the client notices the gap.
+    pub(super) async fn next(&mut self) -> Result<Chunk, RpcError> {
+        let Self { api, heads, source } = self;
+        match source {
+            Source::Chain { logs, next } => loop {
+                // After a rollback, this waits until the chain has passed the reported blocks again.
+                if *heads.borrow_and_update() >= next.block {
+                    let (reader, logs, from) = (api.clone(), logs.clone(), *next);
+                    let (chunk, to, stop) =
+                        api.blocking(move || reader.read_chunk(logs.as_deref(), from)).await?;
+                    *next = to;
+                    if !chunk.is_empty() {
+                        return Ok(chunk);
+                    }
+                    if stop != Stop::End {
+                        continue;
+                    }
+                }
+                heads.changed().await.map_err(|_| stopping())?;
+            },
+            Source::Pending(watch) => {
+                watch.ready().await?;
+                match watch.take(CHUNK_BYTES)? {
+                    FilterChanges::Transactions(txs) => encode(&txs),
+                    hashes => encode(hashes.as_hashes().unwrap_or_default()),
+                }
+            }
+            Source::Syncing(reported) => {
+                let mut horizons = api.horizon.subscribe();
+                loop {
+                    let progress = api.sync_progress();
+                    if std::mem::replace(reported, progress.is_some()) != progress.is_some() {
+                        let started = |status| json!({ "syncing": true, "status": status });
+                        return encode(&[progress.map_or(json!(false), started)]);
+                    }
+                    let changed = tokio::select! {
+                        biased;
+                        changed = heads.changed() => changed,
+                        changed = horizons.changed() => changed,
+                    };
+                    changed.map_err(|_| stopping())?;
+                }
+            }
+        }
+    }
+}
+
+fn encode<T: Serialize>(results: &[T]) -> Result<Chunk, RpcError> {
+    let encoded = results.iter().map(to_raw_value).collect::<Result<_, _>>();
+    encoded.map_err(|error| RpcError::new(-32603, error.to_string()))
+}

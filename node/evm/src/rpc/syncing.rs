@@ -1,0 +1,181 @@
+//! `eth_syncing`: compares the last executed block with the highest block that the node knows of.
+//!
+//! A member learns that height from the status reports of the other members. A full node learns it from the
+//! signed headers that it receives from peers and from DA.
+
+use std::time::Duration;
+
+use actix::Recipient;
+use alloy_primitives::U64;
+use baton_actors::syncer::catch_up::CAUGHT_UP_DA_LAG;
+use baton_messages::status::{GetNodeStatus, NodeStatus};
+use serde::{Serialize, Serializer};
+
+use super::Api;
+
+/// Interval between requests for the node's status.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Maximum lag of a member that is not syncing, in blocks. Matches the default for full nodes.
+const MEMBER_MAX_LAG_BLOCKS: u64 = 15;
+
+/// The node's knowledge of the end of the chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Horizon {
+    /// The highest block that is known to exist.
+    highest: u64,
+    /// Whether the node has yet to find the end of the chain, so that `highest` may be far too low.
+    is_searching: bool,
+    /// Maximum lag at which the node counts as caught up, in blocks.
+    max_lag: u64,
+    /// The head when the node started or was last caught up.
+    starting: u64,
+}
+
+impl Default for Horizon {
+    fn default() -> Self {
+        Self { highest: 0, is_searching: false, max_lag: MEMBER_MAX_LAG_BLOCKS, starting: 0 }
+    }
+}
+
+impl Horizon {
+    /// Applies a status report. A part that is missing because its actor was busy changes nothing.
+    fn updated(mut self, status: &NodeStatus, head: u64) -> Self {
+        if self.progress(head, 0).is_none() {
+            self.starting = head;
+        }
+        if let Some(cluster) = &status.cluster {
+            let tips = cluster.members.iter().filter_map(|member| Some(member.condition.as_ref()?.tip.0));
+            self.highest = tips.max().unwrap_or(0);
+            // A member that has just started cannot know its lag before the leader has reported. A later
+            // election does not count, or load balancers would drop all members at once.
+            let leader = cluster.leader.as_ref().map(|leader| leader.id);
+            let leader = cluster.members.iter().find(|member| Some(member.id) == leader);
+            self.is_searching &= leader.is_none_or(|leader| leader.condition.is_none());
+        }
+        if let Some(follow) = &status.follow
+            && let Some(sync) = &follow.sync
+        {
+            (self.highest, self.max_lag) = (sync.highest.0, follow.max_behind);
+            // Without peers, unread DA blocks contain an unknown number of further blocks.
+            let has_backlog = sync.catch_up.is_some_and(|catch_up| catch_up.da_left > CAUGHT_UP_DA_LAG);
+            self.is_searching = follow.mode == "da" && (sync.read.is_none() || has_backlog);
+        }
+        self
+    }
+
+    /// Returns the progress, or `None` if the node is caught up. `tip` is the node's last stored block.
+    fn progress(&self, head: u64, tip: u64) -> Option<SyncProgress> {
+        let highest = self.highest.max(tip).max(head);
+        (self.is_searching || highest - head > self.max_lag).then(|| SyncProgress {
+            starting_block: U64::from(self.starting.min(head)),
+            current_block: U64::from(head),
+            highest_block: U64::from(highest),
+        })
+    }
+}
+
+/// The progress of a node that is behind the chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SyncProgress {
+    starting_block: U64,
+    current_block: U64,
+    highest_block: U64,
+}
+
+/// The result of `eth_syncing`: the progress, or `false`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SyncStatus(Option<SyncProgress>);
+
+impl Serialize for SyncStatus {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.0 {
+            Some(progress) => progress.serialize(serializer),
+            None => serializer.serialize_bool(false),
+        }
+    }
+}
+
+impl Api {
+    /// Handles `eth_syncing`, from memory.
+    pub(super) fn syncing(&self) -> SyncStatus {
+        SyncStatus(self.sync_progress())
+    }
+
+    pub(super) fn sync_progress(&self) -> Option<SyncProgress> {
+        let horizon = *self.horizon.borrow();
+        // Read the tip first, so that blocks that arrive between the two reads do not count as lag.
+        let tip = self.reader.tip().height.0;
+        horizon.progress(self.head(), tip)
+    }
+
+    /// Returns a task that keeps `eth_syncing` up to date until the node stops. The node reports itself as
+    /// syncing until the first status arrives.
+    ///
+    /// The task polls at a fixed rate, so that clients cannot put load on the actors.
+    pub fn track_sync(&self, status: Recipient<GetNodeStatus>) -> impl Future<Output = ()> + Send + use<> {
+        let (horizon, head) = (self.horizon.clone(), self.shared.head.subscribe());
+        horizon.send_replace(Horizon { is_searching: true, starting: self.head(), ..Horizon::default() });
+        async move {
+            // The status board bounds its own wait for the actors, so the request needs no timeout.
+            while let Ok(status) = status.send(GetNodeStatus).await {
+                let head = *head.borrow();
+                horizon.send_if_modified(|horizon| {
+                    let updated = horizon.updated(&status, head);
+                    std::mem::replace(horizon, updated) != updated
+                });
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::cluster::{ClusterView, Condition, MemberView};
+    use baton_messages::follow::{CatchUpView, DaRead, FollowView, SyncView};
+    use baton_messages::types::{DaHeight, Height};
+
+    use super::*;
+
+    const STARTING: Horizon = Horizon { highest: 0, is_searching: true, max_lag: 15, starting: 0 };
+
+    fn numbers(horizon: Horizon, head: u64) -> Option<[u64; 3]> {
+        let SyncProgress { starting_block, current_block, highest_block } = horizon.progress(head, 0)?;
+        Some([starting_block, current_block, highest_block].map(|number| number.to()))
+    }
+
+    #[test]
+    fn a_member_syncs_while_it_lags_behind_another() {
+        let member = |tip: u64| {
+            let condition = Some(Condition { tip: Height(tip), ..Condition::default() });
+            MemberView { condition, ..MemberView::default() }
+        };
+        let status = |has_leader: bool, tips: [u64; 2]| {
+            let (leader, members) = (has_leader.then(Default::default), tips.map(member).to_vec());
+            let cluster = Some(ClusterView { leader, members, ..ClusterView::default() });
+            NodeStatus { cluster, ..NodeStatus::default() }
+        };
+        assert_eq!(numbers(STARTING.updated(&status(false, [5, 0]), 5), 5), Some([0, 5, 5]));
+        let caught_up = STARTING.updated(&status(true, [5, 20]), 5);
+        assert_eq!(numbers(caught_up, 5), None);
+        assert_eq!(numbers(caught_up.updated(&status(false, [5, 20]), 5), 5), None, "during an election");
+        let behind = caught_up.updated(&status(true, [7, 900]), 7);
+        assert_eq!(numbers(behind.updated(&NodeStatus::default(), 100), 100), Some([7, 100, 900]));
+        assert_eq!(numbers(behind, 885), None);
+    }
+
+    #[test]
+    fn a_da_backlog_counts_only_without_peers() {
+        let syncs = |mode, has_read: bool, da_left| {
+            let read = has_read.then_some(DaRead { next: DaHeight(1), head: DaHeight(1), strict_from: None });
+            let catch_up = Some(CatchUpView { da_left, ..CatchUpView::default() });
+            let sync = Some(SyncView { highest: Height(9), read, catch_up, ..SyncView::default() });
+            let follow = Some(FollowView { mode, sync, ..FollowView::default() });
+            numbers(STARTING.updated(&NodeStatus { follow, ..NodeStatus::default() }, 9), 9).is_some()
+        };
+        assert!(syncs("da", true, 500) && syncs("da", false, 0));
+        assert!(!syncs("da", true, 1) && !syncs("full", true, 500) && !syncs("p2p", false, 0));
+    }
+}
