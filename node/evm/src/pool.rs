@@ -306,6 +306,23 @@ impl Pool {
         all.take(max_txs).collect()
     }
 
+    /// Counts the transactions that `content` lists, in constant time.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        self.index().counts
+    }
+
+    /// Like `content`, but returns `None` if there are more than `max_txs` transactions. The actor waits while they
+    /// are listed, so a client's request must have such a limit.
+    #[must_use]
+    pub fn content_up_to(&self, only: Option<Address>, max_txs: usize) -> Option<BTreeMap<Address, Content>> {
+        let Counts { gapless, gapped } = match only {
+            Some(sender) => self.index().senders.get(&sender).map(sender::Sender::counts).unwrap_or_default(),
+            None => self.counts(),
+        };
+        (gapless + gapped <= max_txs).then(|| self.content(only))
+    }
+
     /// Returns the transactions of all senders, or of one, sorted by nonce.
     #[must_use]
     pub fn content(&self, only: Option<Address>) -> BTreeMap<Address, Content> {
@@ -344,4 +361,11 @@ pub struct Content {
     pub gapless: Vec<Arc<PendingTx>>,
     /// Transactions behind a missing nonce. geth calls them `queued`.
     pub gapped: Vec<Arc<PendingTx>>,
+}
+
+/// The numbers of transactions in the two parts of [`Content`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    pub gapless: usize,
+    pub gapped: usize,
 }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::admit::Ranking;
 use super::fate::Fates;
 use super::sender::{Entry, Sender, Stage};
-use super::{Config, Fate, PendingTx, Reading, Status};
+use super::{Config, Counts, Fate, PendingTx, Reading, Status};
 
 /// The source of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +52,8 @@ pub(super) struct Index {
     /// Number and total size of the transactions that occupy the queue.
     pub(super) queued_txs: usize,
     pub(super) queued_bytes: usize,
+    /// Number of nonces that have a transaction.
+    pub(super) counts: Counts,
     pub(super) head: Head,
     /// The height up to which the sequencer has reported committed transactions. `None` on a node without a
     /// queue.
@@ -76,6 +78,7 @@ impl Index {
             committed: BTreeMap::new(),
             queued_txs: 0,
             queued_bytes: 0,
+            counts: Counts::default(),
             head: Head::default(),
             scanned: None,
             unsettled: BTreeSet::new(),
@@ -124,7 +127,11 @@ impl Index {
     pub(super) fn change<T>(&mut self, address: Address, change: impl FnOnce(&mut Sender) -> T) -> T {
         self.version += 1;
         let sender = self.senders.entry(address).or_default();
+        let before = sender.counts();
         let result = change(sender);
+        let after = sender.counts();
+        self.counts.gapless = self.counts.gapless + after.gapless - before.gapless;
+        self.counts.gapped = self.counts.gapped + after.gapped - before.gapped;
         if let Some(ranking) = &mut self.ranking {
             ranking.update(address, sender, &self.config, self.head.base_fee);
         }
@@ -253,9 +260,10 @@ impl Index {
 
     /// Forgets all accounts and the head, after the engine has gone back to an earlier block.
     pub(super) fn unlearn(&mut self) {
-        self.senders.values_mut().for_each(Sender::unlearn);
         (self.head, self.ranking) = (Head::default(), None);
-        self.version += 1;
+        for address in self.senders.keys().copied().collect::<Vec<_>>() {
+            self.change(address, Sender::unlearn);
+        }
     }
 
     /// Removes a sender's transactions whose nonce is used.

@@ -7,7 +7,7 @@ use alloy_primitives::U256;
 use baton_messages::types::Hash;
 use tokio::time::Instant;
 
-use super::{AccountState, Obstacle, PendingTx};
+use super::{AccountState, Counts, Obstacle, PendingTx};
 
 /// A transaction's progress in the sequencer's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +76,8 @@ pub(super) struct Sender {
     slots: BTreeMap<u64, Slot>,
     /// The lowest nonce, from the account's nonce on, that has no transaction.
     first_missing: u64,
+    /// Number of slots below the account's nonce.
+    used: usize,
 }
 
 impl Sender {
@@ -91,6 +93,17 @@ impl Sender {
         self.first_missing
     }
 
+    fn is_used(&self, nonce: u64) -> bool {
+        self.account.is_some_and(|account| nonce < account.nonce)
+    }
+
+    pub(super) fn counts(&self) -> Counts {
+        let Some(account) = &self.account else { return Counts { gapless: 0, gapped: self.slots.len() } };
+        let gapless = usize::try_from(self.first_missing - account.nonce).expect("each has a slot");
+        // Transactions with a used nonce are about to leave, and are not counted.
+        Counts { gapless, gapped: self.slots.len() - gapless - self.used }
+    }
+
     /// Returns the lowest nonce without a transaction, given an account nonce that may be newer or older than the
     /// pool's.
     pub(super) fn first_missing_from(&self, nonce: u64) -> u64 {
@@ -99,9 +112,11 @@ impl Sender {
         from + gapless.count() as u64
     }
 
-    /// Iterates over the transactions that no other one replaces, in nonce order.
+    /// Iterates over the transactions that no other one replaces and whose nonce is unused, in nonce order.
     pub(super) fn current(&self) -> impl Iterator<Item = &Arc<PendingTx>> {
-        self.slots.values().map(|slot| &slot.current().tx)
+        self.slots
+            .range(self.account.map_or(0, |account| account.nonce)..)
+            .map(|(_, slot)| &slot.current().tx)
     }
 
     /// Returns the total cost of the gapless transactions with a nonce of at least `nonce`.
@@ -149,19 +164,20 @@ impl Sender {
         }
         self.account = Some(account);
         if known.is_none_or(|known| known.nonce != account.nonce) {
-            self.first_missing = account.nonce;
+            (self.first_missing, self.used) = (account.nonce, self.slots.range(..account.nonce).count());
             self.recount_from(account.nonce);
         }
     }
 
     /// Forgets the account, because the state from which it was read was rolled back.
     pub(super) fn unlearn(&mut self) {
-        (self.account, self.first_missing) = (None, 0);
+        (self.account, self.first_missing, self.used) = (None, 0, 0);
     }
 
     /// Adds an entry. It becomes the current one of its nonce if it pays enough to replace that.
     pub(super) fn insert(&mut self, entry: Entry) {
         let nonce = entry.tx.nonce;
+        self.used += usize::from(self.is_used(nonce) && !self.slots.contains_key(&nonce));
         let slot =
             self.slots.entry(nonce).or_insert(Slot { entries: Vec::with_capacity(1), totals: Totals::NONE });
         match slot.entries.last().is_none_or(|current| entry.tx.replaces(&current.tx)) {
@@ -176,6 +192,7 @@ impl Sender {
         let entry = entries.remove(entries.iter().position(|entry| entry.tx.id == *id)?);
         if entries.is_empty() {
             self.slots.remove(&nonce);
+            self.used -= usize::from(self.is_used(nonce));
         }
         self.recount_from(nonce);
         Some(entry)

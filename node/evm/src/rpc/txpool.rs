@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::error::RpcError;
 use super::{Api, blocks, to_json};
-use crate::pool::{Content, PendingTx};
+use crate::pool::{Content, Counts, PendingTx};
 
 /// Maximum number of transactions, and their total size, that one response lists.
 const MAX_LISTED_TXS: usize = 10_000;
@@ -21,14 +21,15 @@ impl Api {
     /// Splits the transactions of all senders, or of one, into executable ones and those behind a nonce gap. geth
     /// calls these `pending` and `queued`.
     fn pooled(&self, only: Option<Address>) -> Result<(Pooled, Pooled), RpcError> {
-        let content = self.shared.pool.content(only);
-        let all = || content.values().flat_map(|txs| txs.gapless.iter().chain(&txs.gapped));
-        let (txs, bytes) = (all().count(), all().map(|tx| tx.raw.0.len()).sum::<usize>());
-        if txs > MAX_LISTED_TXS || bytes > MAX_LISTED_BYTES {
-            return Err(RpcError::limit(format!(
-                "{txs} transactions of {bytes} bytes are too many to list: use txpool_status, txpool_contentFrom or \
-                 baton_getTransactionStatus"
-            )));
+        let too_many = || {
+            RpcError::limit(
+                "too many transactions to list: use txpool_status, txpool_contentFrom or baton_getTransactionStatus",
+            )
+        };
+        let content = self.shared.pool.content_up_to(only, MAX_LISTED_TXS).ok_or_else(too_many)?;
+        let all = content.values().flat_map(|txs| txs.gapless.iter().chain(&txs.gapped));
+        if all.map(|tx| tx.raw.0.len()).sum::<usize>() > MAX_LISTED_BYTES {
+            return Err(too_many());
         }
         let (mut pending, mut queued) = (Pooled::new(), Pooled::new());
         for (sender, Content { gapless, gapped }) in content {
@@ -42,9 +43,8 @@ impl Api {
     }
 
     pub(super) fn pool_status(&self) -> Result<Value, RpcError> {
-        let content = self.shared.pool.content(None);
-        let count = |of: fn(&Content) -> usize| U64::from(content.values().map(of).sum::<usize>());
-        Ok(json!({ "pending": count(|txs| txs.gapless.len()), "queued": count(|txs| txs.gapped.len()) }))
+        let Counts { gapless, gapped } = self.shared.pool.counts();
+        Ok(json!({ "pending": U64::from(gapless), "queued": U64::from(gapped) }))
     }
 
     pub(super) fn pool_content(&self) -> Result<Value, RpcError> {

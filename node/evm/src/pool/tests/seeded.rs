@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use super::FakeQueue;
 use super::rig::{ETHER, FUNDED, GWEI, Rig, by_tip, signed, transfer};
 use crate::dev::Key;
-use crate::pool::{Config, Order, Status};
+use crate::pool::{Config, Counts, Order, Status};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -101,6 +101,12 @@ async fn run(order: Order, steps: Vec<Step>) {
         let indexed: BTreeSet<_> = rig.pool.index().entries().map(|entry| entry.tx.id).collect();
         assert_eq!(indexed, queued, "the index mirrors the queue");
         assert_eq!(rig.pool.index().queued_txs, queued.len());
+        let content = rig.pool.content(None);
+        let gapless = content.values().map(|txs| txs.gapless.len()).sum();
+        assert_eq!(
+            rig.pool.counts(),
+            Counts { gapless, gapped: content.values().map(|txs| txs.gapped.len()).sum() }
+        );
         for tx in &accepted {
             assert!(
                 rig.is_mined(tx) || rig.status(tx) != Status::Unknown,
