@@ -2,20 +2,30 @@
 
 use std::collections::BTreeSet;
 
+use alloy_consensus::Header;
 use baton_messages::types::Tx;
 use baton_storage::Backend;
 
+use crate::chain::Chain;
+use crate::ev_tx::{self, SignedEvTx};
 use crate::execution::{self, EvmHandle};
 use crate::pool::{Ledger, PendingTx, StoreLedger};
-use crate::tx::{MAX_TX_BYTES, Refusal, Senders};
+use crate::tx::{self, MAX_TX_BYTES, Refusal, Rules, Senders};
 
 /// Decodes a client's transaction and recovers its sender.
+///
+/// A transaction of type `0x76` is returned in its canonical encoding. The queue identifies transactions by their
+/// bytes, and ev-reth's pool offers the same transaction in that encoding.
 ///
 /// # Errors
 ///
 /// Returns an error if the transaction is too large, cannot be decoded or has an invalid signature.
 pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
     check_size(raw)?;
+    if is_ev_tx(senders, raw) {
+        let signed = SignedEvTx::decode(&raw.0)?;
+        return PendingTx::of_ev_tx(Tx(signed.encoded().0), &signed);
+    }
     Ok(PendingTx::new(raw.clone(), senders.read(&raw.0)?))
 }
 
@@ -23,7 +33,26 @@ pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
 #[must_use]
 pub fn read_all(senders: &Senders, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
     let read = senders.read_all(txs).into_iter().zip(txs);
-    read.map(|(sent, raw)| Ok(PendingTx::new((*raw).clone(), sent?))).collect()
+    read.map(|(sent, raw)| match is_ev_tx(senders, raw) {
+        true => PendingTx::of_ev_tx((*raw).clone(), &SignedEvTx::decode(&raw.0)?),
+        false => Ok(PendingTx::new((*raw).clone(), sent?)),
+    })
+    .collect()
+}
+
+/// Returns whether `raw` has type `0x76` and the chain has that type.
+fn is_ev_tx(senders: &Senders, raw: &Tx) -> bool {
+    senders.rules() == Rules::EvReth && ev_tx::is_ev_tx(&raw.0)
+}
+
+/// Runs the stateless checks for including a transaction in the block after `head`.
+pub(crate) fn check(rules: Rules, chain: &Chain, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+    match (rules, &tx.decoded) {
+        (Rules::Ethereum, Some(sent)) => tx::check(chain, head, sent),
+        (Rules::Ethereum, None) => Err(Refusal::Type(tx.raw.0[0])),
+        (Rules::EvReth, Some(sent)) => tx::check_without_code_limit(chain, head, sent),
+        (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check(chain, head),
+    }
 }
 
 pub(crate) fn check_size(raw: &Tx) -> Result<(), Refusal> {

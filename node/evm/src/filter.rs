@@ -1,11 +1,11 @@
 //! Classifies the candidates for a block without executing them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alloy_consensus::Header;
 use alloy_consensus::transaction::Transaction;
-use alloy_primitives::Address;
+use alloy_primitives::{Address, U256};
 use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::types::Tx;
 
@@ -36,6 +36,31 @@ pub(crate) struct Candidate {
     pub(crate) tx: Arc<PendingTx>,
 }
 
+/// The remaining balances of the accounts that sponsor a block's candidates. Such an account pays for several
+/// senders, and possibly for transactions of its own.
+struct Sponsors(BTreeMap<Address, U256>);
+
+impl Sponsors {
+    fn read<'a, E>(
+        candidates: impl Iterator<Item = &'a Candidate>,
+        account: impl Fn(Address) -> Result<Option<Account>, E>,
+    ) -> Result<Self, E> {
+        let balance =
+            |sponsor| Ok((sponsor, account(sponsor)?.map_or(U256::ZERO, |account| account.balance)));
+        let sponsors = candidates.filter_map(|candidate| candidate.tx.sponsorship).map(|paid| paid.sponsor);
+        sponsors.map(balance).collect::<Result<_, E>>().map(Self)
+    }
+
+    /// Deducts a transaction's costs. Returns `false`, and deducts nothing, if a balance does not cover them.
+    fn charge(&mut self, tx: &PendingTx) -> bool {
+        let is_covered = tx.costs().all(|(payer, cost)| self.0.get(&payer).is_none_or(|left| cost <= *left));
+        for (payer, cost) in tx.costs().filter(|_| is_covered) {
+            self.0.entry(payer).and_modify(|left| *left -= cost);
+        }
+        is_covered
+    }
+}
+
 /// Returns the status that includes a queued transaction at this place.
 pub(crate) fn at(place: usize) -> FilterStatus {
     FilterStatus::At(u32::try_from(place).unwrap_or(u32::MAX))
@@ -46,7 +71,7 @@ impl Filter<'_> {
     ///
     /// Forced transactions (posted directly to DA) come first. They are checked without account state, so every
     /// node reaches the same result. These statuses decide which forced transactions a chain owes, and must never
-    /// change. The callback `account` returns a sender's account as of the last executed block.
+    /// change. The callback `account` returns the account of a sender or sponsor as of the last executed block.
     ///
     /// # Errors
     ///
@@ -67,9 +92,12 @@ impl Filter<'_> {
             .filter(|(_, status)| **status == FilterStatus::Ok)
             .filter_map(|(tx, _)| self.senders.read(&tx.0).ok().map(|tx| tx.signer()))
             .collect();
-        let mut is_full = false;
-        for (place, Candidate { index, tx }) in self.runnable(&request.txs, &mut statuses, account)? {
-            if forced.contains(&tx.sender) {
+        let runnable = self.runnable(&request.txs, &mut statuses, &account)?;
+        let mut sponsors = Sponsors::read(runnable.values(), &account)?;
+        let (mut held, mut is_full) = (BTreeSet::from_iter(forced), false);
+        for (place, Candidate { index, tx }) in runnable {
+            if held.contains(&tx.sender) || !sponsors.charge(&tx) {
+                held.insert(tx.sender);
                 continue;
             }
             // Once a transaction does not fit, defer all later ones too. Otherwise small transactions could
@@ -93,7 +121,9 @@ impl Filter<'_> {
     ) -> Result<BTreeMap<usize, Candidate>, E> {
         let mut by_sender: BTreeMap<Address, Vec<Candidate>> = BTreeMap::new();
         for read in read(self.pool, self.senders, &txs[statuses.len()..]) {
-            match read.and_then(|tx| self.check(&tx).map(|()| tx)) {
+            match read.and_then(|tx| {
+                admission::check(self.senders.rules(), self.chain, self.head, &tx).map(|()| tx)
+            }) {
                 Ok(tx) => {
                     by_sender.entry(tx.sender).or_default().push(Candidate { index: statuses.len(), tx });
                     statuses.push(FilterStatus::Hold);
@@ -110,10 +140,6 @@ impl Filter<'_> {
             runnable.extend(places.into_iter().zip(runs));
         }
         Ok(runnable)
-    }
-
-    fn check(&self, tx: &PendingTx) -> Result<(), Refusal> {
-        tx::check(self.chain, self.head, tx.decoded.as_ref().ok_or_else(|| Refusal::Type(tx.raw.0[0]))?)
     }
 
     fn forced(&self, raw: &Tx, gas: &mut u64) -> FilterStatus {

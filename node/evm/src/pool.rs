@@ -17,6 +17,7 @@ mod mempool;
 mod metrics;
 mod select;
 mod sender;
+mod sponsors;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -37,6 +38,8 @@ pub use self::ledger::{AccountState, Ledger, Reading, StoreLedger};
 use self::mempool::{AwaitDeparture, Forget};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
+pub use self::sponsors::Sponsorship;
+use crate::ev_tx::SignedEvTx;
 use crate::tx::{self, Refusal, Sent};
 
 /// Minimum fee increase for a replacement transaction, in percent.
@@ -103,6 +106,8 @@ pub struct PendingTx {
     pub tip: u128,
     /// The most that the transaction can cost its sender, in wei.
     pub cost: U256,
+    /// The payer of the gas, if that is not the sender.
+    pub sponsorship: Option<Sponsorship>,
     pub raw: Tx,
     /// The decoded transaction, unless its type is not one of Ethereum's.
     pub decoded: Option<Arc<Sent>>,
@@ -124,9 +129,39 @@ impl PendingTx {
             max_fee: tx.max_fee_per_gas(),
             tip: tx.priority_fee_or_price(),
             cost: tx::cost(&tx).unwrap_or(U256::MAX),
+            sponsorship: None,
             raw,
             decoded: Some(Arc::new(tx)),
         }
+    }
+
+    /// Verifies both signatures of a transaction of type `0x76`, and describes it. `raw` is its encoding.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a signature is invalid.
+    pub fn of_ev_tx(raw: Tx, signed: &SignedEvTx) -> Result<Self, Refusal> {
+        let (tx, sender) = (&signed.tx, signed.sender()?);
+        let sponsor = signed.sponsor(sender)?.filter(|sponsor| *sponsor != sender);
+        Ok(Self {
+            id: raw.hash(),
+            hash: signed.hash(),
+            sender,
+            nonce: tx.nonce,
+            gas_limit: tx.gas_limit,
+            max_fee: tx.max_fee_per_gas,
+            tip: tx.max_priority_fee_per_gas,
+            cost: if sponsor.is_some() { tx.value() } else { tx.value().saturating_add(tx.gas_cost()) },
+            sponsorship: sponsor.map(|sponsor| Sponsorship { sponsor, cost: tx.gas_cost() }),
+            raw,
+            decoded: None,
+        })
+    }
+
+    /// Iterates over the accounts that pay for the transaction, with the most that it can cost each of them.
+    pub fn costs(&self) -> impl Iterator<Item = (Address, U256)> + use<> {
+        std::iter::once((self.sender, self.cost))
+            .chain(self.sponsorship.map(|paid| (paid.sponsor, paid.cost)))
     }
 
     /// Returns whether this transaction pays enough to replace `old`.
@@ -162,6 +197,8 @@ pub enum Obstacle {
     NonceGap(u64),
     #[error("the sender's balance does not cover it and the earlier nonces")]
     Funds,
+    #[error("a sponsor's balance does not cover the gas of it, or of an earlier nonce")]
+    SponsorFunds,
     #[error("its fee cap, or that of an earlier nonce, is below the base fee {0}")]
     BaseFee(u64),
     #[error("the sender's account has not been read yet")]

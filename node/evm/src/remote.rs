@@ -10,6 +10,7 @@
 pub mod accounts;
 mod building;
 pub mod client;
+mod code_limit;
 pub mod driver;
 mod evolve;
 pub mod execution;
@@ -42,6 +43,7 @@ pub use execution::{Remote, RemoteHandle};
 
 use self::client::Seconds;
 use self::token::Secret;
+use crate::tx::Rules;
 
 /// The API through which a client builds a block from a given list of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +63,15 @@ impl Dialect {
     #[must_use]
     pub const fn needs_rising_seconds(self) -> bool {
         matches!(self, Self::Testing)
+    }
+
+    /// Returns the rules by which this kind of client accepts transactions.
+    #[must_use]
+    pub const fn rules(self) -> Rules {
+        match self {
+            Self::Evolve => Rules::EvReth,
+            Self::Testing => Rules::Ethereum,
+        }
     }
 }
 

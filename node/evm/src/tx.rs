@@ -163,6 +163,18 @@ pub enum Refusal {
     /// The sponsor's signature of a transaction of type `0x76` is invalid.
     #[error("invalid sponsor signature")]
     Sponsor,
+    /// The sponsor's balance does not cover the gas of this transaction and of its other pending ones.
+    #[error(
+        "insufficient funds for gas * price + value: sponsor {sponsor}, balance {balance}, queued cost {queued}, tx cost {cost}"
+    )]
+    SponsorFunds {
+        sponsor: Address,
+        balance: U256,
+        /// Maximum cost of the other pending transactions that the sponsor pays for.
+        queued: U256,
+        /// Maximum cost of this transaction's gas.
+        cost: U256,
+    },
     /// Any other validation error reported by the EVM.
     #[error("{0}")]
     Other(String),
@@ -202,16 +214,29 @@ pub fn decode(raw: &[u8]) -> Result<TxEnvelope, Refusal> {
 /// recovering the senders.
 const MIN_TXS_PER_THREAD: usize = 32;
 
+/// The rules by which a chain accepts transactions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
+    Ethereum,
+    /// Ethereum's rules, plus type `0x76`, and with a limit of init code that only the client knows.
+    EvReth,
+}
+
 /// Cache of recovered senders, shared by block execution, `FilterTxs` and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct Senders {
     known: Arc<Mutex<lru::LruCache<B256, Address>>>,
     threads: usize,
+    rules: Rules,
 }
 
 impl Default for Senders {
     fn default() -> Self {
-        Self { known: Arc::new(Mutex::new(lru::LruCache::new(SENDER_CACHE_SIZE))), threads: 1 }
+        Self {
+            known: Arc::new(Mutex::new(lru::LruCache::new(SENDER_CACHE_SIZE))),
+            threads: 1,
+            rules: Rules::Ethereum,
+        }
     }
 }
 
@@ -222,6 +247,18 @@ impl Senders {
     pub const fn on_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self
+    }
+
+    /// Sets the rules by which `admission` reads and checks transactions. The default is Ethereum's.
+    #[must_use]
+    pub const fn with_rules(mut self, rules: Rules) -> Self {
+        self.rules = rules;
+        self
+    }
+
+    #[must_use]
+    pub const fn rules(&self) -> Rules {
+        self.rules
     }
 
     /// Returns the sender of a transaction, recovering it on a cache miss.

@@ -82,8 +82,11 @@ impl Index {
         base_fee: Option<u64>,
         origin: Origin,
     ) -> Result<(), Refusal> {
-        if self.by_hash(&tx.hash).is_some() {
-            return Err(Refusal::Known);
+        match self.by_hash(&tx.hash) {
+            Some(known) if known.tx.id == tx.id => return Err(Refusal::Known),
+            // Unlike a repetition, a second encoding would take a place of its own in the queue.
+            Some(_) => return Err(Refusal::Other(format!("{} in another encoding", Refusal::Known))),
+            None => {}
         }
         if let (Origin::Member, Some(Fate::Invalid(reason))) = (origin, self.fates.get(&tx.hash)) {
             return Err(Refusal::Other(reason.clone()));
@@ -166,7 +169,7 @@ impl Index {
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         let (mut results, mut evicted) = (Vec::with_capacity(txs.len()), Vec::new());
         for tx in txs {
-            match self.admit_one(tx, accounts.get(&tx.sender), origin, &mut evicted) {
+            match self.admit_one(tx, accounts, origin, &mut evicted) {
                 result @ (Ok(()) | Err(Refusal::Known | Refusal::NonceTooLow { .. })) => results.push(result),
                 Err(refusal) => {
                     for (tx, _) in txs.iter().zip(&results).filter(|(_, result)| result.is_ok()).rev() {
@@ -196,13 +199,21 @@ impl Index {
     fn admit_one(
         &mut self,
         tx: &Arc<PendingTx>,
-        account: Option<&AccountState>,
+        accounts: &BTreeMap<Address, AccountState>,
         origin: Origin,
         evicted: &mut Vec<(Entry, AccountState)>,
     ) -> Result<(), Refusal> {
+        let account = accounts.get(&tx.sender);
         self.judge(tx, account, account.map(|_| self.head.base_fee), origin)?;
+        if origin == Origin::Client {
+            let slot = self.senders.get(&tx.sender).and_then(|sender| sender.slots().get(&tx.nonce));
+            self.pledges.check(tx, slot.map(|slot| slot.current().tx.as_ref()), accounts)?;
+        }
         let entry = self.new_entry(Arc::clone(tx), Stage::Storing);
         self.insert_with(entry, account);
+        if tx.sponsorship.is_some() {
+            self.change(tx.sender, |sender| sender.learn_sponsors(accounts));
+        }
         let sender = &self.senders[&tx.sender];
         let is_replacement = sender.slots()[&tx.nonce].entries.len() > 1;
         let rank = Rank::of(tx, sender, &self.config, self.head.base_fee);

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::admit::Ranking;
 use super::fate::Fates;
 use super::sender::{Entry, Sender, Stage};
+use super::sponsors::Pledges;
 use super::{Config, Counts, Fate, PendingTx, Reading, Status};
 
 /// The source of a transaction.
@@ -54,6 +55,7 @@ pub(super) struct Index {
     pub(super) queued_bytes: usize,
     /// Number of nonces that have a transaction.
     pub(super) counts: Counts,
+    pub(super) pledges: Pledges,
     pub(super) head: Head,
     /// The height up to which the sequencer has reported committed transactions. `None` on a node without a
     /// queue.
@@ -79,6 +81,7 @@ impl Index {
             queued_txs: 0,
             queued_bytes: 0,
             counts: Counts::default(),
+            pledges: Pledges::default(),
             head: Head::default(),
             scanned: None,
             unsettled: BTreeSet::new(),
@@ -120,7 +123,7 @@ impl Index {
 
     pub(super) fn new_entry(&mut self, tx: Arc<PendingTx>, stage: Stage) -> Entry {
         self.arrivals += 1;
-        Entry { tx, stage, arrival: self.arrivals, since: Instant::now() }
+        Entry { tx, stage, arrival: self.arrivals, since: Instant::now(), is_sponsor_short: false }
     }
 
     /// Changes one sender's transactions or account, and updates everything that depends on them.
@@ -146,6 +149,7 @@ impl Index {
         let tx = &entry.tx;
         self.places.insert(tx.id, (tx.sender, tx.nonce));
         self.ids.insert(tx.hash, tx.id);
+        self.pledges.add(tx);
         self.queued_txs += 1;
         self.queued_bytes += tx.raw.0.len();
         self.change(tx.sender, |sender| sender.insert(entry));
@@ -156,6 +160,7 @@ impl Index {
         let (sender, nonce) = self.places.remove(id)?;
         let entry = self.change(sender, |sender| sender.remove(nonce, id))?;
         self.ids.remove(&entry.tx.hash);
+        self.pledges.remove(&entry.tx);
         match entry.stage {
             Stage::Committed(height, index) => drop(self.committed.remove(&(height, index))),
             Stage::Storing | Stage::Stored => self.release(&entry.tx),
@@ -246,7 +251,10 @@ impl Index {
         }
         for (address, account) in &reading.accounts {
             if self.senders.contains_key(address) {
-                self.change(*address, |sender| sender.learn(*account));
+                self.change(*address, |sender| {
+                    sender.learn(*account);
+                    sender.learn_sponsors(&reading.accounts);
+                });
                 self.settle(*address);
             }
         }

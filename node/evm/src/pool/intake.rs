@@ -72,8 +72,9 @@ impl Intake {
 
     async fn admit(&mut self, mut groups: Vec<Group>, origin: Origin) -> Vec<Verdict> {
         let count = groups.len();
-        let senders: BTreeSet<_> = groups.iter().flatten().flatten().map(|tx| tx.sender).collect();
-        let reading = match self.ledger.read(&senders).await {
+        let costs = groups.iter().flatten().flatten().flat_map(|tx| tx.costs());
+        let payers: BTreeSet<_> = costs.map(|(payer, _)| payer).collect();
+        let reading = match self.ledger.read(&payers).await {
             Ok(reading) => Some(reading),
             // The leader's engine checks these transactions before they enter a block.
             Err(_) if origin == Origin::Member || self.ledger.is_external() => None,

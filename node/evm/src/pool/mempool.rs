@@ -21,7 +21,7 @@ use tracing::debug;
 
 use super::index::{Departure, Index};
 use super::metrics::Cause;
-use super::sender::Stage;
+use super::sender::{Sender, Stage};
 use super::{Fate, Ledger, Metrics, PendingTx, Pool, Reading};
 use crate::tx::Refusal;
 
@@ -186,15 +186,19 @@ impl Mempool {
         self.added(&txs);
     }
 
-    /// Reads the head and the stale accounts.
+    /// Reads the head, the stale accounts, and the sponsors of their transactions.
     pub(super) fn begin_refresh(&mut self, ctx: &mut Context<Self>) {
         if self.refresh != Refresh::Idle {
             self.refresh = Refresh::Outdated;
             return;
         }
         self.refresh = Refresh::Running;
-        let addresses: BTreeSet<Address> =
+        let mut addresses: BTreeSet<Address> =
             std::iter::from_fn(|| self.stale.pop_first()).take(READ_ACCOUNTS).collect();
+        let index = self.pool.index();
+        let senders = addresses.iter().filter_map(|address| index.senders.get(address));
+        addresses.extend(senders.flat_map(Sender::sponsors).collect::<Vec<_>>());
+        drop(index);
         let (ledger, known) = (Rc::clone(&self.ledger), self.pool.index().head.number);
         let is_backlog = !self.stale.is_empty();
         let reading = async move {

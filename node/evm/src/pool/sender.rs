@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alloy_primitives::U256;
+use alloy_primitives::{Address, U256};
 use baton_messages::types::Hash;
 use tokio::time::Instant;
 
@@ -27,6 +27,8 @@ pub(super) struct Entry {
     /// Position in the order of arrival.
     pub(super) arrival: u64,
     pub(super) since: Instant,
+    /// Whether the sponsor's balance, as last read, is too low for this transaction.
+    pub(super) is_sponsor_short: bool,
 }
 
 /// Sums and minima over a gapless sequence of transactions.
@@ -35,16 +37,19 @@ pub(super) struct Totals {
     pub(super) cost: U256,
     pub(super) min_fee: u128,
     pub(super) min_tip: u128,
+    is_sponsor_short: bool,
 }
 
 impl Totals {
-    const NONE: Self = Self { cost: U256::ZERO, min_fee: u128::MAX, min_tip: u128::MAX };
+    const NONE: Self =
+        Self { cost: U256::ZERO, min_fee: u128::MAX, min_tip: u128::MAX, is_sponsor_short: false };
 
-    fn with(self, tx: &PendingTx) -> Self {
+    fn with(self, Entry { tx, is_sponsor_short, .. }: &Entry) -> Self {
         Self {
             cost: self.cost.saturating_add(tx.cost),
             min_fee: self.min_fee.min(tx.max_fee),
             min_tip: self.min_tip.min(tx.tip),
+            is_sponsor_short: self.is_sponsor_short || *is_sponsor_short,
         }
     }
 }
@@ -78,6 +83,8 @@ pub(super) struct Sender {
     first_missing: u64,
     /// Number of slots below the account's nonce.
     used: usize,
+    /// The number of sponsored entries. If it is zero, nothing searches for sponsors.
+    sponsored: usize,
 }
 
 impl Sender {
@@ -143,6 +150,9 @@ impl Sender {
         if totals.min_fee < u128::from(base_fee) {
             return Some(Obstacle::BaseFee(base_fee));
         }
+        if totals.is_sponsor_short {
+            return Some(Obstacle::SponsorFunds);
+        }
         (totals.cost > account.balance).then_some(Obstacle::Funds)
     }
 
@@ -152,7 +162,9 @@ impl Sender {
             self.account.map_or((0, U256::ZERO), |account| (account.nonce, account.balance));
         let slots = self.slots.range(from..self.first_missing).map(|(_, slot)| slot);
         slots.take_while(move |slot| {
-            slot.totals.min_fee >= u128::from(base_fee) && slot.totals.cost <= balance
+            slot.totals.min_fee >= u128::from(base_fee)
+                && slot.totals.cost <= balance
+                && !slot.totals.is_sponsor_short
         })
     }
 
@@ -169,6 +181,28 @@ impl Sender {
         }
     }
 
+    /// Iterates over the sponsors of the sender's transactions.
+    pub(super) fn sponsors(&self) -> impl Iterator<Item = Address> {
+        let sponsorships =
+            self.slots.values().flat_map(|slot| &slot.entries).filter_map(|entry| entry.tx.sponsorship);
+        sponsorships.take(self.sponsored).map(|paid| paid.sponsor)
+    }
+
+    /// Compares each sponsored transaction's gas with its sponsor's balance, if `accounts` has that.
+    pub(super) fn learn_sponsors(&mut self, accounts: &BTreeMap<Address, AccountState>) {
+        let entries = self.slots.values_mut().flat_map(|slot| &mut slot.entries);
+        let sponsored = entries.filter_map(|entry| Some((entry.tx.sponsorship?, entry))).take(self.sponsored);
+        let mut is_changed = false;
+        for (paid, entry) in sponsored {
+            let Some(account) = accounts.get(&paid.sponsor) else { continue };
+            let is_short = paid.cost > account.balance;
+            is_changed |= std::mem::replace(&mut entry.is_sponsor_short, is_short) != is_short;
+        }
+        if let Some(account) = self.account.filter(|_| is_changed) {
+            self.recount_from(account.nonce);
+        }
+    }
+
     /// Forgets the account, because the state from which it was read was rolled back.
     pub(super) fn unlearn(&mut self) {
         (self.account, self.first_missing, self.used) = (None, 0, 0);
@@ -178,6 +212,7 @@ impl Sender {
     pub(super) fn insert(&mut self, entry: Entry) {
         let nonce = entry.tx.nonce;
         self.used += usize::from(self.is_used(nonce) && !self.slots.contains_key(&nonce));
+        self.sponsored += usize::from(entry.tx.sponsorship.is_some());
         let slot =
             self.slots.entry(nonce).or_insert(Slot { entries: Vec::with_capacity(1), totals: Totals::NONE });
         match slot.entries.last().is_none_or(|current| entry.tx.replaces(&current.tx)) {
@@ -190,6 +225,7 @@ impl Sender {
     pub(super) fn remove(&mut self, nonce: u64, id: &Hash) -> Option<Entry> {
         let entries = &mut self.slots.get_mut(&nonce)?.entries;
         let entry = entries.remove(entries.iter().position(|entry| entry.tx.id == *id)?);
+        self.sponsored -= usize::from(entry.tx.sponsorship.is_some());
         if entries.is_empty() {
             self.slots.remove(&nonce);
             self.used -= usize::from(self.is_used(nonce));
@@ -215,7 +251,7 @@ impl Sender {
             if *nonce != self.first_missing || *nonce == u64::MAX {
                 break;
             }
-            totals = totals.with(&slot.current().tx);
+            totals = totals.with(slot.current());
             slot.totals = totals;
             self.first_missing += 1;
         }

@@ -12,7 +12,7 @@ use baton_messages::sequencer::{DropTxs, PostEach, Posted, QueueChanged, Receipt
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Backend;
 
-use super::{Mempool, Metrics, Queue, StoreLedger};
+use super::{Ledger, Mempool, Metrics, Pool, Queue, StoreLedger};
 use crate::EvmHandle;
 
 /// A sequencer without a disk. Like the real one, it refuses what does not fit and reports changes before it replies.
@@ -124,13 +124,23 @@ async fn start_measured(
     queue: Option<&Addr<FakeQueue>>,
     metrics: Metrics,
 ) -> Addr<Mempool> {
+    let ledger = StoreLedger::new(Arc::clone(&shared.chain), shared.senders.clone(), store);
+    start_on(&shared.pool, ledger, queue, metrics).await
+}
+
+/// Starts the actor of a pool with any ledger, and waits until it runs.
+pub(crate) async fn start_on(
+    pool: &Pool,
+    ledger: impl Ledger,
+    queue: Option<&Addr<FakeQueue>>,
+    metrics: Metrics,
+) -> Addr<Mempool> {
     let ports = queue.map(|queue| Queue {
         post_each: queue.clone().recipient(),
         forwarded: queue.clone().recipient(),
         drop_txs: queue.clone().recipient(),
     });
-    let ledger = StoreLedger::new(Arc::clone(&shared.chain), shared.senders.clone(), store);
-    let mempool = Mempool::new(shared.pool.clone(), ledger, ports, metrics).start();
+    let mempool = Mempool::new(pool.clone(), ledger, ports, metrics).start();
     if let Some(queue) = queue {
         let changed = mempool.clone().recipient();
         FakeQueue::visit(queue, |queue| queue.pool = Some(changed)).await;

@@ -28,6 +28,8 @@ use crate::tx::{Refusal, Senders, Sent};
 #[cfg(test)]
 mod fake;
 #[cfg(test)]
+mod intake_tests;
+#[cfg(test)]
 mod tests;
 
 /// The transaction types that neither Ethereum nor this node defines, apart from `ev_tx::TYPE`.

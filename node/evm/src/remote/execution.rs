@@ -100,6 +100,7 @@ impl Remote {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
         let proposer = ProposerCheck::default();
+        let shared = RemoteHandle { senders: shared.senders.with_rules(config.dialect.rules()), ..shared };
         Ok(Self { config, driver, records, shared, request_size_checked: false, proposer })
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use alloy_consensus::Transaction;
 use alloy_primitives::{Address, Bytes as Raw};
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::types::Tx;
@@ -10,12 +11,11 @@ use serde_json::{Map, Value};
 
 use super::client::CallError;
 use super::execution::Remote;
-use super::{Dialect, accounts};
-use crate::filter::Filter;
+use super::{Dialect, accounts, code_limit};
+use crate::ev_tx::SignedEvTx;
+use crate::filter::{self, Filter};
+use crate::pool::PendingTx;
 use crate::tx::{self, Refusal};
-
-/// The EIP-2718 type of blob transactions, which rollups do not accept.
-const BLOBS: u8 = 3;
 
 /// Limits how many queued transactions the filter examines: as many as this number of blocks can hold. The
 /// limit exists because each sender's account must be fetched from the client.
@@ -27,21 +27,49 @@ const MIN_GAS: u64 = 21_000;
 /// Maximum number of transactions fetched from the client's pool per call.
 const MAX_POOL_TXS: usize = 5_000;
 
+/// Returns the size of a transaction's init code, or zero if it creates no contract.
+fn init_code_size(tx: &PendingTx) -> usize {
+    match &tx.decoded {
+        Some(sent) if sent.is_create() => sent.input().len(),
+        Some(_) => 0,
+        None => SignedEvTx::decode(&tx.raw.0)
+            .map_or(0, |signed| signed.tx.init_code().map_or(0, |code| code.len())),
+    }
+}
+
 impl Remote {
     /// Selects and orders the transactions for the next block, based on the client's state.
     pub(super) async fn filter(&self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
         let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
-        let (mut ours, most) = (vec![], request.forced.saturating_add(fit.saturating_mul(LOOKAHEAD_BLOCKS)));
-        for (index, tx) in request.txs.iter().enumerate() {
-            match tx::decode(&tx.0) {
-                // ev-reth has custom transaction types that the node cannot decode, so let them through.
-                Err(Refusal::Type(kind)) if self.config.dialect == Dialect::Evolve && kind != BLOBS => {
-                    statuses[index] = FilterStatus::Ok;
+        let (senders, pool) = (&self.shared.senders, &self.shared.pool);
+        let (forced, queued) = request.txs.split_at(request.forced.min(request.txs.len()));
+        let mut ours = vec![];
+        for (index, tx) in forced.iter().enumerate() {
+            match (self.config.dialect, tx::decode(&tx.0)) {
+                // A malformed legacy transaction can never run. Full nodes with this dialect have always considered
+                // it owed, though, and they halt if no block lists it.
+                (Dialect::Evolve, Err(Refusal::Type(0))) => statuses[index] = FilterStatus::Ok,
+                _ => ours.push(index),
+            }
+        }
+        let queued =
+            filter::read(pool, senders, &queued[..queued.len().min(fit.saturating_mul(LOOKAHEAD_BLOCKS))]);
+        let excess = match self.config.dialect {
+            Dialect::Evolve => {
+                code_limit::first_excess(eth, queued.iter().flatten().map(|tx| init_code_size(tx))).await?
+            }
+            Dialect::Testing => None,
+        };
+        let mut addresses = BTreeSet::<Address>::new();
+        for (index, read) in (forced.len()..).zip(queued) {
+            match read {
+                Ok(tx) if excess.is_none_or(|excess| init_code_size(&tx) < excess) => {
+                    addresses.extend(tx.costs().map(|(payer, _)| payer));
+                    ours.push(index);
                 }
-                Ok(_) if ours.len() >= most => {}
-                Ok(_) | Err(_) => ours.push(index),
+                Ok(_) | Err(_) => statuses[index] = FilterStatus::Remove,
             }
         }
         let request = FilterTxs {
@@ -49,12 +77,8 @@ impl Remote {
             forced: ours.iter().filter(|index| **index < request.forced).count(),
             ..request
         };
-        let read: Vec<&Tx> = request.txs.iter().skip(request.forced).collect();
-        let addresses: BTreeSet<Address> =
-            self.shared.senders.read_all(&read).iter().flatten().map(|tx| tx.signer()).collect();
         let accounts: HashMap<_, _> = accounts::read(eth, &addresses, head.number).await?;
         let base_fee = accounts::next_base_fee(eth).await?;
-        let (senders, pool) = (&self.shared.senders, &self.shared.pool);
         let filter = Filter { chain: &chain, head: &head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| Ok::<_, EngineError>(accounts.get(&sender).copied()))?;
         for (index, status) in ours.iter().zip(judged) {

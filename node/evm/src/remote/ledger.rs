@@ -14,7 +14,7 @@ use super::payload::ClientBlock;
 use super::{RemoteHandle, accounts};
 use crate::admission;
 use crate::pool::{AccountState, Ledger, PendingTx, Reading};
-use crate::tx::{self, Refusal};
+use crate::tx::Refusal;
 
 /// Maximum number of accounts that are cached for one block.
 const MAX_CACHED_ACCOUNTS: usize = 16_384;
@@ -79,10 +79,8 @@ impl Ledger for ClientLedger {
     }
 
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
-        match (&*self.shared.chain.borrow(), &tx.decoded) {
-            (Some(chain), Some(sent)) => tx::check(chain, head, sent),
-            (None, _) | (_, None) => Ok(()),
-        }
+        let rules = self.shared.senders.rules();
+        self.shared.chain.borrow().as_ref().map_or(Ok(()), |chain| admission::check(rules, chain, head, tx))
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {

@@ -26,7 +26,7 @@ const PROPOSER: B256 = B256::repeat_byte(0xaa);
 pub(super) struct Node {
     pub(super) client: EvReth,
     pub(super) engine: Remote,
-    url: String,
+    pub(super) url: String,
     disk: Disk,
 }
 
@@ -57,7 +57,7 @@ impl Node {
         Self { client, engine, url, disk }
     }
 
-    async fn execute(&mut self, number: u64, txs: &[Raw]) -> Result<Executed, EngineError> {
+    pub(super) async fn execute(&mut self, number: u64, txs: &[Raw]) -> Result<Executed, EngineError> {
         self.engine.execute_block(block(number, txs)).await
     }
 

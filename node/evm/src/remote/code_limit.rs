@@ -1,0 +1,43 @@
+//! Finds out how much init code an ev-reth chain accepts.
+//!
+//! The limit is twice `config.evolve.contractSizeLimit`, from an activation height on. No method reports it, but
+//! `eth_call` enforces it.
+
+use alloy_primitives::Bytes;
+use revm::primitives::eip3860::MAX_INITCODE_SIZE;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::client::{CallError, Client};
+
+/// Returns the lowest of these init code sizes that exceeds the chain's limit, if any. Sizes within Ethereum's
+/// limit cost no request.
+pub(super) async fn first_excess(
+    eth: &Client,
+    sizes: impl Iterator<Item = usize>,
+) -> Result<Option<usize>, CallError> {
+    let mut sizes: Vec<usize> = sizes.filter(|size| *size > MAX_INITCODE_SIZE).collect();
+    sizes.sort_unstable();
+    sizes.dedup();
+    let (mut low, mut high) = (0, sizes.len());
+    while low < high {
+        let middle = usize::midpoint(low, high);
+        match allows(eth, sizes[middle]).await? {
+            true => low = middle + 1,
+            false => high = middle,
+        }
+    }
+    Ok(sizes.get(low).copied())
+}
+
+/// Returns whether the client accepts init code of this size. In doubt it does, because ev-reth omits a
+/// deployment that cannot run.
+pub(super) async fn allows(eth: &Client, size: usize) -> Result<bool, CallError> {
+    // The code consists of `STOP`, so the call executes nothing.
+    let creation = json!({ "data": Bytes::from(vec![0; size]) });
+    match eth.call::<IgnoredAny>("eth_call", (creation, "latest")).await {
+        Ok(_) => Ok(true),
+        Err(CallError::Rpc { message, .. }) => Ok(!message.contains("max initcode size exceeded")),
+        Err(error) => Err(error),
+    }
+}
