@@ -7,6 +7,8 @@
 #[cfg(feature = "evm")]
 pub mod engine_api;
 #[cfg(feature = "evm")]
+mod eth_server;
+#[cfg(feature = "evm")]
 pub mod evm;
 pub mod grpc;
 #[cfg(feature = "evm")]

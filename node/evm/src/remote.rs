@@ -14,7 +14,7 @@ mod code_limit;
 pub mod driver;
 mod evolve;
 pub mod execution;
-pub mod feed;
+pub(crate) mod feed;
 mod filtering;
 pub mod gateway;
 pub mod hint;
@@ -25,7 +25,6 @@ mod proposer;
 pub mod record;
 pub mod rules;
 pub mod search;
-pub mod server;
 #[cfg(test)]
 mod tests;
 pub mod token;

@@ -1,13 +1,19 @@
-//! A geth-compatible Ethereum JSON-RPC API. It exposes no administrative methods.
+//! A geth-compatible Ethereum JSON-RPC server. It exposes no administrative methods.
 //!
-//! Cheap requests are answered from memory. Requests that read the store or run the EVM use a bounded number
-//! of blocking threads. A member adds submitted transactions to its own queue. A full node forwards them to a
-//! member.
+//! ```text
+//! server (HTTP), socket -> message -> respond -> methods -> Api      the embedded EVM
+//!                                                        -> Gateway  an external Ethereum client
+//! ```
+//!
+//! Each method has a cost class. `capacity` gives each class its own slots, and bounds what one client can take.
+//! A member adds submitted transactions to its own queue. A full node forwards them to a member.
 
 mod accounts;
-mod blocks;
+pub(crate) mod blocks;
 mod calls;
 mod capabilities;
+pub(crate) mod capacity;
+pub mod clients;
 mod cursor;
 pub mod error;
 mod estimate;
@@ -19,11 +25,16 @@ mod hardhat;
 pub mod history;
 mod hosts;
 mod indexed;
-mod logs;
+mod lanes;
+pub(crate) mod logs;
+mod memory;
+mod message;
 mod methods;
-mod params;
+mod namespaces;
+pub(crate) mod params;
 pub mod pending;
 mod precompiles;
+mod queued;
 mod raw;
 mod reasons;
 mod request;
@@ -36,24 +47,24 @@ mod socket;
 mod submit;
 mod subscriptions;
 mod syncing;
+pub(crate) mod table;
 mod traces;
 mod txpool;
 mod unsigned;
 mod watch;
+mod wire;
 
 use std::sync::Arc;
 
-use alloy_eips::BlockId;
-use alloy_primitives::Address;
 use baton_storage::{Backend, Reader};
 use serde::Serialize;
-use serde_json::{Value, json};
-use tokio::sync::Semaphore;
+use serde_json::Value;
 
+use self::capacity::{Capacity, Cost, Slots};
+use self::clients::ClientLimits;
 use self::error::RpcError;
 use self::forward::Forward;
-use self::methods::Number;
-use self::params::Params;
+pub use self::server::Server;
 use crate::execution::EvmHandle;
 
 /// Limits and access rules of the JSON-RPC server.
@@ -65,14 +76,14 @@ pub struct Config {
     pub log_blocks: u64,
     /// Maximum number of logs in a response, unless they all belong to one block.
     pub logs: usize,
-    /// Maximum number of requests that read the store or run the EVM concurrently. Further requests wait.
-    pub at_a_time: usize,
     /// Maximum size of a request or batch.
     pub request_bytes: usize,
     /// Maximum number of requests in a batch.
     pub batch: usize,
-    /// Maximum size of a batch response.
+    /// Size of a batch response beyond which the remaining requests are refused.
     pub answer_bytes: usize,
+    /// Maximum size of one result. The embedded EVM raises it if a block within the gas limit could need more.
+    pub result_bytes: usize,
     /// Maximum number of open WebSocket connections.
     pub sockets: usize,
     /// Allowed CORS origins. `*` allows all.
@@ -81,6 +92,28 @@ pub struct Config {
     pub hosts: Vec<String>,
     /// Settings for queries of blocks, receipts and logs.
     pub history: history::Config,
+    /// The namespaces that are served. `*` selects all.
+    pub namespaces: Vec<String>,
+    /// Limits per client address.
+    pub clients: ClientLimits,
+}
+
+impl Config {
+    /// The namespaces that can be served. The last four exist only in external Ethereum clients.
+    pub const NAMESPACES: &[&str] = &[
+        "baton",
+        "debug",
+        "eth",
+        "hardhat",
+        "net",
+        "rpc",
+        "txpool",
+        "web3",
+        "evolve",
+        "ots",
+        "trace",
+        "txpoolExt",
+    ];
 }
 
 impl Default for Config {
@@ -89,14 +122,16 @@ impl Default for Config {
             call_gas: 50_000_000,
             log_blocks: 1_000_000,
             logs: 20_000,
-            at_a_time: 4,
             request_bytes: 5 << 20,
             batch: 1_000,
             answer_bytes: 25_000_000,
+            result_bytes: 96 << 20,
             sockets: 1_000,
             origins: vec!["*".to_owned()],
             hosts: vec!["*".to_owned()],
             history: history::Config::default(),
+            namespaces: vec!["*".to_owned()],
+            clients: ClientLimits::default(),
         }
     }
 }
@@ -110,19 +145,7 @@ pub enum Submission {
     Forward(Forward),
 }
 
-/// The resource that a request needs, which determines how it is dispatched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Needs {
-    /// None: the result is in memory.
-    Nothing,
-    /// A blocking thread, to read the store or run the EVM.
-    BlockingThread,
-    /// An asynchronous wait. The request waits for the sequencer's reply, a member's reply, or a future
-    /// block.
-    AsyncReply,
-}
-
-/// The JSON-RPC request handler. Clones share their state.
+/// The server's back end for the embedded EVM. Clones share their state.
 #[derive(Clone)]
 pub struct Api {
     config: Arc<Config>,
@@ -134,8 +157,7 @@ pub struct Api {
     block_cache: Arc<indexed::BlockCache>,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     opened_states: history::OpenedStates,
-    blocking_permits: Arc<Semaphore>,
-    sockets: Arc<Semaphore>,
+    capacity: Capacity,
 }
 
 impl std::fmt::Debug for Api {
@@ -149,7 +171,7 @@ fn to_json(value: impl Serialize) -> Result<Value, RpcError> {
 }
 
 impl Api {
-    /// Creates a handler that reads from the given store and passes transactions to `submission`.
+    /// Creates a back end that reads from the given store and passes transactions to `submission`.
     #[must_use]
     pub fn new(
         config: Config,
@@ -158,9 +180,9 @@ impl Api {
         reader: Reader,
         submission: Submission,
     ) -> Self {
-        let blocking_permits = Arc::new(Semaphore::new(config.at_a_time));
-        let sockets = Arc::new(Semaphore::new(config.sockets));
-        let (config, submission, filters) = (config.into(), submission.into(), Arc::default());
+        let config = Arc::new(config);
+        let capacity = Capacity::new(Arc::clone(&config), Slots::EMBEDDED);
+        let (submission, filters) = (submission.into(), Arc::default());
         Self {
             config,
             shared,
@@ -171,88 +193,36 @@ impl Api {
             block_cache: Arc::default(),
             horizon: Default::default(),
             opened_states: Default::default(),
-            blocking_permits,
-            sockets,
+            capacity,
         }
     }
 
-    /// Runs a closure on a blocking thread. At most `Config::at_a_time` closures run concurrently.
+    /// Runs blocking work in a slot of its cost class.
+    async fn run<T: Send + 'static>(
+        &self,
+        cost: Cost,
+        work: impl FnOnce(&Self) -> Result<T, RpcError> + Send + 'static,
+    ) -> Result<T, RpcError> {
+        let this = self.clone();
+        self.capacity.run(cost, move || this.consistently(work)).await
+    }
+
+    /// Runs blocking work that serves a subscription.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        let permit =
-            Arc::clone(&self.blocking_permits).acquire_owned().await.expect("the semaphore is never closed");
-        #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
-        let done = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            work()
-        });
-        done.await.unwrap_or_else(|error| Err(RpcError::new(-32603, error.to_string())))
+        self.capacity.run(Cost::Notify, work).await
     }
 
-    /// Determines how a request is dispatched.
-    fn needs(&self, method: &str, params: &Value) -> Needs {
-        let forwards = matches!(&*self.submission, Submission::Forward(members) if !members.is_empty());
-        let is_pending = || {
-            let id = params.get(1).cloned().and_then(|id| serde_json::from_value::<BlockId>(id).ok());
-            id.is_some_and(|id| id.is_pending())
-        };
-        match method {
-            "eth_sendRawTransaction" | "eth_sendRawTransactionSync" => Needs::AsyncReply,
-            "eth_fillTransaction" | "baton_getTransactionStatus" if forwards => Needs::AsyncReply,
-            "eth_getTransactionCount" if forwards && is_pending() => Needs::AsyncReply,
-            "eth_chainId" | "eth_blockNumber" | "net_version" | "web3_clientVersion" | "eth_accounts"
-            | "eth_syncing" | "eth_coinbase" | "net_listening" | "rpc_modules" => Needs::Nothing,
-            _ => Needs::BlockingThread,
-        }
-    }
-
-    /// Handles one request.
+    /// Handles one request of the node itself, to which namespaces and rate limits do not apply.
     ///
     /// # Errors
     ///
     /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
     pub async fn answer(&self, method: &str, params: Value) -> Result<Value, RpcError> {
-        match self.needs(method, &params) {
-            Needs::Nothing => self.read(method, Params::new(params)?),
-            Needs::AsyncReply => self.wait_for(method, params).await,
-            Needs::BlockingThread => {
-                let (this, method, params) = (self.clone(), method.to_owned(), Params::new(params)?);
-                self.blocking(move || this.read(&method, params)).await
-            }
-        }
-    }
-
-    /// Handles a request that waits for the sequencer, a member or a future block.
-    async fn wait_for(&self, method: &str, list: Value) -> Result<Value, RpcError> {
-        let mut params = Params::new(list.clone())?;
-        match (method, &*self.submission) {
-            ("eth_sendRawTransaction", _) => to_json(self.send(params.only()?).await?),
-            ("eth_sendRawTransactionSync", _) => {
-                let (raw, timeout) = (params.next()?, params.optional::<Number>()?);
-                to_json(self.send_and_wait(raw, timeout.map(|timeout| timeout.0)).await?)
-            }
-            // A full node has no queue, so it requests the pending nonce from a member.
-            ("eth_getTransactionCount", Submission::Forward(members)) => {
-                members.send_request(method, list).await?.result
-            }
-            ("baton_getTransactionStatus", Submission::Forward(members)) => {
-                members.send_request(method, list).await?.result
-            }
-            (_, Submission::Forward(members)) => {
-                let mut request: serde_json::Map<String, Value> = params.next()?;
-                if request.get("nonce").is_none_or(Value::is_null) {
-                    let from = request.get("from").cloned().unwrap_or_else(|| json!(Address::ZERO));
-                    let next =
-                        members.send_request("eth_getTransactionCount", json!([from, "pending"])).await?;
-                    request.insert("nonce".to_owned(), next.result?);
-                }
-                let (this, params) = (self.clone(), Params::new(json!([request]))?);
-                self.blocking(move || this.read("eth_fillTransaction", params)).await
-            }
-            (_, Submission::Queue) => Err(RpcError::no_method(method)),
-        }
+        let result = Server::Embedded(self.clone()).call(method, Some(&table::to_raw(&params)?)).await?;
+        serde_json::from_str(result.get()).map_err(|error| RpcError::internal(&error))
     }
 }
 

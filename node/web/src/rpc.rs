@@ -13,6 +13,7 @@ mod index;
 mod page;
 pub mod serve;
 mod service;
+mod slots;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -8,10 +8,11 @@ use alloy_primitives::{Address, B256};
 use baton_actors::signer::files::read_public;
 use baton_actors::world::Clock;
 use baton_evm::remote::client::Client;
-use baton_evm::remote::gateway::{Gateway, Limits};
+use baton_evm::remote::gateway::Gateway;
 use baton_evm::remote::ledger::ClientLedger;
 use baton_evm::remote::token::Secret;
 use baton_evm::remote::{self, Dialect, Remote, RemoteHandle};
+use baton_evm::rpc::{self, Server};
 use baton_evm::tx::Senders;
 use baton_messages::types::Tx;
 
@@ -123,15 +124,14 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
     Ok(Some(address).filter(|address| !address.is_empty()))
 }
 
-/// Builds the JSON-RPC gateway for wallets.
-fn serve(config: &remote::Config, settings: &Settings, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
-    let limits = Limits { origins: settings.value(table::ETH_ORIGINS), ..Limits::default() };
-    let client = Client::new(&config.eth_url, None, limits.within);
+/// Builds the JSON-RPC server for wallets.
+fn serve(config: &remote::Config, rpc: rpc::Config, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
+    let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
     Box::new(move |_| {
         let client = client.expect("the engine has made such a client");
-        let gateway = Gateway::new(limits, client, shared);
+        let gateway = Gateway::new(rpc, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
-        gateway.router()
+        Server::External(gateway).router()
     })
 }
 
@@ -163,8 +163,8 @@ impl App for EngineApi {
         let shared = RemoteHandle { senders, pool: pool::configured(settings), ..Default::default() };
         let client = Client::new(&config.eth_url, None, LEDGER_WITHIN).map_err(ExitError::retry_later)?;
         let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));
-        let server =
-            server.map(|address| (address, serve(&config, settings, shared.clone(), queued.clone())));
+        let rpc = super::eth_server::config(settings)?;
+        let server = server.map(|address| (address, serve(&config, rpc, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let engine = engine.with_proposer(genesis.proposer_address.clone());
         let opened = pool::add(Opened::engine(engine), pool, ledger);

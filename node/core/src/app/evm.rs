@@ -64,8 +64,6 @@ impl App for EvmApp {
         let rpc = rpc::Config {
             call_gas: settings.value(table::ETH_CALL_GAS),
             log_blocks: settings.value(table::ETH_LOG_BLOCKS),
-            origins: settings.value(table::ETH_ORIGINS),
-            hosts: settings.value(table::ETH_HOSTS),
             history: rpc::history::Config {
                 filters_per_client: settings
                     .value(table::ETH_CLIENT_FILTERS)
@@ -76,7 +74,7 @@ impl App for EvmApp {
                 keep_states: config.keep_states,
                 ..rpc::history::Config::default()
             },
-            ..rpc::Config::default()
+            ..super::eth_server::config(settings)?
         };
         let members = settings.value(table::ETH_FORWARD).into_iter().map(|url| {
             let member: Box<dyn Member> = Box::new(member::Upstream::new(&url)?);
@@ -112,7 +110,7 @@ impl App for EvmApp {
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));
                 tokio::spawn(api.track_sync(intake.status.clone()));
-                api.router()
+                rpc::Server::Embedded(api).router()
             })
         };
         let server = server.map(|address| (address, serve(Arc::clone(store))));

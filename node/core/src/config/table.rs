@@ -170,6 +170,12 @@ settings! {
     ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
+    ETH_NAMESPACES = own("eth.namespaces", List, "*").doc("Namespaces served at `eth.address`, such as `eth,net,web3`; `*`: all.");
+    ETH_CLIENT_RATE = own("eth.client_rate", Count, "0").doc("Requests per second from one client address, with bursts of ten seconds' worth; 0: no limit. Each request of a batch counts, and a search or a call counts as 5.");
+    ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "0").doc("Requests or batches in progress from one client address; 0: no limit.");
+    ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate` and `eth.client_concurrency` do not apply. List the full nodes that forward to this node.");
+    ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted. Without it, all users of a proxy count as one client.");
+    ETH_PROXY_HEADER = own("eth.proxy_header", Text, "X-Forwarded-For").rule(Rule::NotEmpty).doc("Header in which `eth.proxies` report the client's address.");
     ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("URLs of members' `eth.address`, tried in turn. A full node forwards signed transactions and requests for `pending` nonces there; empty: it refuses them. Members ignore this setting.");
     ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept.");
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");

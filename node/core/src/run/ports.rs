@@ -22,14 +22,18 @@ use crate::rpc::{self, Limits};
 /// Timeout for all servers to finish during shutdown.
 const END_WITHIN: Duration = Duration::from_secs(2);
 
+/// Maximum total size of the unread responses of the app's server. The logs of one Ethereum block can take tens
+/// of megabytes.
+const APP_ANSWER_BYTES: usize = 256 << 20;
+
 /// The bound ports of a node, before any request is served.
 #[derive(Debug)]
 pub(super) struct Ports {
     kv: Option<(Listener, Handle)>,
     rpc: Listener,
     metrics: Option<(Listener, Limits)>,
-    /// The listener of the app's own server.
-    app: Option<Listener>,
+    /// The listener of the app's own server, and the runtime that serves it.
+    app: Option<(Listener, Handle)>,
 }
 
 impl Ports {
@@ -53,13 +57,7 @@ impl Ports {
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
         let later = |error: BindError| ExitError::retry_later(error);
         let kv = match &config.kv.listen {
-            Some(address) => {
-                let (threads, address) = (intake_threads().map_err(ExitError::retry_later)?, address.clone());
-                // Bind on the runtime that handles posted transactions, because a socket belongs to the
-                // runtime that created it.
-                let bound = threads.spawn(async move { Listener::bind(&address, limits, kv).await });
-                Some((bound.await.map_err(ExitError::other)?.map_err(later)?, threads))
-            }
+            Some(address) => Some(bind_on_own_threads("intake", address, limits, kv).await?),
             None => None,
         };
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections()).await.map_err(later)?;
@@ -75,7 +73,10 @@ impl Ports {
         let counted = rpc::serve::Metrics::default();
         counted.register(registry.registry().sub_registry_with_prefix("app_http"));
         let app = match app.and_then(|app| app.server.as_ref()) {
-            Some((address, _)) => Some(Listener::bind(address, limits, counted).await.map_err(later)?),
+            Some((address, _)) => {
+                let limits = Limits { answers: APP_ANSWER_BYTES, ..limits };
+                Some(bind_on_own_threads("app-server", address, limits, counted).await?)
+            }
             None => None,
         };
         Ok(Self { kv, rpc, metrics, app })
@@ -112,10 +113,11 @@ impl Ports {
             let _on_its_threads = threads.enter();
             servers.add(|closed| listener.with_half_close().serve(kv.router().merge(routes), closed));
         }
-        if let (Some(listener), Some((_, serve))) = (self.app, own) {
+        if let (Some((listener, threads)), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");
             let router = serve(intake);
-            servers.add(|closed| listener.serve(router, closed));
+            let _on_its_threads = threads.enter();
+            servers.add(|closed| listener.with_fair_shares().serve(router, closed));
         }
         if let Some((listener, limits)) = self.metrics {
             let server = rpc::Server::for_metrics(listener, scraped, limits);
@@ -124,14 +126,24 @@ impl Ports {
     }
 }
 
-/// Starts the runtime that handles posted transactions. It has one thread for every two cores. It is separate
-/// from Raft's runtime, so that a flood of posts cannot delay heartbeats.
-fn intake_threads() -> std::io::Result<Handle> {
+/// Starts a runtime for a port that users reach, and binds the port on it.
+///
+/// The runtime has one thread for every two cores. It is separate from Raft's runtime, so that a flood of
+/// requests cannot delay heartbeats.
+async fn bind_on_own_threads(
+    name: &str,
+    address: &str,
+    limits: Limits,
+    metrics: rpc::serve::Metrics,
+) -> Result<(Listener, Handle), ExitError> {
     let count = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 4));
-    let runtime =
-        Builder::new_multi_thread().worker_threads(count).thread_name("intake").enable_all().build()?;
+    let runtime = Builder::new_multi_thread().worker_threads(count).thread_name(name).enable_all().build();
     // Like the actors' threads, these threads run until the process exits.
-    Ok(std::mem::ManuallyDrop::new(runtime).handle().clone())
+    let threads = std::mem::ManuallyDrop::new(runtime.map_err(ExitError::retry_later)?).handle().clone();
+    // A socket belongs to the runtime that created it.
+    let address = address.to_owned();
+    let bound = threads.spawn(async move { Listener::bind(&address, limits, metrics).await });
+    Ok((bound.await.map_err(ExitError::other)?.map_err(ExitError::retry_later)?, threads))
 }
 
 /// The server tasks, which run until the node stops.

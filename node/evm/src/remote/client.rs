@@ -15,7 +15,7 @@ use super::token::Secret;
 /// A wall clock that returns Unix time in seconds.
 pub type Seconds = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// Default response size limit. It is several times the size of the largest block when that block is
+/// Response size limit. It is several times the size of the largest block when that block is
 /// hex-encoded.
 const MAX_RESPONSE_BYTES: usize = 512 << 20;
 
@@ -107,8 +107,6 @@ pub struct Client {
     url: String,
     /// JWT secret and clock. Set only for the Engine API.
     secret: Option<(Secret, Seconds)>,
-    /// Response size limit.
-    max_response_bytes: usize,
 }
 
 impl fmt::Debug for Client {
@@ -163,19 +161,7 @@ impl Client {
             .connect_timeout(within.min(Duration::from_secs(3)))
             .timeout(within)
             .build();
-        Ok(Self {
-            http: http.map_err(|error| error.to_string())?,
-            url: url.to_owned(),
-            secret,
-            max_response_bytes: MAX_RESPONSE_BYTES,
-        })
-    }
-
-    /// Sets the response size limit.
-    #[must_use]
-    pub const fn with_longest(mut self, bytes: usize) -> Self {
-        self.max_response_bytes = bytes;
-        self
+        Ok(Self { http: http.map_err(|error| error.to_string())?, url: url.to_owned(), secret })
     }
 
     /// Returns the URL without credentials, for logs and errors.
@@ -194,9 +180,23 @@ impl Client {
         method: &str,
         params: impl Serialize,
     ) -> Result<T, CallError> {
+        self.call_within(method, params, |_| true).await
+    }
+
+    /// Like `call`, but passes the size of the response to `has_room` while the response arrives.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `call` would, or if `has_room` returns `false`.
+    pub async fn call_within<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: impl Serialize,
+        has_room: impl FnMut(usize) -> bool,
+    ) -> Result<T, CallError> {
         let request = Request { jsonrpc: "2.0", id: 1, method, params };
         let request = serde_json::to_vec(&request).map_err(|error| self.unreadable(method, &error))?;
-        let answer = self.exchange(method, request).await?;
+        let answer = self.exchange_within(method, request, has_room).await?;
         let answer: Answer<T> =
             serde_json::from_slice(&answer).map_err(|error| self.unreadable(method, &error))?;
         self.result(method, answer)
@@ -259,6 +259,15 @@ impl Client {
     ///
     /// Returns an error if there is no response, the response is too large, or it has an HTTP error status.
     pub async fn exchange(&self, method: &str, body: impl Into<reqwest::Body>) -> Result<Vec<u8>, CallError> {
+        self.exchange_within(method, body, |_| true).await
+    }
+
+    async fn exchange_within(
+        &self,
+        method: &str,
+        body: impl Into<reqwest::Body>,
+        mut has_room: impl FnMut(usize) -> bool,
+    ) -> Result<Vec<u8>, CallError> {
         let lost = |error: reqwest::Error| {
             let error = error.without_url();
             let mut reason = error.to_string();
@@ -277,11 +286,13 @@ impl Client {
         let status = response.status();
         let mut answer = Vec::new();
         while let Some(more) = response.chunk().await.map_err(lost)? {
-            if answer.len() + more.len() > self.max_response_bytes {
-                return Err(self.unreadable(
-                    method,
-                    &format!("the reply is longer than {} bytes", self.max_response_bytes),
-                ));
+            if !has_room(answer.len() + more.len()) {
+                return Err(self.unreadable(method, &"there is no room for the reply"));
+            }
+            if answer.len() + more.len() > MAX_RESPONSE_BYTES {
+                return Err(
+                    self.unreadable(method, &format!("the reply is longer than {MAX_RESPONSE_BYTES} bytes"))
+                );
             }
             answer.extend_from_slice(&more);
         }

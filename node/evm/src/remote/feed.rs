@@ -1,137 +1,150 @@
-//! WebSocket subscriptions to new blocks, logs and pending transactions. They are part of the `Gateway`, the
-//! JSON-RPC API of a node that uses an external Ethereum client.
+//! Subscriptions to new blocks, logs and pending transactions, for a node with an external Ethereum client.
+//!
+//! A feed reports every event or ends with an error. It never skips an event or ends silently.
 
-use alloy_primitives::{B128, U64, hex};
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::U64;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, watch};
+use tokio::time::Instant;
 use tracing::debug;
 
-use super::gateway::{Answer, Gateway, to_raw_json};
-use super::server::Subscriptions;
+use super::gateway::Gateway;
+use crate::rpc::blocks;
+use crate::rpc::capacity::Cost;
 use crate::rpc::error::RpcError;
-
-/// Maximum number of subscriptions per connection.
-const MAX_SUBSCRIPTIONS: usize = 100;
+use crate::rpc::logs::LogQuery;
+use crate::rpc::params::{Params, parse_argument};
+use crate::rpc::table::to_raw;
+use crate::tx::Sent;
 
 /// Block fields that are not part of the header.
 const NON_HEADER_FIELDS: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
 
-/// Starts a subscription and returns its id.
-pub(super) fn subscribe(
-    gateway: &Gateway,
-    params: Option<&RawValue>,
-    notify: &mpsc::Sender<Vec<u8>>,
-    subscriptions: &mut Subscriptions,
-) -> Answer {
-    subscriptions.retain(|_, task| !task.is_finished());
-    if subscriptions.len() >= MAX_SUBSCRIPTIONS {
-        return Err(RpcError::limit("too many subscriptions"));
-    }
-    let params: Vec<Value> = serde_json::from_str(params.map_or("[]", RawValue::get))
-        .map_err(|_| RpcError::params("the parameters must be a list"))?;
-    let kind = params.first().and_then(Value::as_str).unwrap_or_default();
-    let id = hex::encode_prefixed(B128::from(*uuid::Uuid::new_v4().as_bytes()));
-    let feed = Feed { gateway: gateway.clone(), id: id.clone(), notify: notify.clone() };
-    let task = match (kind, params.get(1)) {
-        ("newHeads", _) => tokio::spawn(feed.blocks(None)),
-        ("logs", None | Some(Value::Null)) => tokio::spawn(feed.blocks(Some(Map::new()))),
-        ("logs", Some(Value::Object(filter))) => tokio::spawn(feed.blocks(Some(filter.clone()))),
-        ("logs", Some(_)) => return Err(RpcError::params("the filter must be an object")),
-        ("newPendingTransactions", full) => {
-            let full = full.and_then(Value::as_bool).unwrap_or(false);
-            tokio::spawn(feed.pending(full))
-        }
-        ("syncing", _) => tokio::spawn(async {}),
-        (other, _) => {
-            let other: String = other.chars().take(100).collect();
-            return Err(RpcError::new(-32601, format!("no \"{other}\" subscription in eth namespace")));
-        }
-    };
-    subscriptions.insert(id.clone(), task.abort_handle());
-    to_raw_json(&id)
+/// Pause between attempts to read a block, and the time after which the feed gives up. A restart of the
+/// Ethereum client should not end all subscriptions.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The source of one subscription's results.
+#[derive(Debug)]
+pub(crate) enum Feed {
+    Blocks(Box<Blocks>),
+    /// Each new pending transaction, in full or as a hash.
+    Pending {
+        txs: broadcast::Receiver<Arc<Sent>>,
+        full: bool,
+    },
+    /// Changes of the sync status, of which there are none.
+    Syncing,
 }
 
-/// The sender of one subscription's notifications.
-struct Feed {
+/// A feed of the header of each new block, or of its matching logs.
+#[derive(Debug)]
+pub(crate) struct Blocks {
     gateway: Gateway,
-    id: String,
-    notify: mpsc::Sender<Vec<u8>>,
+    heads: watch::Receiver<u64>,
+    /// The number of the last reported block.
+    reported: u64,
+    filter: Option<LogFilter>,
+}
+
+/// The criteria of a log subscription, as the subscriber sent them.
+#[derive(Debug, Default, serde::Deserialize)]
+struct LogFilter {
+    address: Option<Box<RawValue>>,
+    topics: Option<Box<RawValue>>,
+}
+
+impl Gateway {
+    /// Starts a subscription with the parameters of `eth_subscribe`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the parameters are invalid.
+    pub(crate) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
+        let filter = match params.next::<String>()?.as_str() {
+            "newHeads" => None,
+            "logs" => Some(match params.optional::<Box<RawValue>>()? {
+                Some(filter) => {
+                    parse_argument::<LogQuery>(1, &filter).and_then(|_| parse_argument(1, &filter))?
+                }
+                None => LogFilter::default(),
+            }),
+            "newPendingTransactions" => {
+                let full = params.optional()?.unwrap_or(false);
+                return Ok(Feed::Pending { txs: self.shared.pool.subscribe(), full });
+            }
+            "syncing" => return Ok(Feed::Syncing),
+            other => return Err(RpcError::no_subscription(other)),
+        };
+        let heads = self.shared.head.subscribe();
+        let reported = *heads.borrow();
+        Ok(Feed::Blocks(Box::new(Blocks { gateway: self.clone(), heads, reported, filter })))
+    }
 }
 
 impl Feed {
-    /// Queues a notification. Returns `false` if the connection is closed or the subscriber reads too slowly.
-    fn send(&self, result: &Value) -> bool {
-        let params = json!({ "subscription": self.id, "result": result });
-        let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
-        self.notify.try_send(message.to_string().into_bytes()).is_ok()
-    }
-
-    /// Sends the header of each new block. With a filter, sends the block's matching logs instead.
-    async fn blocks(self, filter: Option<Map<String, Value>>) {
-        let mut heads = self.gateway.shared.head.subscribe();
-        let mut seen = *heads.borrow_and_update();
-        while heads.changed().await.is_ok() {
-            let head = *heads.borrow_and_update();
-            // A rollback lowers the head. Lower `seen` too, so that the re-executed blocks are reported
-            // again.
-            seen = seen.min(head);
-            while seen < head {
-                let found = match &filter {
-                    Some(filter) => self.logs(filter, seen + 1).await,
-                    None => self.header(seen + 1).await,
-                };
-                match found {
-                    Ok(found) if found.iter().all(|result| self.send(result)) => seen += 1,
-                    Ok(_) => return,
-                    Err(error) => {
-                        debug!(%error, "cannot serve a subscription: trying again at the next block");
-                        break;
-                    }
-                }
-            }
-        }
-    }
-
-    async fn header(&self, number: u64) -> Result<Vec<Value>, RpcError> {
-        let block = self.gateway.call_client("eth_getBlockByNumber", (U64::from(number), false)).await?;
-        let mut block: Map<String, Value> = read(&block)?;
-        NON_HEADER_FIELDS.iter().for_each(|field| drop(block.remove(*field)));
-        Ok(vec![block.into()])
-    }
-
-    async fn logs(&self, filter: &Map<String, Value>, number: u64) -> Result<Vec<Value>, RpcError> {
-        let mut filter = filter.clone();
-        filter.remove("blockHash");
-        filter.insert("fromBlock".to_owned(), json!(U64::from(number)));
-        filter.insert("toBlock".to_owned(), json!(U64::from(number)));
-        read(&self.gateway.call_client("eth_getLogs", [filter]).await?)
-    }
-
-    async fn pending(self, full: bool) {
-        let mut feed = self.gateway.shared.pool.subscribe();
-        loop {
-            let hash = match feed.recv().await {
-                Ok(tx) => *tx.tx_hash(),
-                Err(RecvError::Lagged(_)) => continue,
-                Err(RecvError::Closed) => return,
-            };
-            let result = match full {
-                true => self
-                    .gateway
-                    .call_client("eth_getTransactionByHash", [hash])
-                    .await
-                    .and_then(|tx| read(&tx)),
-                false => Ok(json!(hash)),
-            };
-            if !result.is_ok_and(|result| self.send(&result)) {
-                return;
-            }
+    /// Waits for the next results.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an event cannot be reported. The subscription must then end.
+    pub(crate) async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
+        match self {
+            Self::Blocks(blocks) => blocks.next().await,
+            Self::Pending { txs, full } => match txs.recv().await {
+                Ok(tx) if *full => Ok(vec![to_raw(&blocks::pending((*tx).clone()))?]),
+                Ok(tx) => Ok(vec![to_raw(tx.tx_hash())?]),
+                Err(RecvError::Lagged(missed)) => Err(RpcError::limit(format!(
+                    "the subscriber reads too slowly and missed {missed} transactions"
+                ))),
+                Err(RecvError::Closed) => Err(RpcError::stopping()),
+            },
+            Self::Syncing => std::future::pending().await,
         }
     }
 }
 
-fn read<T: serde::de::DeserializeOwned>(answer: &RawValue) -> Result<T, RpcError> {
-    serde_json::from_str(answer.get()).map_err(|error| RpcError::new(-32603, error.to_string()))
+impl Blocks {
+    async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
+        let mut failing_since = None;
+        loop {
+            let has_news = |head: &u64| {
+                // A rollback lowers the head. The re-executed blocks are then reported again.
+                self.reported = self.reported.min(*head);
+                self.reported < *head
+            };
+            self.heads.wait_for(has_news).await.map(drop).map_err(|_| RpcError::stopping())?;
+            match self.read(self.reported + 1).await {
+                Ok(results) => {
+                    self.reported += 1;
+                    return Ok(results);
+                }
+                Err(error) if failing_since.get_or_insert_with(Instant::now).elapsed() >= RETRY_TIMEOUT => {
+                    return Err(error);
+                }
+                Err(error) => debug!(%error, "cannot read a block for a subscription: trying again"),
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn read(&self, number: u64) -> Result<Vec<Box<RawValue>>, RpcError> {
+        let block: Option<Map<String, Value>> =
+            self.gateway.read(Cost::Notify, "eth_getBlockByNumber", (U64::from(number), false)).await?;
+        let mut block =
+            block.ok_or_else(|| RpcError::unavailable(format!("the engine lacks block {number}")))?;
+        let Some(LogFilter { address, topics }) = &self.filter else {
+            block.retain(|field, _| !NON_HEADER_FIELDS.contains(&field.as_str()));
+            return Ok(vec![to_raw(&block)?]);
+        };
+        // Query by hash, because some clients answer a range beyond their head with an empty list.
+        let filter = json!({ "blockHash": block.get("hash"), "address": address, "topics": topics });
+        self.gateway.read(Cost::Notify, "eth_getLogs", [filter]).await
+    }
 }

@@ -9,7 +9,6 @@ use alloy_serde::JsonStorageKey;
 
 use super::Api;
 use super::error::RpcError;
-use super::params::Params;
 use crate::state;
 use crate::tables::Account;
 
@@ -17,12 +16,6 @@ use crate::tables::Account;
 const MAX_SLOTS: usize = 1024;
 
 impl Api {
-    /// Parses an address and an optional block from `params`, and returns the account at that block.
-    pub(super) fn account(&self, params: &mut Params) -> Result<Account, RpcError> {
-        let (address, id) = (params.next()?, params.optional()?);
-        self.account_after(address, id)
-    }
-
     pub(super) fn account_after(&self, address: Address, id: Option<BlockId>) -> Result<Account, RpcError> {
         let number = self.block_with_state(id)?.header.number;
         Ok(state::account_at(self.backend.as_ref(), address, number)?.unwrap_or(Account::EMPTY))

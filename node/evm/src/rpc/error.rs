@@ -51,6 +51,36 @@ impl RpcError {
         Self::new(-32005, message)
     }
 
+    /// Creates the error for a fault in the node.
+    pub fn internal(cause: &dyn std::fmt::Display) -> Self {
+        Self::new(-32603, cause.to_string())
+    }
+
+    /// Creates the error for a response that exceeds the size limit.
+    #[must_use]
+    pub fn too_large() -> Self {
+        Self::new(-32003, "response too large")
+    }
+
+    /// Creates the error for an exhausted memory budget.
+    #[must_use]
+    pub fn no_memory() -> Self {
+        Self::limit("too many large requests or unread responses are in progress, try again")
+    }
+
+    /// Creates the error for a node that is shutting down.
+    #[must_use]
+    pub fn stopping() -> Self {
+        Self::unavailable("this node is stopping: use another member")
+    }
+
+    /// Creates the error for an unknown kind of subscription.
+    #[must_use]
+    pub fn no_subscription(name: &str) -> Self {
+        let truncated: String = name.chars().take(100).collect();
+        Self::new(-32601, format!("no \"{truncated}\" subscription in eth namespace"))
+    }
+
     /// Creates the error for pruned history (EIP-4444). `first` is the oldest available block.
     #[must_use]
     pub fn pruned(first: u64) -> Self {

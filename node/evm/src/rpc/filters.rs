@@ -80,6 +80,24 @@ impl Filters {
     }
 }
 
+/// The events that a poll has taken from a filter.
+///
+/// If the response has no room for them, they are lost. The filter is then uninstalled, so that the client
+/// notices the gap.
+pub(super) struct Polled {
+    changes: FilterChanges,
+    api: Api,
+    id: U256,
+}
+
+impl serde::Serialize for Polled {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.changes.serialize(serializer).inspect_err(|_| {
+            self.api.uninstall_filter(self.id);
+        })
+    }
+}
+
 impl Api {
     fn install_filter(&self, client: IpAddr, kind: FilterKind) -> Result<U256, RpcError> {
         let mut filters = self.filters.lock();
@@ -126,7 +144,12 @@ impl Api {
         self.filters.lock().remove(&id).is_some()
     }
 
-    /// Handles `eth_getFilterChanges`. A filter whose next events are permanently unavailable fails once, and
+    /// Handles `eth_getFilterChanges`.
+    pub(super) fn poll_filter(&self, id: U256) -> Result<Polled, RpcError> {
+        Ok(Polled { changes: self.filter_changes(id)?, api: self.clone(), id })
+    }
+
+    /// Returns the next events of a filter. A filter whose next events are permanently unavailable fails once, and
     /// is then uninstalled. After any other error, the next poll repeats the read.
     pub(super) fn filter_changes(&self, id: U256) -> Result<FilterChanges, RpcError> {
         // Stay well below the response limit, because the events of a refused response would be lost.

@@ -5,12 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
 use super::error::RpcError;
-
-/// Maximum number of forwarded requests in flight.
-const MAX_IN_FLIGHT: usize = 256;
 
 /// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +39,6 @@ pub struct Forward {
     preferred: AtomicUsize,
     /// Whether the warning "no reply from any member" has already been logged during the current outage.
     all_down: AtomicBool,
-    permits: Semaphore,
 }
 
 impl std::fmt::Debug for Forward {
@@ -91,7 +86,7 @@ impl Forward {
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
         let (preferred, all_down) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Self { members, preferred, all_down, permits: Semaphore::new(MAX_IN_FLIGHT) }
+        Self { members, preferred, all_down }
     }
 
     /// Returns whether no member is configured.
@@ -107,8 +102,7 @@ impl Forward {
     ///
     /// # Errors
     ///
-    /// Returns an error if no member is configured, no member is available, or too many requests are in
-    /// flight.
+    /// Returns an error if no member is configured or available.
     pub(super) async fn send_request(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
         if self.is_empty() {
             return Err(RpcError::server(
@@ -116,9 +110,6 @@ impl Forward {
                  send it to a member",
             ));
         }
-        let Ok(_permit) = self.permits.try_acquire() else {
-            return Err(RpcError::limit("too many requests are being forwarded to members, try again"));
-        };
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
         let request = request.to_string().into_bytes();
         let first = self.preferred.load(Ordering::Relaxed);
@@ -241,14 +232,5 @@ mod tests {
     async fn without_members_the_refusal_names_the_setting() {
         let refused = Forward::new(vec![]).send_request("m", json!([])).await.unwrap_err();
         assert!(refused.message.contains("eth.forward"), "{refused}");
-    }
-
-    #[tokio::test]
-    async fn requests_beyond_the_bound_are_refused() {
-        let (forward, _) = forward(vec![Ok(json!({ "result": 1 }))]);
-        let all = forward.permits.try_acquire_many(u32::try_from(MAX_IN_FLIGHT).unwrap()).unwrap();
-        assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, -32005);
-        drop(all);
-        forward.send_request("m", json!([7])).await.unwrap();
     }
 }

@@ -1,190 +1,231 @@
-//! Dispatches the read-only JSON-RPC methods by name.
+//! The method table: the cost class, signature and implementation of each method, by namespace.
+//!
+//! A `local` method is answered by the embedded EVM, or passed to the external Ethereum client. A `shared`
+//! method is answered by the server with either back end.
+
+use std::collections::BTreeMap;
 
 use alloy_eips::{BlockId, BlockNumberOrTag};
 use alloy_primitives::{Address, B256, Bytes, U64, U256, keccak256};
 use alloy_rpc_types_eth::state::StateOverride;
-use alloy_rpc_types_eth::{BlockOverrides, TransactionRequest};
-use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
+use alloy_rpc_types_eth::{
+    AccessListResult, Block, BlockOverrides, EIP1186AccountProofResponse, FeeHistory, Header, Log,
+    Transaction, TransactionReceipt, TransactionRequest,
+};
+use alloy_rpc_types_trace::geth::{
+    GethDebugTracingCallOptions, GethDebugTracingOptions, GethTrace, TraceResult,
+};
 use alloy_serde::JsonStorageKey;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::value::RawValue;
 
+use super::capabilities::Capabilities;
+use super::capacity::Cost;
 use super::error::RpcError;
-use super::params::Params;
-use super::{Api, blocks, fees, to_json};
+use super::filters::Polled;
+use super::logs::LogQuery;
+use super::params::Number;
+use super::pending::TransactionStatus;
+use super::syncing::SyncStatus;
+use super::table::methods;
+use super::{Api, Server, blocks, fees, simulate};
 use crate::state;
 
+methods! {
+    // eth: the chain and its fees
+    Memory eth_chainId() -> U64 = local(api) { U64::from(api.shared.chain.id()) }
+    Memory eth_blockNumber() -> U64 = local(api) { U64::from(api.head()) }
+    Memory eth_syncing() -> SyncStatus = local(api) { api.syncing() }
+    Memory eth_coinbase() -> Address = local(api) { api.shared.chain.fee_recipient() }
+    Read eth_capabilities() -> Capabilities = local(api) { api.capabilities()? }
+    Read eth_config() -> Value = local(api) { api.fork_config()? }
+    Read eth_gasPrice() -> U256 = local(api) {
+        U256::from(Api::base_fee(&api.block_with_state(None)?.header) + fees::TIP)
+    }
+    Memory eth_maxPriorityFeePerGas() -> U64 = local(_) { U64::from(fees::TIP) }
+    Read eth_baseFee() -> U64 = local(api) { U64::from(Api::base_fee(&api.block_with_state(None)?.header)) }
+    Memory eth_blobBaseFee() -> U64 = local(_) { U64::from(1) }
+    Scan eth_feeHistory(count: Number, newest: BlockNumberOrTag, percentiles: Option<Vec<f64>>)
+        -> FeeHistory = local(api) { api.fee_history(count.0, newest, &percentiles.unwrap_or_default())? }
+
+    // eth: accounts
+    Read eth_getBalance(address: Address, block: Option<BlockId>) -> U256 = local(api) {
+        api.account_after(address, block)?.balance
+    }
+    Read eth_getTransactionCount(address: Address, block: Option<BlockId>) -> U64 = shared(server) {
+        U64::from(server.transaction_count(address, block).await?)
+    }
+    Read eth_getCode(address: Address, block: Option<BlockId>) -> Bytes = local(api) {
+        let hash = api.account_after(address, block)?.code_hash;
+        state::code(api.backend.as_ref(), hash)?.unwrap_or_default().into()
+    }
+    Read eth_getStorageAt(address: Address, slot: JsonStorageKey, block: Option<BlockId>) -> B256 = local(api) {
+        let number = api.block_with_state(block)?.header.number;
+        state::slot_at(api.backend.as_ref(), address, slot.as_b256().into(), number)?.into()
+    }
+    Scan eth_getStorageValues(slots: BTreeMap<Address, Vec<B256>>, block: Option<BlockId>)
+        -> BTreeMap<Address, Vec<B256>> = local(api) { api.storage_values(slots, block)? }
+    Scan eth_getProof(address: Address, slots: Vec<JsonStorageKey>, block: Option<BlockId>)
+        -> EIP1186AccountProofResponse = local(api) { api.proof(address, slots, block)? }
+
+    // eth: blocks
+    Read eth_getBlockByNumber(number: BlockNumberOrTag, full: Option<bool>) -> Option<Block> = local(api) {
+        api.block_by(number.into(), full)?
+    }
+    Read eth_getBlockByHash(hash: B256, full: Option<bool>) -> Option<Block> = local(api) {
+        api.block_by(hash.into(), full)?
+    }
+    Read eth_getHeaderByNumber(number: BlockNumberOrTag) -> Option<Header> = local(api) {
+        api.block(number.into())?.map(|block| blocks::header(&block))
+    }
+    Read eth_getHeaderByHash(hash: B256) -> Option<Header> = local(api) {
+        api.block(hash.into())?.map(|block| blocks::header(&block))
+    }
+    Read eth_getBlockTransactionCountByNumber(number: BlockNumberOrTag) -> Option<U64> = local(api) {
+        api.block(number.into())?.map(|block| U64::from(block.txs.len()))
+    }
+    Read eth_getBlockTransactionCountByHash(hash: B256) -> Option<U64> = local(api) {
+        api.block(hash.into())?.map(|block| U64::from(block.txs.len()))
+    }
+    Read eth_getUncleCountByBlockNumber(number: BlockNumberOrTag) -> Option<U64> = local(api) {
+        api.block(number.into())?.map(|_| U64::ZERO)
+    }
+    Read eth_getUncleCountByBlockHash(hash: B256) -> Option<U64> = local(api) {
+        api.block(hash.into())?.map(|_| U64::ZERO)
+    }
+    Memory eth_getUncleByBlockNumberAndIndex() -> Option<Block> = local(_) { None }
+    Memory eth_getUncleByBlockHashAndIndex() -> Option<Block> = local(_) { None }
+    Scan eth_getBlockReceipts(block: BlockId) -> Option<Vec<TransactionReceipt>> = local(api) {
+        api.block(block)?.map(|block| api.receipts(&block)).transpose()?
+    }
+
+    // eth: transactions
+    Read eth_getTransactionByHash(hash: B256) -> Box<RawValue> = shared(server) {
+        server.transaction(hash).await?
+    }
+    Read eth_getRawTransactionByHash(hash: B256) -> Option<Bytes> = shared(server) {
+        server.raw_transaction(hash).await?
+    }
+    Read eth_getTransactionByBlockNumberAndIndex(number: BlockNumberOrTag, index: U64)
+        -> Option<Transaction> = local(api) { api.transaction_by(number.into(), index)? }
+    Read eth_getTransactionByBlockHashAndIndex(hash: B256, index: U64)
+        -> Option<Transaction> = local(api) { api.transaction_by(hash.into(), index)? }
+    Read eth_getRawTransactionByBlockNumberAndIndex(number: BlockNumberOrTag, index: U64)
+        -> Option<Bytes> = local(api) { api.raw_by(number.into(), index)? }
+    Read eth_getRawTransactionByBlockHashAndIndex(hash: B256, index: U64)
+        -> Option<Bytes> = local(api) { api.raw_by(hash.into(), index)? }
+    Read eth_getTransactionReceipt(hash: B256) -> Option<TransactionReceipt> = local(api) {
+        api.transaction_receipt(&hash)?
+    }
+
+    // eth: submission
+    Submit eth_sendRawTransaction(raw: Bytes) -> B256 = shared(server) { server.send(raw).await? }
+    Submit eth_sendRawTransactionSync(raw: Bytes, timeout_ms: Option<Number>) -> Box<RawValue> = shared(server) {
+        server.send_and_wait(raw, timeout_ms.map(|timeout| timeout.0)).await?
+    }
+    Memory eth_accounts() -> Vec<Address> = local(_) { vec![] }
+    Memory eth_sendTransaction() -> B256 = shared(_) { keyless()? }
+    Memory eth_sign() -> Bytes = shared(_) { keyless()? }
+    Memory eth_signTransaction() -> Bytes = shared(_) { keyless()? }
+    Memory eth_signTypedData() -> Bytes = shared(_) { keyless()? }
+
+    // eth: logs and filters
+    Scan eth_getLogs(query: LogQuery) -> Vec<Log> = local(api) { api.find_logs(&query)? }
+    Read eth_newFilter(query: LogQuery) -> U256 = local(api) { api.new_log_filter(api.capacity.client(), query)? }
+    Read eth_newBlockFilter() -> U256 = local(api) { api.new_block_filter(api.capacity.client())? }
+    Read eth_newPendingTransactionFilter(full: Option<bool>) -> U256 = local(api) {
+        api.new_pending_filter(api.capacity.client(), full.unwrap_or(false))?
+    }
+    Scan eth_getFilterChanges(id: U256) -> Polled = local(api) { api.poll_filter(id)? }
+    Scan eth_getFilterLogs(id: U256) -> Vec<Log> = local(api) { api.filter_logs(id)? }
+    Read eth_uninstallFilter(id: U256) -> bool = local(api) { api.uninstall_filter(id) }
+    // A WebSocket connection answers these two itself.
+    Read eth_subscribe() -> String = shared(_) { needs_socket()? }
+    Memory eth_unsubscribe() -> bool = shared(_) { needs_socket()? }
+
+    // eth: calls
+    Execute eth_call(
+        request: TransactionRequest, block: Option<BlockId>, state: Option<StateOverride>,
+        overrides: Option<BlockOverrides>
+    ) -> Bytes = local(api) { api.call(request, block, state, overrides)? }
+    Execute eth_estimateGas(
+        request: TransactionRequest, block: Option<BlockId>, state: Option<StateOverride>,
+        overrides: Option<BlockOverrides>
+    ) -> U64 = local(api) { U64::from(api.estimate_gas(request, block, state, overrides)?) }
+    Execute eth_createAccessList(request: TransactionRequest, block: Option<BlockId>, state: Option<StateOverride>)
+        -> AccessListResult = local(api) { api.access_list(request, block, state)? }
+    Execute eth_simulateV1(request: simulate::Request, block: Option<BlockId>) -> Vec<Value> = local(api) {
+        api.simulate(request, block)?
+    }
+    Execute eth_fillTransaction(request: Box<RawValue>) -> Box<RawValue> = shared(server) {
+        server.fill(request).await?
+    }
+
+    // debug
+    Read debug_getRawHeader(block: BlockId) -> Bytes = local(api) { api.raw_header(block)? }
+    Read debug_getRawBlock(block: BlockId) -> Bytes = local(api) { api.raw_block(block)? }
+    Scan debug_getRawReceipts(block: BlockId) -> Option<Vec<Bytes>> = local(api) { api.raw_receipts(block)? }
+    Read debug_getRawTransaction(hash: B256) -> Option<Bytes> = local(api) { api.raw(&hash)? }
+    Execute debug_storageRangeAt(block: BlockId, index: Number, address: Address, start: Bytes, limit: Number)
+        -> Value = local(api) { api.storage_range(block, index.0, address, &start, limit.0)? }
+    Execute debug_traceTransaction(hash: B256, options: Option<GethDebugTracingOptions>)
+        -> GethTrace = local(api) { api.trace_transaction(&hash, &options.unwrap_or_default())? }
+    Execute debug_traceCall(
+        request: TransactionRequest, block: Option<BlockId>, options: Option<GethDebugTracingCallOptions>
+    ) -> GethTrace = local(api) { api.trace_call(request, block, options.unwrap_or_default())? }
+    Execute debug_traceBlockByNumber(number: BlockNumberOrTag, options: Option<GethDebugTracingOptions>)
+        -> Vec<TraceResult> = local(api) { api.trace_block(number.into(), &options.unwrap_or_default())? }
+    Execute debug_traceBlockByHash(hash: B256, options: Option<GethDebugTracingOptions>)
+        -> Vec<TraceResult> = local(api) { api.trace_block(hash.into(), &options.unwrap_or_default())? }
+
+    // txpool
+    Memory txpool_status() -> Value = shared(server) { server.pool_status()? }
+    Scan txpool_content() -> Value = shared(server) { server.run(Cost::Scan, Server::pool_content).await? }
+    Scan txpool_contentFrom(sender: Address) -> Value = shared(server) {
+        server.run(Cost::Scan, move |server| server.pool_of(sender)).await?
+    }
+    Scan txpool_inspect() -> Value = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
+
+    // baton
+    Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
+        server.transaction_status(hash).await?
+    }
+
+    // net
+    Memory net_version() -> String = local(api) { api.shared.chain.id().to_string() }
+    Memory net_listening() -> bool = local(_) { true }
+    Memory net_peerCount() -> U64 = local(_) { U64::ZERO }
+
+    // web3
+    Memory web3_clientVersion() -> &str = local(_) { concat!("Baton/v", env!("CARGO_PKG_VERSION"), "/rust") }
+    Read web3_sha3(data: Bytes) -> B256 = local(_) { keccak256(data) }
+
+    // hardhat
+    Read hardhat_metadata() -> Value = local(api) { api.hardhat_metadata()? }
+
+    // rpc
+    Read rpc_modules() -> BTreeMap<String, String> = shared(server) { server.modules().await? }
+}
+
+fn keyless<T>() -> Result<T, RpcError> {
+    Err(RpcError::server("unknown account: this node has no keys of users, send signed transactions"))
+}
+
+fn needs_socket<T>() -> Result<T, RpcError> {
+    Err(RpcError::new(-32601, "notifications not supported"))
+}
+
 impl Api {
-    /// Handles a method that needs only this node's local data.
-    pub(super) fn read(&self, method: &str, params: Params) -> Result<Value, RpcError> {
-        self.consistently(|api| api.dispatch(method, params))
+    fn block_by(&self, id: BlockId, full: Option<bool>) -> Result<Option<Block>, RpcError> {
+        self.block(id)?.map(|block| self.rpc_block(block, full.unwrap_or(false))).transpose()
     }
 
-    fn dispatch(&self, method: &str, mut params: Params) -> Result<Value, RpcError> {
-        let client = std::net::IpAddr::from([0, 0, 0, 0]);
-        let p = &mut params;
-        let chain = &self.shared.chain;
-        match method {
-            "web3_clientVersion" => to_json(concat!("Baton/v", env!("CARGO_PKG_VERSION"), "/rust")),
-            "web3_sha3" => to_json(keccak256(p.next::<Bytes>()?)),
-            "net_version" => to_json(chain.id().to_string()),
-            "net_listening" => to_json(true),
-            "rpc_modules" => to_json(
-                json!({ "debug": "1.0", "eth": "1.0", "net": "1.0", "rpc": "1.0", "txpool": "1.0", "web3": "1.0" }),
-            ),
-            "net_peerCount" => to_json(U64::ZERO),
-            "eth_chainId" => to_json(U64::from(chain.id())),
-            "eth_syncing" => to_json(self.syncing()),
-            "eth_coinbase" => to_json(chain.fee_recipient()),
-            "eth_capabilities" => to_json(self.capabilities()?),
-            "eth_accounts" => to_json(Vec::<Address>::new()),
-            "eth_blockNumber" => to_json(U64::from(self.head())),
-            "eth_gasPrice" => {
-                let head = self.block_with_state(None)?.header;
-                to_json(U256::from(Self::base_fee(&head) + fees::TIP))
-            }
-            "eth_maxPriorityFeePerGas" => to_json(U64::from(fees::TIP)),
-            "eth_baseFee" => to_json(U64::from(Self::base_fee(&self.block_with_state(None)?.header))),
-            "eth_blobBaseFee" => to_json(U64::from(1)),
-            "eth_feeHistory" => {
-                let (count, newest) = (p.next::<Number>()?.0, p.next()?);
-                to_json(self.fee_history(count, newest, &p.optional::<Vec<f64>>()?.unwrap_or_default())?)
-            }
-            "eth_getBalance" => to_json(self.account(p)?.balance),
-            "eth_getTransactionCount" => {
-                let (address, id): (Address, Option<BlockId>) = (p.next()?, p.optional()?);
-                match id.is_some_and(|id| id.is_pending()) {
-                    true => to_json(U64::from(self.pending_nonce(address)?)),
-                    false => to_json(U64::from(self.account_after(address, id)?.nonce)),
-                }
-            }
-            "eth_getCode" => {
-                let hash = self.account(p)?.code_hash;
-                let code = state::code(self.backend.as_ref(), hash)?.unwrap_or_default();
-                to_json(Bytes::from(code))
-            }
-            "eth_getStorageAt" => {
-                let (address, slot): (Address, JsonStorageKey) = (p.next()?, p.next()?);
-                let block = self.block_with_state(p.optional()?)?;
-                let slot = slot.as_b256().into();
-                let value = state::slot_at(self.backend.as_ref(), address, slot, block.header.number)?;
-                to_json(B256::from(value))
-            }
-            "eth_getProof" => {
-                let (address, slots) = (p.next()?, p.next::<Vec<JsonStorageKey>>()?);
-                to_json(self.proof(address, slots, p.optional()?)?)
-            }
-            "eth_getBlockByNumber" | "eth_getBlockByHash" => {
-                let block = self.block(id(method, p)?)?;
-                let full = p.optional()?.unwrap_or(false);
-                to_json(block.map(|block| self.rpc_block(block, full)).transpose()?)
-            }
-            "eth_getHeaderByNumber" | "eth_getHeaderByHash" => {
-                to_json(self.block(id(method, p)?)?.map(|block| blocks::header(&block)))
-            }
-            "eth_getBlockTransactionCountByNumber" | "eth_getBlockTransactionCountByHash" => {
-                to_json(self.block(id(method, p)?)?.map(|block| U64::from(block.txs.len())))
-            }
-            "eth_getUncleCountByBlockNumber" | "eth_getUncleCountByBlockHash" => {
-                to_json(self.block(id(method, p)?)?.map(|_| U64::ZERO))
-            }
-            "eth_getUncleByBlockNumberAndIndex" | "eth_getUncleByBlockHashAndIndex" => Ok(Value::Null),
-            "eth_getTransactionByHash" => to_json(self.transaction(&p.next()?)?),
-            "eth_getTransactionByBlockNumberAndIndex" | "eth_getTransactionByBlockHashAndIndex" => {
-                let (block, index) = (self.block(id(method, p)?)?, p.next::<U64>()?);
-                let index = usize::try_from(index.to::<u64>()).unwrap_or(usize::MAX);
-                to_json(block.map(|block| self.transaction_at(&block, index)).transpose()?.flatten())
-            }
-            "eth_getRawTransactionByBlockNumberAndIndex" | "eth_getRawTransactionByBlockHashAndIndex" => {
-                let (block, index) = (self.block(id(method, p)?)?, p.next::<U64>()?);
-                let index = usize::try_from(index.to::<u64>()).unwrap_or(usize::MAX);
-                let hash = block.and_then(|block| block.txs.get(index).copied());
-                to_json(hash.map(|hash| self.raw(&hash)).transpose()?.flatten())
-            }
-            "eth_getRawTransactionByHash" | "debug_getRawTransaction" => to_json(self.raw(&p.next()?)?),
-            "eth_getTransactionReceipt" => to_json(self.transaction_receipt(&p.next()?)?),
-            "eth_getBlockReceipts" => {
-                to_json(self.block(p.next()?)?.map(|block| self.receipts(&block)).transpose()?)
-            }
-            "eth_getLogs" => to_json(self.find_logs(&p.next()?)?),
-            "eth_newFilter" => to_json(self.new_log_filter(client, p.next()?)?),
-            "eth_newBlockFilter" => to_json(self.new_block_filter(client)?),
-            "eth_newPendingTransactionFilter" => {
-                to_json(self.new_pending_filter(client, p.optional()?.unwrap_or(false))?)
-            }
-            "eth_getFilterChanges" => to_json(self.filter_changes(p.next()?)?),
-            "eth_getFilterLogs" => to_json(self.filter_logs(p.next()?)?),
-            "eth_uninstallFilter" => to_json(self.uninstall_filter(p.next()?)),
-            "eth_call" => {
-                let (request, id): (TransactionRequest, _) = (p.next()?, p.optional()?);
-                let (state, overrides) = (p.optional::<StateOverride>()?, p.optional::<BlockOverrides>()?);
-                to_json(self.call(request, id, state, overrides)?)
-            }
-            "eth_estimateGas" => {
-                let (request, id): (TransactionRequest, _) = (p.next()?, p.optional()?);
-                let (state, overrides) = (p.optional::<StateOverride>()?, p.optional::<BlockOverrides>()?);
-                to_json(U64::from(self.estimate_gas(request, id, state, overrides)?))
-            }
-            "eth_createAccessList" => {
-                let (request, id): (TransactionRequest, _) = (p.next()?, p.optional()?);
-                to_json(self.access_list(request, id, p.optional()?)?)
-            }
-            "eth_simulateV1" => to_json(self.simulate(p.next()?, p.optional()?)?),
-            "eth_fillTransaction" => self.fill(p.next()?),
-            "eth_config" => self.fork_config(),
-            "eth_getStorageValues" => {
-                let slots = p.next()?;
-                to_json(self.storage_values(slots, p.optional()?)?)
-            }
-            "debug_getRawHeader" => to_json(self.raw_header(p.next()?)?),
-            "debug_getRawBlock" => to_json(self.raw_block(p.next()?)?),
-            "debug_getRawReceipts" => to_json(self.raw_receipts(p.next()?)?),
-            "debug_storageRangeAt" => {
-                let (block, index, address) = (p.next()?, p.next::<Number>()?.0, p.next()?);
-                let (start, most) = (p.next::<Bytes>()?, p.next::<Number>()?.0);
-                self.storage_range(block, index, address, &start, most)
-            }
-            "debug_traceTransaction" => {
-                let hash = p.next()?;
-                let options = p.optional::<GethDebugTracingOptions>()?.unwrap_or_default();
-                to_json(self.trace_transaction(&hash, &options)?)
-            }
-            "debug_traceCall" => {
-                let (request, id): (TransactionRequest, _) = (p.next()?, p.optional()?);
-                let options = p.optional::<GethDebugTracingCallOptions>()?.unwrap_or_default();
-                to_json(self.trace_call(request, id, options)?)
-            }
-            "debug_traceBlockByNumber" | "debug_traceBlockByHash" => {
-                let id = id(method, p)?;
-                let options = p.optional::<GethDebugTracingOptions>()?.unwrap_or_default();
-                to_json(self.trace_block(id, &options)?)
-            }
-            "hardhat_metadata" => self.hardhat_metadata(),
-            "baton_getTransactionStatus" => to_json(self.transaction_status(&p.next()?)?),
-            "txpool_status" => self.pool_status(),
-            "txpool_content" => self.pool_content(),
-            "txpool_inspect" => self.pool_summary(),
-            "txpool_contentFrom" => self.pool_of(p.next()?),
-            "eth_sendTransaction" | "eth_sign" | "eth_signTransaction" | "eth_signTypedData" => Err(
-                RpcError::server("unknown account: this node has no keys of users, send signed transactions"),
-            ),
-            _ => Err(RpcError::no_method(method)),
-        }
+    fn transaction_by(&self, id: BlockId, index: U64) -> Result<Option<Transaction>, RpcError> {
+        self.block(id)?.map_or(Ok(None), |block| self.transaction_at(&block, index.saturating_to()))
     }
-}
 
-/// An integer parameter, given either as a JSON number or as a hex quantity.
-pub(super) struct Number(pub(super) u64);
-
-impl<'de> serde::Deserialize<'de> for Number {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        alloy_serde::quantity::deserialize(deserializer).map(Self)
-    }
-}
-
-/// Parses the block parameter: a hash if the method name contains `Hash`, otherwise a number or tag.
-fn id(method: &str, params: &mut Params) -> Result<BlockId, RpcError> {
-    match method.contains("Hash") {
-        true => Ok(BlockId::from(params.next::<B256>()?)),
-        false => Ok(BlockId::from(params.next::<BlockNumberOrTag>()?)),
+    fn raw_by(&self, id: BlockId, index: U64) -> Result<Option<Bytes>, RpcError> {
+        let hash = self.block(id)?.and_then(|block| block.txs.get(index.saturating_to::<usize>()).copied());
+        hash.map_or(Ok(None), |hash| self.raw(&hash))
     }
 }

@@ -2,8 +2,43 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::error::RpcError;
+
+/// Maximum number of objects, and of arrays and elements, in the parameters of one request.
+///
+/// A parsed object takes about 700 bytes, however short its text. Without these limits, a request could take
+/// a hundred times its size.
+const MAX_OBJECTS: usize = 50_000;
+const MAX_ELEMENTS: usize = 250_000;
+
+/// An integer parameter, given either as a JSON number or as a hex quantity.
+pub(super) struct Number(pub(super) u64);
+
+impl<'de> serde::Deserialize<'de> for Number {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        alloy_serde::quantity::deserialize(deserializer).map(Self)
+    }
+}
+
+/// Parses the parameter at `index`, which was kept as text.
+///
+/// # Errors
+///
+/// Returns an error if the parameter has the wrong type.
+pub(crate) fn parse_argument<T: DeserializeOwned>(index: usize, json: &RawValue) -> Result<T, RpcError> {
+    let value = serde_json::from_str::<Value>(json.get());
+    value.and_then(serde_json::from_value).map_err(|error| invalid(index, &error))
+}
+
+fn invalid(index: usize, error: &serde_json::Error) -> RpcError {
+    RpcError::params(format!("invalid argument {index}: {error}"))
+}
+
+fn missing(index: usize) -> RpcError {
+    RpcError::params(format!("missing value for required argument {index}"))
+}
 
 /// A cursor over a request's parameters.
 #[derive(Debug)]
@@ -26,6 +61,31 @@ impl Params {
         }
     }
 
+    /// Creates a cursor from the text of a request's parameters.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the parameters are not a list, or have too many values.
+    pub fn parse(params: Option<&RawValue>) -> Result<Self, RpcError> {
+        let text = params.map_or("null", RawValue::get);
+        let count = |marks: &[u8]| text.bytes().filter(|byte| marks.contains(byte)).count();
+        if text.len() > MAX_OBJECTS && (count(b"{") > MAX_OBJECTS || count(b"[,") > MAX_ELEMENTS) {
+            let limits = format!("at most {MAX_OBJECTS} objects and {MAX_ELEMENTS} elements");
+            return Err(RpcError::params(format!("the parameters have too many values: {limits}")));
+        }
+        Self::new(serde_json::from_str(text).map_err(|error| RpcError::params(error.to_string()))?)
+    }
+
+    /// Parses the next parameter. It may be missing or `null` only if `T` is an `Option`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the parameter is required and missing, or has the wrong type.
+    pub fn argument<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
+        let index = self.taken;
+        self.optional()?.map_or_else(|| serde_json::from_value(Value::Null).map_err(|_| missing(index)), Ok)
+    }
+
     /// Parses the next parameter, which is required.
     ///
     /// # Errors
@@ -33,8 +93,7 @@ impl Params {
     /// Returns an error if the parameter is missing or has the wrong type.
     pub fn next<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
         let index = self.taken;
-        self.optional()?
-            .ok_or_else(|| RpcError::params(format!("missing value for required argument {index}")))
+        self.optional()?.ok_or_else(|| missing(index))
     }
 
     /// Parses the next parameter, which may be missing or `null`.
@@ -47,9 +106,7 @@ impl Params {
         self.taken += 1;
         match self.left.next() {
             None | Some(Value::Null) => Ok(None),
-            Some(value) => serde_json::from_value(value)
-                .map(Some)
-                .map_err(|error| RpcError::params(format!("invalid argument {index}: {error}"))),
+            Some(value) => serde_json::from_value(value).map(Some).map_err(|error| invalid(index, &error)),
         }
     }
 

@@ -1,235 +1,189 @@
-//! Parses JSON-RPC requests and batches, and serialises their responses.
+//! Routes requests to their handlers, and applies the limits per client.
+//!
+//! The requests of a batch run in order. Consecutive local requests of one cost class share a slot for a time
+//! slice. Consecutive transactions are stored with one disk write.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::Value;
+use bytes::Bytes;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
+use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
+use super::message::{Incoming, Outgoing, Request, failure};
 use super::params::Params;
 use super::socket::Subscriptions;
-use super::{Api, Needs, to_json};
+use super::table::{self, Answer, Handler, Local, Shared};
+use super::{Api, Server};
+use crate::remote::gateway::{self, Gateway};
 
-/// Time after which a batch releases its blocking thread, so that other requests can run.
-const TIME_SLICE: Duration = Duration::from_millis(50);
+/// Time after which a batch releases its slot, so that other requests can run.
+const TIME_SLICE: Duration = Duration::from_millis(10);
 
-/// Maximum number of transactions from a batch that are submitted to the queue together.
-const MAX_TXS_PER_POST: usize = 100;
+/// Maximum number of transactions from a batch that are submitted together.
+const MAX_TXS_PER_WRITE: usize = 100;
 
-/// Deserialises any present field as `Some`, even if its value is `null`.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
-    Box::<RawValue>::deserialize(deserializer).map(Some)
+/// The way in which a request is answered.
+enum Route<'a> {
+    Local(&'a Api, Local),
+    Shared(Shared),
+    /// The request is passed to the external Ethereum client.
+    External(&'a Gateway),
 }
 
-#[derive(Debug, Deserialize)]
-pub(super) struct Request {
-    /// `None` for a notification, which gets no response.
-    #[serde(default, deserialize_with = "present")]
-    pub(super) id: Option<Box<RawValue>>,
-    #[serde(default)]
-    pub(super) method: Option<String>,
-    #[serde(default)]
-    pub(super) params: Value,
-}
+/// A request that passed the checks for namespace and rate, with its cost class, or the reason why it did not.
+type Checked = (Request, Result<Cost, RpcError>);
 
-impl Request {
-    /// Parses a request. Returns `None` if `text` is not a valid request object.
-    pub(super) fn read(text: &str) -> Option<Self> {
-        // serde would also accept an array of the field values, so require an object.
-        serde_json::from_str(text).ok().filter(|_| text.starts_with('{'))
-    }
-}
-
-/// An element of a batch, or `None` if the element is not a valid request.
-type Element = Option<Request>;
-
-impl Api {
+impl Server {
     /// Handles a request or batch. Returns `None` if no response is expected.
     ///
     /// `subscriptions` is set only for WebSocket connections.
     pub(super) async fn respond(
         &self,
-        body: &[u8],
-        subscriptions: Option<&mut Subscriptions>,
-    ) -> Option<Vec<u8>> {
-        let first = body.iter().find(|byte| !byte.is_ascii_whitespace());
-        if first != Some(&b'[') {
-            return match serde_json::from_slice::<Request>(body) {
-                Ok(request) => self.respond_to(request, subscriptions).await,
-                Err(error) => Some(bad(&error)),
-            };
-        }
-        let batch: Vec<&RawValue> = match serde_json::from_slice(body) {
-            Ok(batch) => batch,
-            Err(error) => return Some(bad(&error)),
-        };
-        if batch.is_empty() {
-            return Some(failed(None, &RpcError::new(-32600, "empty batch")));
-        }
-        let mut elements = batch.iter().map(|request| Request::read(request.get()));
-        if batch.len() > self.config.batch {
-            let id = elements.find_map(|request| request?.id);
-            let refused = failed(id.as_deref(), &RpcError::new(-32600, "batch too large"));
-            return Some([b"[", &refused[..], b"]"].concat());
-        }
-        self.respond_to_batch(elements.collect(), subscriptions).await
-    }
-
-    /// Handles a single request.
-    pub(super) async fn respond_to(
-        &self,
-        request: Request,
-        subscriptions: Option<&mut Subscriptions>,
-    ) -> Option<Vec<u8>> {
-        let result = match (request.method.as_deref(), subscriptions) {
-            (None, _) => Err(RpcError::new(-32600, "invalid request")),
-            (Some("eth_subscribe"), Some(subscriptions)) => subscriptions.begin(self, request.params),
-            (Some("eth_unsubscribe"), Some(subscriptions)) => subscriptions.end(request.params),
-            (Some("eth_subscribe"), None) => Err(RpcError::new(-32601, "notifications not supported")),
-            (Some(method), _) => self.answer(method, request.params).await,
-        };
-        answer(request.id.as_deref(), result)
-    }
-
-    /// Handles the requests of a batch in order.
-    ///
-    /// Consecutive read requests run on one blocking thread. Consecutive transactions are queued with one
-    /// disk write.
-    async fn respond_to_batch(
-        &self,
-        mut left: VecDeque<Element>,
+        incoming: Incoming,
         mut subscriptions: Option<&mut Subscriptions>,
-    ) -> Option<Vec<u8>> {
-        let mut answers = Answers { bytes: vec![b'['], most: self.config.answer_bytes };
-        while let Some(element) = left.pop_front() {
-            if sends(&element) && !answers.is_full() {
-                let more =
-                    left.iter().take(MAX_TXS_PER_POST - 1).take_while(|element| sends(element)).count();
-                let requests = std::iter::once(element).chain(left.drain(..more)).flatten().collect();
-                self.send_batch(requests, &mut answers).await;
-                continue;
+    ) -> Option<Bytes> {
+        let Incoming { requests, is_batch, refusal } = incoming;
+        let in_progress = refusal.map_or_else(|| self.capacity().begin_request(), Err);
+        let check = |request: Request| {
+            let cost = in_progress.as_ref().map_err(Clone::clone).and_then(|_| self.check(&request.method));
+            (request, cost)
+        };
+        let mut left: VecDeque<Checked> = requests.into_iter().map(check).collect();
+        let mut out = Outgoing::new(self.capacity().answer_buffer(), is_batch, self.result_bytes());
+        while let Some((request, cost)) = left.pop_front() {
+            let (id, params) = (request.id.as_deref(), request.params.as_deref());
+            let cost = match cost {
+                Ok(_) if out.len() > self.config().answer_bytes => Err(RpcError::too_large()),
+                cost => cost,
+            };
+            match (cost, request.method.as_str(), subscriptions.as_deref_mut()) {
+                (Err(error), ..) => out.fail(id, error),
+                (_, "eth_subscribe", Some(subscriptions)) => out.add(id, subscriptions.begin(self, params)),
+                (_, "eth_unsubscribe", Some(subscriptions)) => out.add(id, subscriptions.end(params)),
+                (_, "eth_sendRawTransaction", _) => self.respond_to_sends(request, &mut left, &mut out).await,
+                (_, method, _) => match self.route(method) {
+                    Ok((cost, Route::Local(api, handler))) if cost != Cost::Memory => {
+                        match api.capacity.enter(cost).await {
+                            Ok(slot) => {
+                                let api = api.clone();
+                                let done = Capacity::run_in(slot, cost, move || {
+                                    api.respond_for_a_slice((request, handler), cost, &mut left, &mut out);
+                                    (left, out)
+                                });
+                                (left, out) = match done.await {
+                                    Ok(done) => done,
+                                    Err(error) => return Some(failure(&error)),
+                                };
+                            }
+                            Err(error) => {
+                                // The remaining requests of the class would each wait as long.
+                                let same = left.iter_mut().filter(|(_, other)| *other == Ok(cost));
+                                same.for_each(|(_, other)| *other = Err(error.clone()));
+                                out.fail(id, error);
+                            }
+                        }
+                    }
+                    _ => out.add(id, self.call(method, params).await),
+                },
             }
-            if !self.only_reads(&element) && !answers.is_full() {
-                let request = element.expect("only a request needs more than a turn");
-                answers.add(self.respond_to(request, subscriptions.as_deref_mut()).await);
-                continue;
-            }
-            let reads = left.iter().take_while(|element| self.only_reads(element)).count();
-            let mut pending_reads: VecDeque<Element> =
-                std::iter::once(element).chain(left.drain(..reads)).collect();
-            while !pending_reads.is_empty() {
-                let this = self.clone();
-                let done = self.blocking(move || {
-                    this.read_some(&mut pending_reads, &mut answers);
-                    Ok((pending_reads, answers))
-                });
-                (pending_reads, answers) = match done.await {
-                    Ok(done) => done,
-                    Err(error) => return Some(failed(None, &error)),
-                };
-            }
+            // A long batch of cheap requests must not occupy the thread.
+            tokio::task::consume_budget().await;
         }
-        answers.end()
+        out.finish()
     }
 
-    async fn send_batch(&self, requests: Vec<Request>, answers: &mut Answers) {
+    /// Checks that a method is available and within the client's rate, and returns its cost class.
+    fn check(&self, method: &str) -> Result<Cost, RpcError> {
+        let cost = match method {
+            "" => Err(RpcError::new(-32600, "invalid request")),
+            _ if !self.config().serves(method) => Err(RpcError::no_method(method)),
+            _ => self.route(method).map(|(cost, _)| cost),
+        };
+        self.capacity().charge(*cost.as_ref().unwrap_or(&Cost::Memory))?;
+        cost
+    }
+
+    fn route(&self, method: &str) -> Result<(Cost, Route<'_>), RpcError> {
+        match (table::find(method).map(|method| (method.cost, method.handler)), self) {
+            (Some((cost, Handler::Shared(handler))), _) => Ok((cost, Route::Shared(handler))),
+            (Some((cost, Handler::Local(handler))), Self::Embedded(api)) => {
+                Ok((cost, Route::Local(api, handler)))
+            }
+            (known, Self::External(gateway)) if gateway::is_read_only(method) => {
+                Ok((known.map_or_else(|| gateway::cost(method), |(cost, _)| cost), Route::External(gateway)))
+            }
+            _ => Err(RpcError::no_method(method)),
+        }
+    }
+
+    /// Calls a method, whatever its namespace and the client's rate.
+    ///
+    /// # Errors
+    ///
+    /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
+    pub(super) async fn call(&self, method: &str, params: Option<&RawValue>) -> Answer {
+        match self.route(method)? {
+            (_, Route::Shared(handler)) => handler(self.clone(), Params::parse(params)?)?.await,
+            (cost, Route::External(gateway)) => {
+                gateway.call(cost, method, params.unwrap_or(no_params())).await
+            }
+            (cost, Route::Local(api, handler)) => {
+                let (api, params, limit) = (api.clone(), params.map(ToOwned::to_owned), self.result_bytes());
+                let work = move || {
+                    let mut out = api.capacity.answer_buffer();
+                    handler(&api, Params::parse(params.as_deref())?, &mut out, limit)?;
+                    serde_json::from_slice(out.as_ref()).map_err(|error| RpcError::internal(&error))
+                };
+                self.capacity().run(cost, work).await
+            }
+        }
+    }
+
+    /// Submits the transaction of `first`, together with those that follow it directly.
+    async fn respond_to_sends(&self, first: Request, left: &mut VecDeque<Checked>, out: &mut Outgoing) {
+        let sends = |(request, cost): &&Checked| cost.is_ok() && request.method == first.method;
+        let more = left.iter().take(MAX_TXS_PER_WRITE - 1).take_while(sends).count();
         let (mut ids, mut raw) = (Vec::new(), Vec::new());
-        for Request { id, params, .. } in requests {
-            let read = Params::new(params).and_then(Params::only);
-            ids.push((id, read.map(|tx| raw.push(tx))));
+        for request in std::iter::once(first).chain(left.drain(..more).map(|(request, _)| request)) {
+            let read = Params::parse(request.params.as_deref()).and_then(Params::only);
+            ids.push((request.id, read.map(|tx| raw.push(tx))));
         }
         let mut sent = self.send_all(raw).await.into_iter();
         for (id, read) in ids {
-            let hash = read.and_then(|()| sent.next().expect("one answer for each"));
-            answers.add(answer(id.as_deref(), hash.and_then(to_json)));
+            out.add(id.as_deref(), read.and_then(|()| sent.next().expect("one answer for each")));
         }
     }
+}
 
-    fn only_reads(&self, element: &Element) -> bool {
-        let Some(Request { method: Some(method), params, .. }) = element else { return true };
-        !method.ends_with("subscribe") && self.needs(method, params) != Needs::AsyncReply
-    }
+fn no_params() -> &'static RawValue {
+    serde_json::from_str("[]").expect("it is JSON")
+}
 
-    /// Handles read requests until none is left or `TIME_SLICE` has elapsed.
-    fn read_some(&self, left: &mut VecDeque<Element>, answers: &mut Answers) {
-        let since = Instant::now();
-        while let Some(element) = left.pop_front() {
-            answers.add(match element {
-                None => Some(failed(None, &RpcError::new(-32600, "invalid request"))),
-                Some(request) if answers.is_full() => {
-                    answer(request.id.as_deref(), Err(RpcError::new(-32003, "response too large")))
-                }
-                Some(Request { id, method: None, .. }) => {
-                    answer(id.as_deref(), Err(RpcError::new(-32600, "invalid request")))
-                }
-                Some(Request { id, method: Some(method), params }) => {
-                    let result = Params::new(params).and_then(|params| self.read(&method, params));
-                    answer(id.as_deref(), result)
-                }
+impl Api {
+    /// Handles `first`, and then further local requests of the same class until `TIME_SLICE` has elapsed.
+    fn respond_for_a_slice(
+        &self,
+        first: (Request, Local),
+        cost: Cost,
+        left: &mut VecDeque<Checked>,
+        out: &mut Outgoing,
+    ) {
+        let (since, (mut request, mut handler)) = (Instant::now(), first);
+        loop {
+            let params = request.params.as_deref();
+            out.add_with(request.id.as_deref(), |out, limit| {
+                handler(self, Params::parse(params)?, out, limit)
             });
-            if since.elapsed() >= TIME_SLICE {
+            if since.elapsed() >= TIME_SLICE || out.len() > self.config.answer_bytes {
                 return;
             }
+            let next = left.front().filter(|(_, next)| *next == Ok(cost));
+            let method = next.and_then(|(request, _)| table::find(&request.method));
+            let Some(Handler::Local(next)) = method.map(|method| method.handler) else { return };
+            (request, handler) = (left.pop_front().expect("it was just seen").0, next);
         }
-    }
-}
-
-fn sends(element: &Element) -> bool {
-    element.as_ref().is_some_and(|request| request.method.as_deref() == Some("eth_sendRawTransaction"))
-}
-
-/// The serialised response to a batch, built incrementally.
-struct Answers {
-    bytes: Vec<u8>,
-    most: usize,
-}
-
-impl Answers {
-    fn is_full(&self) -> bool {
-        self.bytes.len() > self.most
-    }
-
-    fn add(&mut self, answer: Option<Vec<u8>>) {
-        let Some(answer) = answer else { return };
-        if self.bytes.len() > 1 {
-            self.bytes.push(b',');
-        }
-        self.bytes.extend(answer);
-    }
-
-    /// Returns the complete response, or `None` if no request expects one.
-    fn end(mut self) -> Option<Vec<u8>> {
-        self.bytes.push(b']');
-        (self.bytes.len() > 2).then_some(self.bytes)
-    }
-}
-
-/// Serialises a response. Returns `None` if the request has no id.
-fn answer(id: Option<&RawValue>, result: Result<Value, RpcError>) -> Option<Vec<u8>> {
-    let id = id?;
-    Some(match result {
-        Ok(result) => {
-            let mut answer = format!(r#"{{"jsonrpc":"2.0","id":{},"result":"#, id.get()).into_bytes();
-            serde_json::to_writer(&mut answer, &result).expect("a value is written to memory");
-            answer.push(b'}');
-            answer
-        }
-        Err(error) => failed(Some(id), &error),
-    })
-}
-
-fn failed(id: Option<&RawValue>, error: &RpcError) -> Vec<u8> {
-    let id = id.map_or("null", RawValue::get);
-    let error = serde_json::to_string(error).expect("an error is written to memory");
-    format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#).into_bytes()
-}
-
-fn bad(error: &serde_json::Error) -> Vec<u8> {
-    match error.is_data() {
-        true => failed(None, &RpcError::new(-32600, "invalid request")),
-        false => failed(None, &RpcError::new(-32700, "parse error")),
     }
 }

@@ -1,126 +1,191 @@
 //! Serves a WebSocket connection: responses to requests, interleaved with subscription notifications.
+//!
+//! A subscription produces its next notifications only after the connection has taken the previous ones. If it
+//! cannot continue, the connection is closed with the reason, so that the client notices the gap.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::convert::Infallible;
 
 use alloy_primitives::{B128, hex};
-use axum::extract::ws::{Message, WebSocket};
-use serde_json::{Value, json};
-use tokio::sync::{Notify, mpsc};
+use bytes::Bytes;
+use serde_json::value::RawValue;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::Api;
+use super::capacity::Capacity;
 use super::error::RpcError;
+use super::message::Incoming;
 use super::params::Params;
-use super::respond::Request;
-use super::subscriptions::Feed;
+use super::wire::{Ended, Wire};
+use super::{Server, subscriptions};
+use crate::remote::feed;
 
 /// Maximum number of subscriptions per connection.
 const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// Maximum number of undelivered notifications. Subscriptions pause at this limit.
-const MAX_NOTIFICATIONS: usize = 1_000;
-
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
 const MAX_WAITING: usize = 100;
 
-/// The subscriptions of one connection.
-pub(super) struct Subscriptions {
-    tasks: HashMap<String, AbortHandle>,
-    notifications: mpsc::Sender<Vec<u8>>,
-    /// Signalled when a notification cannot be delivered.
-    broken: Arc<Notify>,
-}
-
-impl Drop for Subscriptions {
-    fn drop(&mut self) {
-        self.tasks.values().for_each(AbortHandle::abort);
-    }
-}
+/// The memory that a subscription is charged in addition to its parameters.
+const SUBSCRIPTION_BYTES: usize = 512;
 
 /// Serves one connection until it closes.
-pub(super) async fn serve(api: Api, mut socket: WebSocket) {
-    let (sender, mut notifications) = mpsc::channel::<Vec<u8>>(MAX_NOTIFICATIONS);
-    let broken = Arc::new(Notify::new());
-    let mut subscriptions = Subscriptions::new(sender, Arc::clone(&broken));
-    let mut waiting: JoinSet<Option<Vec<u8>>> = JoinSet::new();
+pub(super) async fn serve(server: Server, stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let mut wire = Wire::new(stream, server.config().request_bytes, server.capacity().socket_memory()).await;
+    let Err(Ended) = exchange(&server, &mut wire).await;
+}
+
+async fn exchange(
+    server: &Server,
+    wire: &mut Wire<impl AsyncRead + AsyncWrite + Unpin>,
+) -> Result<Infallible, Ended> {
+    let mut subscriptions = Subscriptions::default();
+    let mut waiting: JoinSet<Option<Bytes>> = JoinSet::new();
     loop {
-        let answer = tokio::select! {
-            biased;
-            () = broken.notified() => break,
-            Some(notification) = notifications.recv() => Some(notification),
-            Some(done) = waiting.join_next() => done.ok().flatten(),
-            message = socket.recv() => {
-                let body = match &message {
-                    Some(Ok(Message::Text(text))) => text.as_bytes(),
-                    Some(Ok(Message::Binary(bytes))) => &bytes[..],
-                    Some(Ok(Message::Ping(_) | Message::Pong(_))) => continue,
-                    Some(Ok(Message::Close(_)) | Err(_)) | None => break,
+        // The branches are polled in random order, so that neither requests nor notifications starve.
+        let messages = tokio::select! {
+            notifications = subscriptions.next() => notifications,
+            Some(done) = waiting.join_next() => {
+                done.map(Vec::from_iter).map_err(|error| RpcError::internal(&error))
+            }
+            message = wire.receive() => {
+                let Some(message) = message? else {
+                    wire.check().await?;
+                    continue;
                 };
-                match waits_for_a_block(body).filter(|_| waiting.len() < MAX_WAITING) {
-                    Some(request) => {
-                        let api = api.clone();
-                        waiting.spawn(async move { api.respond_to(request, None).await });
-                        None
-                    }
-                    None => api.respond(body, Some(&mut subscriptions)).await,
+                let mut reservation = server.capacity().request_memory();
+                let incoming = Incoming::parse(&message, server.config().batch).charged_to(&mut reservation);
+                drop(message);
+                if waits_for_a_block(&incoming) && waiting.len() < MAX_WAITING {
+                    let server = server.clone();
+                    waiting.spawn(async move {
+                        let _reservation = reservation;
+                        server.respond(incoming, None).await
+                    });
+                    continue;
                 }
+                Ok(Vec::from_iter(server.respond(incoming, Some(&mut subscriptions)).await))
             }
         };
-        let Some(answer) = answer else { continue };
-        let text = String::from_utf8(answer).expect("JSON is text");
-        if socket.send(Message::Text(text.into())).await.is_err() {
-            break;
+        match messages {
+            Ok(messages) => wire.send(messages).await?,
+            Err(error) => {
+                wire.close(&error.message).await;
+                return Err(Ended);
+            }
         }
     }
 }
 
-/// Returns the request if it is `eth_sendRawTransactionSync`. That method can take a minute, so the caller
-/// runs it in the background, where it does not block later requests.
-fn waits_for_a_block(body: &[u8]) -> Option<Request> {
-    let request = Request::read(std::str::from_utf8(body).ok()?.trim_start())?;
-    (request.method.as_deref() == Some("eth_sendRawTransactionSync")).then_some(request)
+/// Returns whether the message is one `eth_sendRawTransactionSync`. That method can take a minute, so it runs
+/// in the background, where it does not block later requests.
+fn waits_for_a_block(incoming: &Incoming) -> bool {
+    let is_sync = incoming.requests.iter().all(|request| request.method == "eth_sendRawTransactionSync");
+    is_sync && !incoming.is_batch && incoming.refusal.is_none()
+}
+
+/// The source of one subscription's results.
+enum Feed {
+    Embedded(Box<subscriptions::Feed>),
+    External(Box<feed::Feed>),
+}
+
+impl Feed {
+    async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
+        match self {
+            Self::Embedded(feed) => feed.next().await,
+            Self::External(feed) => feed.next().await,
+        }
+    }
+}
+
+/// The subscriptions of one connection. They end when this is dropped.
+pub(super) struct Subscriptions {
+    by_id: HashMap<String, AbortHandle>,
+    /// One task per subscription. A task ends only if it fails or is aborted.
+    tasks: JoinSet<Result<Infallible, RpcError>>,
+    sender: mpsc::Sender<Vec<Bytes>>,
+    notifications: mpsc::Receiver<Vec<Bytes>>,
+}
+
+impl Default for Subscriptions {
+    fn default() -> Self {
+        let (sender, notifications) = mpsc::channel(1);
+        Self { by_id: HashMap::new(), tasks: JoinSet::new(), sender, notifications }
+    }
 }
 
 impl Subscriptions {
-    /// Creates an empty set. `broken` is signalled when a notification cannot be delivered.
-    pub(super) fn new(notifications: mpsc::Sender<Vec<u8>>, broken: Arc<Notify>) -> Self {
-        Self { tasks: HashMap::new(), notifications, broken }
-    }
-
     /// Starts a subscription and returns its id.
-    pub(super) fn begin(&mut self, api: &Api, params: Value) -> Result<Value, RpcError> {
-        self.tasks.retain(|_, task| !task.is_finished());
-        if self.tasks.len() >= MAX_SUBSCRIPTIONS {
+    pub(super) fn begin(&mut self, server: &Server, params: Option<&RawValue>) -> Result<String, RpcError> {
+        if self.by_id.len() >= MAX_SUBSCRIPTIONS {
             return Err(RpcError::limit("too many subscriptions"));
         }
-        let feed = api.subscription(Params::new(params)?)?;
+        let capacity = server.capacity().clone();
+        let mut reservation = capacity.socket_memory();
+        reservation.grow_to(SUBSCRIPTION_BYTES + params.map_or(0, |params| params.get().len()))?;
+        let mut feed = match server {
+            Server::Embedded(api) => Feed::Embedded(Box::new(api.subscription(Params::parse(params)?)?)),
+            Server::External(gateway) => {
+                Feed::External(Box::new(gateway.subscription(Params::parse(params)?)?))
+            }
+        };
         let id = hex::encode_prefixed(B128::from(*uuid::Uuid::new_v4().as_bytes()));
-        let task =
-            tokio::spawn(notify(feed, id.clone(), self.notifications.clone(), Arc::clone(&self.broken)));
-        self.tasks.insert(id.clone(), task.abort_handle());
-        Ok(id.into())
+        let head = format!(
+            r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{{"subscription":"{id}","result":"#
+        );
+        let sender = self.sender.clone();
+        let task = self.tasks.spawn(async move {
+            let _reservation = reservation;
+            loop {
+                let notifications = notifications(&capacity, &head, feed.next().await?)?;
+                sender.send(notifications).await.map_err(|error| RpcError::internal(&error))?;
+            }
+        });
+        self.by_id.insert(id.clone(), task);
+        Ok(id)
     }
 
     /// Cancels a subscription.
-    pub(super) fn end(&mut self, params: Value) -> Result<Value, RpcError> {
-        let id: String = Params::new(params)?.next()?;
-        let task = self.tasks.remove(&id).ok_or_else(|| RpcError::server("subscription not found"))?;
-        task.abort();
-        Ok(true.into())
+    pub(super) fn end(&mut self, params: Option<&RawValue>) -> Result<bool, RpcError> {
+        let id: String = Params::parse(params)?.next()?;
+        self.by_id.remove(&id).ok_or_else(|| RpcError::server("subscription not found"))?.abort();
+        Ok(true)
     }
-}
 
-/// Queues a feed's notifications. If the feed fails, closes the connection, so that the client notices the gap.
-async fn notify(mut feed: Feed, id: String, notifications: mpsc::Sender<Vec<u8>>, broken: Arc<Notify>) {
-    while let Ok(chunk) = feed.next().await {
-        for result in chunk {
-            let params = json!({ "subscription": id, "result": result });
-            let message = json!({ "jsonrpc": "2.0", "method": "eth_subscription", "params": params });
-            if notifications.send(message.to_string().into_bytes()).await.is_err() {
-                return;
+    /// Waits for the next notifications. This method is cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a subscription that cannot continue, after its last notifications.
+    pub(super) async fn next(&mut self) -> Result<Vec<Bytes>, RpcError> {
+        loop {
+            tokio::select! {
+                biased;
+                Some(notifications) = self.notifications.recv() => return Ok(notifications),
+                Some(ended) = self.tasks.join_next() => match ended {
+                    Ok(Err(error)) => return Err(error),
+                    Err(error) if error.is_panic() => return Err(RpcError::internal(&error)),
+                    Err(_) => {}
+                },
             }
         }
     }
-    broken.notify_one();
+}
+
+/// Wraps each result in a notification that begins with `head`. All of them share one budgeted buffer.
+fn notifications(
+    capacity: &Capacity,
+    head: &str,
+    results: Vec<Box<RawValue>>,
+) -> Result<Vec<Bytes>, RpcError> {
+    let (mut buffer, mut ranges) = (capacity.answer_buffer(), Vec::with_capacity(results.len()));
+    for result in results {
+        let start = buffer.len();
+        [head, result.get(), "}}"].iter().try_for_each(|part| buffer.push(part.as_bytes()))?;
+        ranges.push(start..buffer.len());
+    }
+    let all = buffer.freeze();
+    Ok(ranges.into_iter().map(|range| all.slice(range)).collect())
 }

@@ -1,23 +1,27 @@
 //! Submits signed transactions to this member's queue, or forwards them to a member from a full node.
+//!
+//! `verify the signature -> offer to the external Ethereum client, if any -> pool -> durable queue`
 
 use std::time::Duration;
 
 use alloy_primitives::{B256, Bytes};
-use alloy_rpc_types_eth::TransactionReceipt;
 use baton_messages::types::Tx;
 use serde_json::json;
 
-use super::Api;
+use super::capacity::Cost;
 use super::error::RpcError;
 use super::forward::Forward;
+use super::table::{Answer, to_raw};
+use super::{Api, Server, Submission};
 use crate::admission;
+use crate::pool::PendingTx;
 use crate::tx::Refusal;
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
-impl Api {
+impl Server {
     /// Submits a signed transaction.
     ///
     /// On success, the transaction is durable on a member. That member forwards the transaction to each new
@@ -28,45 +32,97 @@ impl Api {
 
     /// Submits several transactions in order. On a member, they share one disk write.
     pub(super) async fn send_all(&self, raw: Vec<Bytes>) -> Vec<Result<B256, RpcError>> {
-        match &*self.submission {
-            super::Submission::Queue => self.enqueue(raw).await,
-            super::Submission::Forward(members) => {
-                let mut answers = Vec::with_capacity(raw.len());
-                for raw in raw {
-                    answers.push(self.forward(members, raw).await);
-                }
-                answers
-            }
-        }
-    }
-
-    /// Verifies the transactions' signatures, and submits the valid ones to this member's pool.
-    async fn enqueue(&self, raw: Vec<Bytes>) -> Vec<Result<B256, RpcError>> {
-        let (senders, count) = (self.shared.senders.clone(), raw.len());
-        let read = move || Ok(raw.into_iter().map(|raw| admission::read(&senders, &Tx(raw.0))).collect());
-        let read: Vec<_> = match self.blocking(read).await {
-            Ok(read) => read,
+        let (senders, count) = (self.senders().clone(), raw.len());
+        let verify = move |raw: Bytes| Ok(admission::read(&senders, &Tx(raw.0))?);
+        let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
+        let mut txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
+            Ok(txs) => txs,
             Err(error) => return vec![Err(error); count],
         };
-        let (mut hashes, mut txs) = (Vec::with_capacity(count), Vec::with_capacity(count));
-        for tx in read {
+        match self {
+            Self::Embedded(api) => {
+                if let Submission::Forward(members) = &*api.submission {
+                    let mut answers = Vec::with_capacity(count);
+                    for tx in txs {
+                        answers.push(async { api.forward(members, tx?).await }.await);
+                    }
+                    return answers;
+                }
+            }
+            Self::External(gateway) => {
+                for tx in &mut txs {
+                    if let Ok(verified) = tx
+                        && let Err(refusal) = gateway.offer(&verified.raw).await
+                    {
+                        *tx = Err(refusal);
+                    }
+                }
+            }
+        }
+        self.enqueue(txs).await
+    }
+
+    /// Submits the valid transactions to this member's pool.
+    async fn enqueue(&self, checked: Vec<Result<PendingTx, RpcError>>) -> Vec<Result<B256, RpcError>> {
+        let (mut hashes, mut txs) = (Vec::with_capacity(checked.len()), Vec::with_capacity(checked.len()));
+        for tx in checked {
             hashes.push(tx.as_ref().map(|tx| tx.hash).map_err(Clone::clone));
             txs.extend(tx);
         }
-        let mut submitted = self.shared.pool.submit(txs).await.into_iter();
-        let answer = |hash: Result<B256, Refusal>| {
-            Ok(hash.and_then(|hash| submitted.next().expect("one answer for each").map(|()| hash))?)
+        let mut submitted = self.pool().submit(txs).await.into_iter();
+        let mut answer = |hash: B256| match submitted.next().expect("one answer for each") {
+            Ok(()) => Ok(hash),
+            // The reaper may have been faster, with the copy in the external client's pool.
+            Err(Refusal::Known) if matches!(self, Self::External(_)) => Ok(hash),
+            Err(refusal) => Err(refusal.into()),
         };
-        hashes.into_iter().map(answer).collect()
+        hashes.into_iter().map(|hash| hash.and_then(&mut answer)).collect()
     }
 
+    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
+    ///
+    /// The receipt exists once this node has executed the block, which implies that a quorum has stored the
+    /// block.
+    pub(super) async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
+        let wait =
+            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
+        let mut heads = self.heads();
+        let hash = self.send(raw).await?;
+        let params = to_raw(&[hash])?;
+        let receipt = async {
+            let fate = self.pool().departure(hash).await?;
+            // Without a fate, the transaction was mined, or a full node's pool had no room to show it.
+            loop {
+                heads.borrow_and_update();
+                let receipt = self.call("eth_getTransactionReceipt", Some(&params)).await?;
+                if receipt.get() != "null" {
+                    return Ok(receipt);
+                }
+                if let Some(fate) = &fate {
+                    return Err(RpcError {
+                        data: Some(hash.to_string().into()),
+                        ..RpcError::server(fate.to_string())
+                    });
+                }
+                if heads.changed().await.is_err() {
+                    return Err(RpcError::server("the node is stopping: the transaction stays queued"));
+                }
+            }
+        };
+        tokio::time::timeout(wait, receipt).await.unwrap_or_else(|_| {
+            let message =
+                format!("The transaction was added to the transaction pool but wasn't processed in {wait:?}");
+            Err(RpcError { data: Some(hash.to_string().into()), ..RpcError::new(4, message) })
+        })
+    }
+}
+
+impl Api {
     /// Forwards a transaction to a member for validation and queuing. The member's errors are returned
     /// unchanged.
-    async fn forward(&self, members: &Forward, raw: Bytes) -> Result<B256, RpcError> {
-        let (this, tx) = (self.clone(), Tx(raw.0.clone()));
-        // Reject locally if the transaction is oversized, malformed or badly signed.
-        let tx = self.blocking(move || Ok(admission::read(&this.shared.senders, &tx)?)).await?;
-        let hash = tx.hash;
+    async fn forward(&self, members: &Forward, tx: PendingTx) -> Result<B256, RpcError> {
+        let _slot = self.capacity.enter(Cost::Forward).await?;
+        let (hash, raw) = (tx.hash, Bytes(tx.raw.0.clone()));
         let answer = members.send_request("eth_sendRawTransaction", json!([raw])).await?;
         match answer.result {
             Ok(_) => {}
@@ -86,45 +142,5 @@ impl Api {
         }
         self.shared.pool.show(tx).await;
         Ok(hash)
-    }
-
-    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
-    ///
-    /// The receipt exists once this node has executed the block, which implies that a quorum has stored the
-    /// block.
-    pub(super) async fn send_and_wait(
-        &self,
-        raw: Bytes,
-        timeout: Option<u64>,
-    ) -> Result<TransactionReceipt, RpcError> {
-        let wait =
-            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
-        let mut heads = self.shared.head.subscribe();
-        let hash = self.send(raw).await?;
-        let receipt = async {
-            let fate = self.shared.pool.departure(hash).await?;
-            // Without a fate, the transaction was mined, or a full node's pool had no room to show it.
-            loop {
-                heads.borrow_and_update();
-                let this = self.clone();
-                if let Some(receipt) = self.blocking(move || this.receipt(&hash)).await? {
-                    return Ok(receipt);
-                }
-                if let Some(fate) = &fate {
-                    return Err(RpcError {
-                        data: Some(hash.to_string().into()),
-                        ..RpcError::server(fate.to_string())
-                    });
-                }
-                if heads.changed().await.is_err() {
-                    return Err(RpcError::server("the node is stopping: the transaction stays queued"));
-                }
-            }
-        };
-        tokio::time::timeout(wait, receipt).await.unwrap_or_else(|_| {
-            let message =
-                format!("The transaction was added to the transaction pool but wasn't processed in {wait:?}");
-            Err(RpcError { data: Some(hash.to_string().into()), ..RpcError::new(4, message) })
-        })
     }
 }

@@ -18,7 +18,7 @@ use super::cursor::{Budget, Cursor, HEADER_BYTES, Stop};
 use super::error::RpcError;
 use super::logs::LogQuery;
 use super::params::Params;
-use super::watch::{LogWatch, PendingWatch, stopping};
+use super::watch::{LogWatch, PendingWatch};
 
 /// Size limit of a chunk, in bytes. A larger notification is a chunk of its own.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -65,10 +65,7 @@ impl Api {
                 Source::Pending(PendingWatch::new(self.shared.pool.subscribe(), full))
             }
             "syncing" => Source::Syncing(false),
-            other => {
-                let name: String = other.chars().take(100).collect();
-                return Err(RpcError::new(-32601, format!("no \"{name}\" subscription in eth namespace")));
-            }
+            other => return Err(RpcError::no_subscription(other)),
         };
         Ok(Feed { api: self.clone(), heads: self.shared.head.subscribe(), source })
     }
@@ -110,7 +107,7 @@ impl Feed {
                         continue;
                     }
                 }
-                heads.changed().await.map_err(|_| stopping())?;
+                heads.changed().await.map_err(|_| RpcError::stopping())?;
             },
             Source::Pending(watch) => {
                 watch.ready().await?;
@@ -132,7 +129,7 @@ impl Feed {
                         changed = heads.changed() => changed,
                         changed = horizons.changed() => changed,
                     };
-                    changed.map_err(|_| stopping())?;
+                    changed.map_err(|_| RpcError::stopping())?;
                 }
             }
         }

@@ -3,6 +3,11 @@
 mod events;
 mod history;
 
+mod external;
+mod fuzz;
+mod limits;
+mod sockets;
+
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
@@ -15,11 +20,11 @@ use baton_storage::Store;
 use baton_storage::memory::{Disk, options};
 use baton_storage::raft_types::{Entry, Payload, log_id};
 use serde_json::{Value, json};
-use tokio::sync::{Notify, mpsc};
 
 use super::forward::{Forward, Member, Posted as Answered};
+use super::message::Incoming;
 use super::socket::Subscriptions;
-use super::{Api, Config, Submission};
+use super::{Api, Config, Server, Submission};
 use crate::dev::Key;
 use crate::dev::blocks::{Blocks, CHAIN_ID, funds};
 use crate::pool::tests::{FakeQueue, start};
@@ -111,6 +116,14 @@ impl Node {
     }
 }
 
+impl Api {
+    /// Handles a message as the server does, without a transport.
+    async fn respond(&self, body: &[u8], subscriptions: Option<&mut Subscriptions>) -> Option<Vec<u8>> {
+        let incoming = Incoming::parse(body, self.config.batch);
+        Server::Embedded(self.clone()).respond(incoming, subscriptions).await.map(Vec::from)
+    }
+}
+
 fn parsed(answer: Option<Vec<u8>>) -> Value {
     serde_json::from_slice(&answer.expect("an answer is expected")).unwrap()
 }
@@ -174,8 +187,7 @@ async fn a_batch_is_answered_in_order_and_within_its_bounds() {
 async fn subscriptions_begin_and_end_within_a_batch() {
     let mut node = Node::at(1);
     let api = node.reads();
-    let (sender, mut notifications) = mpsc::channel(10);
-    let mut subscriptions = Subscriptions::new(sender, Arc::new(Notify::new()));
+    let mut subscriptions = Subscriptions::default();
     let batch = json!([
         { "id": 1, "method": "eth_subscribe", "params": ["newHeads"] },
         { "id": 2, "method": "eth_blockNumber" },
@@ -186,7 +198,7 @@ async fn subscriptions_begin_and_end_within_a_batch() {
     assert_eq!((&answers[1]["result"], &answers[2]["error"]["code"]), (&json!("0x1"), &json!(-32601)));
     let id = answers[0]["result"].clone();
     node.execute(vec![]);
-    let notification: Value = serde_json::from_slice(&notifications.recv().await.unwrap()).unwrap();
+    let notification: Value = serde_json::from_slice(&subscriptions.next().await.unwrap()[0]).unwrap();
     assert_eq!(notification["params"]["subscription"], id);
     assert_eq!(notification["params"]["result"]["number"], "0x2");
     assert_eq!(node.shared.newest().unwrap().number, 2, "transactions are judged by this block");

@@ -7,7 +7,7 @@ use alloy_primitives::{Address, U64, U256};
 use serde_json::{Map, Value, json};
 
 use super::error::RpcError;
-use super::{Api, blocks, to_json};
+use super::{Server, blocks, to_json};
 use crate::pool::{Content, Counts, PendingTx};
 
 /// Maximum number of transactions, and their total size, that one response lists.
@@ -17,7 +17,7 @@ const MAX_LISTED_BYTES: usize = 8 << 20;
 /// Transactions by sender and nonce.
 type Pooled = BTreeMap<Address, Map<String, Value>>;
 
-impl Api {
+impl Server {
     /// Splits the transactions of all senders, or of one, into executable ones and those behind a nonce gap. geth
     /// calls these `pending` and `queued`.
     fn pooled(&self, only: Option<Address>) -> Result<(Pooled, Pooled), RpcError> {
@@ -26,7 +26,7 @@ impl Api {
                 "too many transactions to list: use txpool_status, txpool_contentFrom or baton_getTransactionStatus",
             )
         };
-        let content = self.shared.pool.content_up_to(only, MAX_LISTED_TXS).ok_or_else(too_many)?;
+        let content = self.pool().content_up_to(only, MAX_LISTED_TXS).ok_or_else(too_many)?;
         let all = content.values().flat_map(|txs| txs.gapless.iter().chain(&txs.gapped));
         if all.map(|tx| tx.raw.0.len()).sum::<usize>() > MAX_LISTED_BYTES {
             return Err(too_many());
@@ -43,7 +43,7 @@ impl Api {
     }
 
     pub(super) fn pool_status(&self) -> Result<Value, RpcError> {
-        let Counts { gapless, gapped } = self.shared.pool.counts();
+        let Counts { gapless, gapped } = self.pool().counts();
         Ok(json!({ "pending": U64::from(gapless), "queued": U64::from(gapped) }))
     }
 
@@ -72,7 +72,8 @@ impl Api {
     }
 }
 
-fn listed(tx: &Arc<PendingTx>) -> Result<Value, RpcError> {
+/// Converts a pending transaction to JSON. Of a type that is not Ethereum's, only the common fields are shown.
+pub(super) fn listed(tx: &Arc<PendingTx>) -> Result<Value, RpcError> {
     match &tx.decoded {
         Some(sent) => to_json(blocks::pending((**sent).clone())),
         None => Ok(

@@ -103,7 +103,7 @@ impl PendingWatch {
             self.peeked = Some(match self.feed.recv().await {
                 Ok(tx) => Ok(tx),
                 Err(RecvError::Lagged(missed)) => Err(missed),
-                Err(RecvError::Closed) => return Err(stopping()),
+                Err(RecvError::Closed) => return Err(RpcError::stopping()),
             });
         }
         Ok(())
@@ -145,11 +145,6 @@ impl PendingWatch {
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         })
     }
-}
-
-/// Creates the error for a subscription whose source has closed.
-pub(super) fn stopping() -> RpcError {
-    RpcError::unavailable("the node is stopping")
 }
 
 #[cfg(test)]

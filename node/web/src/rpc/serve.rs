@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::ConnectInfo;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures::FutureExt;
@@ -22,12 +23,13 @@ use hyper_util::server::conn::auto;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tower::ServiceExt;
 use tracing::{debug, error, warn};
 
+use super::slots::{Slot, Slots};
 use crate::body::{Budget, Unsent};
 
 /// Resource limits and timeouts of a listener.
@@ -172,6 +174,8 @@ pub struct Listener {
     limits: Limits,
     metrics: Metrics,
     half_close: bool,
+    /// Number of connections that are kept for peers with few connections.
+    reserved: usize,
 }
 
 impl Listener {
@@ -187,7 +191,7 @@ impl Listener {
         };
         let listener = listen(address).await.map_err(refused)?;
         let bound = listener.local_addr().map_err(refused)?;
-        Ok(Self { listener, address: bound, limits, metrics, half_close: false })
+        Ok(Self { listener, address: bound, limits, metrics, half_close: false, reserved: 0 })
     }
 
     /// Answers HTTP/1 requests even after the client has closed its sending side.
@@ -200,6 +204,13 @@ impl Listener {
         self
     }
 
+    /// Keeps a quarter of the connections for peers that have few, so that one peer cannot take them all.
+    #[must_use]
+    pub const fn with_fair_shares(mut self) -> Self {
+        self.reserved = self.limits.connections / 4;
+        self
+    }
+
     /// Returns the bound address.
     #[must_use]
     pub const fn local_addr(&self) -> SocketAddr {
@@ -207,9 +218,11 @@ impl Listener {
     }
 
     /// Serves requests until `shutdown` completes, then waits up to `Limits::drain` for in-flight requests.
+    ///
+    /// Each request carries the address of its peer as a `ConnectInfo<SocketAddr>`.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        let Self { listener, limits, metrics, half_close, .. } = self;
-        let slots = Arc::new(Semaphore::new(limits.connections));
+        let Self { listener, limits, metrics, half_close, reserved, .. } = self;
+        let slots = Slots::new(limits.connections, reserved, metrics.open.clone());
         let (stop, stopping) = watch::channel(false);
         let answers = Budget::new(limits.answers);
         let context = ConnectionContext { router, answers, limits, half_close, stopping };
@@ -221,12 +234,11 @@ impl Listener {
                 () = &mut shutdown => break,
                 Some(ended) = connections.join_next() => report(ended),
                 accepted = listener.accept() => match accepted {
-                    Ok((stream, peer)) => match Arc::clone(&slots).try_acquire_owned() {
-                        Ok(slot) => {
-                            let slot = ConnectionSlot::taken(slot, metrics.open.clone());
-                            connections.spawn(handle_connection(stream, context.clone(), slot));
+                    Ok((stream, peer)) => match slots.take(peer.ip()) {
+                        Some(slot) => {
+                            connections.spawn(handle_connection(stream, peer, context.clone(), slot));
                         }
-                        Err(_) => {
+                        None => {
                             debug!(%peer, "refused a connection: too many are open");
                             metrics.refused.inc();
                             refuse(stream);
@@ -240,10 +252,9 @@ impl Listener {
             }
         }
         // Also serve the connections that are already in the accept queue.
-        while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
-            let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { break };
-            let slot = ConnectionSlot::taken(slot, metrics.open.clone());
-            connections.spawn(handle_connection(stream, context.clone(), slot));
+        while let Some(Ok((stream, peer))) = listener.accept().now_or_never() {
+            let Some(slot) = slots.take(peer.ip()) else { break };
+            connections.spawn(handle_connection(stream, peer, context.clone(), slot));
         }
         drop(listener);
         stop.send_replace(true);
@@ -275,25 +286,6 @@ async fn listen(address: &str) -> io::Result<TcpListener> {
     Err(refused)
 }
 
-/// A permit for one connection, counted in the `open` gauge while it is held.
-struct ConnectionSlot {
-    _permit: OwnedSemaphorePermit,
-    open: Gauge,
-}
-
-impl ConnectionSlot {
-    fn taken(permit: OwnedSemaphorePermit, open: Gauge) -> Self {
-        open.inc();
-        Self { _permit: permit, open }
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        self.open.dec();
-    }
-}
-
 fn report(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended
         && error.is_panic()
@@ -312,7 +304,7 @@ fn refuse(stream: TcpStream) {
 }
 
 /// Serves one connection until the client closes it, it times out, or the server shuts down.
-async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot: ConnectionSlot) {
+async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: ConnectionContext, _slot: Slot) {
     let ConnectionContext { router, answers, limits, half_close, mut stopping } = context;
     // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
@@ -320,7 +312,8 @@ async fn handle_connection(stream: TcpStream, context: ConnectionContext, _slot:
     }
     let idle_timer = Arc::new(IdleTimer::new(limits));
     let unsent = Unsent::new(answers);
-    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+    let service = service_fn(|mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(ConnectInfo(peer));
         let busy = idle_timer.begin();
         let answer = router.clone().oneshot(request.map(Body::new));
         let unsent = unsent.clone();
