@@ -23,6 +23,12 @@ pub(crate) const MAX_AGE_BLOCKS: u64 = 128;
 /// Number of attempts to read the tries. A read fails if a block is executed concurrently.
 const READ_ATTEMPTS: usize = 5;
 
+/// Memory per account or slot that is reverted in a trie.
+const REVERTED_BYTES: usize = 512;
+
+/// Decides whether rebuilding a trie may continue and allocate the given number of bytes.
+pub(crate) type Allow<'a> = &'a dyn Fn(usize) -> bool;
+
 /// An account and some of its storage slots, with their Merkle proofs.
 #[derive(Debug)]
 pub struct Proof {
@@ -67,19 +73,29 @@ fn changed(what: &str) -> StoreError {
     damaged("a tree", &format!("{what} changed meanwhile"))
 }
 
+/// Returns an error if `allow` refuses `bytes`.
+pub(crate) fn charge(allow: Allow<'_>, bytes: usize) -> Result<(), StoreError> {
+    allow(bytes).then_some(()).ok_or_else(|| damaged("a tree", &"rebuilding it exceeds the request's budget"))
+}
+
 impl<'a> Trees<'a> {
     /// Rebuilds the account trie as it was after the given block.
     ///
     /// # Errors
     ///
     /// Returns an error if the store cannot be read or a block is executed concurrently. Use `retry_read` to
-    /// handle the second case.
-    pub(crate) fn after(backend: &'a dyn Backend, header: &Header) -> Result<Self, StoreError> {
+    /// handle the second case. Also returns an error if `allow` refuses.
+    pub(crate) fn after(
+        backend: &'a dyn Backend,
+        header: &Header,
+        allow: Allow<'_>,
+    ) -> Result<Self, StoreError> {
         let (number, head) = (header.number, execution::head(backend)?.map_or(0, |head| head.number));
         let newest = execution::block_record(backend, head)?.ok_or_else(|| damaged("a block", &"missing"))?;
         let (mut later, mut slots) = (BTreeSet::new(), BTreeMap::<Address, BTreeSet<U256>>::new());
         for number in number + 1..=head {
             let undo = state::undo(backend, number)?;
+            charge(allow, undo.slots.len() * size_of::<[U256; 2]>())?;
             later.extend(undo.accounts);
             undo.slots.into_iter().for_each(|slot| {
                 slots.entry(slot.address).or_default().insert(slot.slot);
@@ -88,6 +104,7 @@ impl<'a> Trees<'a> {
         let mut accounts = Trie::new(newest.header.state_root);
         let nodes = StoredNodes { backend, owner: None };
         for address in later {
+            charge(allow, REVERTED_BYTES)?;
             match state::account_at(backend, address, number)? {
                 Some(account) => accounts.set(&nodes, keccak256(address), account.leaf())?,
                 None => accounts.remove(&nodes, keccak256(address))?,
@@ -103,13 +120,14 @@ impl<'a> Trees<'a> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the store cannot be read or a block is executed concurrently.
-    pub(crate) fn storage(&self, address: Address) -> Result<(Account, Trie), StoreError> {
+    /// Returns an error if the store cannot be read, a block is executed concurrently, or `allow` refuses.
+    pub(crate) fn storage(&self, address: Address, allow: Allow<'_>) -> Result<(Account, Trie), StoreError> {
         let (backend, number) = (self.backend, self.number);
         let account = state::account_at(backend, address, number)?.unwrap_or(Account::EMPTY);
         let now = state::account(backend, address)?.map_or(EMPTY_ROOT_HASH, |account| account.storage_root);
         let (mut trie, nodes) = (Trie::new(now), StoredNodes { backend, owner: Some(address) });
         for slot in self.changed.get(&address).into_iter().flatten() {
+            charge(allow, REVERTED_BYTES)?;
             let value = state::slot_at(backend, address, *slot, number)?;
             set_slot(&mut trie, &nodes, *slot, value)?;
         }
@@ -165,8 +183,8 @@ fn attempt(
     address: Address,
     slots: &[U256],
 ) -> Result<Proof, StoreError> {
-    let mut trees = Trees::after(backend, header)?;
-    let (account, mut storage) = trees.storage(address)?;
+    let mut trees = Trees::after(backend, header, &|_| true)?;
+    let (account, mut storage) = trees.storage(address, &|_| true)?;
     let stored = StoredNodes { backend, owner: Some(address) };
     let proofs = slots.iter().map(|slot| {
         let value = state::slot_at(backend, address, *slot, header.number)?;

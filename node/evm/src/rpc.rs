@@ -10,6 +10,7 @@
 
 mod accounts;
 pub(crate) mod blocks;
+mod budget;
 mod calls;
 mod capabilities;
 pub(crate) mod capacity;
@@ -31,15 +32,19 @@ mod memory;
 mod message;
 mod methods;
 mod namespaces;
+mod next_block;
+mod oracle;
 pub(crate) mod params;
 pub mod pending;
 mod precompiles;
 mod queued;
 mod raw;
 mod reasons;
+mod replay;
 mod request;
 mod respond;
 mod rules;
+mod sandbox;
 pub mod server;
 mod simulate;
 mod slots;
@@ -51,6 +56,7 @@ pub(crate) mod table;
 mod traces;
 mod txpool;
 mod unsigned;
+mod view;
 mod watch;
 mod wire;
 
@@ -60,6 +66,7 @@ use baton_storage::{Backend, Reader};
 use serde::Serialize;
 use serde_json::Value;
 
+pub use self::budget::Limits as CallLimits;
 use self::capacity::{Capacity, Cost, Slots};
 use self::clients::ClientLimits;
 use self::error::RpcError;
@@ -72,6 +79,8 @@ use crate::execution::EvmHandle;
 pub struct Config {
     /// Gas cap for calls such as `eth_call`.
     pub call_gas: u64,
+    /// Limits of a request that executes code.
+    pub execution: CallLimits,
     /// Maximum block range of a log query.
     pub log_blocks: u64,
     /// Maximum number of logs in a response, unless they all belong to one block.
@@ -120,6 +129,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             call_gas: 50_000_000,
+            execution: CallLimits::default(),
             log_blocks: 1_000_000,
             logs: 20_000,
             request_bytes: 5 << 20,
@@ -153,6 +163,8 @@ pub struct Api {
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
+    next_block: Arc<next_block::Latest>,
+    tips: Arc<oracle::Samples>,
     filters: Arc<filters::Filters>,
     block_cache: Arc<indexed::BlockCache>,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
@@ -189,6 +201,8 @@ impl Api {
             backend,
             reader,
             submission,
+            next_block: Arc::default(),
+            tips: Arc::default(),
             filters,
             block_cache: Arc::default(),
             horizon: Default::default(),

@@ -63,6 +63,11 @@ impl App for EvmApp {
         })?;
         let rpc = rpc::Config {
             call_gas: settings.value(table::ETH_CALL_GAS),
+            execution: rpc::CallLimits {
+                timeout: settings.value(table::ETH_CALL_TIMEOUT),
+                memory_bytes: settings.value(table::ETH_CALL_MEMORY).try_into().unwrap_or(usize::MAX),
+                trace_bytes: settings.value(table::ETH_TRACE_BYTES).try_into().unwrap_or(usize::MAX),
+            },
             log_blocks: settings.value(table::ETH_LOG_BLOCKS),
             history: rpc::history::Config {
                 filters_per_client: settings

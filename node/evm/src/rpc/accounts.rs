@@ -1,4 +1,4 @@
-//! Queries for accounts, storage and proofs at any block whose state is retained.
+//! Queries for accounts, storage and proofs in the pending block, or any block whose state is retained.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,52 @@ use alloy_eips::BlockId;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_rpc_types_eth::{EIP1186AccountProofResponse, EIP1186StorageProof};
 use alloy_serde::JsonStorageKey;
+use revm::DatabaseRef;
+use revm::state::AccountInfo;
 
 use super::Api;
+use super::budget::Work;
 use super::error::RpcError;
-use crate::state;
+use super::view::View;
+use crate::proof::Proof;
 use crate::tables::Account;
 
 /// Maximum number of slots per request.
 const MAX_SLOTS: usize = 1024;
 
 impl Api {
-    pub(super) fn account_after(&self, address: Address, id: Option<BlockId>) -> Result<Account, RpcError> {
-        let number = self.block_with_state(id)?.header.number;
-        Ok(state::account_at(self.backend.as_ref(), address, number)?.unwrap_or(Account::EMPTY))
+    /// Returns the state after a block, by default the latest.
+    fn state(&self, id: Option<BlockId>) -> Result<View<'_>, RpcError> {
+        Ok(self.view(id, &self.budget(Work::Call))?.0)
+    }
+
+    pub(super) fn account_after(
+        &self,
+        address: Address,
+        id: Option<BlockId>,
+    ) -> Result<AccountInfo, RpcError> {
+        Ok(self.state(id)?.basic_ref(address)?.unwrap_or_default())
+    }
+
+    /// Handles `eth_getCode`.
+    pub(super) fn code(&self, address: Address, id: Option<BlockId>) -> Result<Bytes, RpcError> {
+        let view = self.state(id)?;
+        match view.basic_ref(address)? {
+            Some(account) if !account.is_empty_code_hash() => {
+                Ok(view.code_by_hash_ref(account.code_hash)?.original_bytes())
+            }
+            _ => Ok(Bytes::new()),
+        }
+    }
+
+    /// Handles `eth_getStorageAt`.
+    pub(super) fn storage_at(
+        &self,
+        address: Address,
+        slot: B256,
+        id: Option<BlockId>,
+    ) -> Result<B256, RpcError> {
+        Ok(self.state(id)?.storage_ref(address, slot.into())?.into())
     }
 
     pub(super) fn proof(
@@ -30,9 +63,16 @@ impl Api {
         if slots.len() > MAX_SLOTS {
             return Err(RpcError::params(format!("too many slots: at most {MAX_SLOTS}")));
         }
-        let block = self.block_with_state(id)?;
         let keys: Vec<U256> = slots.iter().map(|slot| slot.as_b256().into()).collect();
-        let proof = crate::proof::prove(self.backend.as_ref(), &block.header, address, &keys)?;
+        let proof = match id.is_some_and(|id| id.is_pending()) {
+            true => self.pending_proof(address, &keys)?,
+            false => crate::proof::prove(
+                self.backend.as_ref(),
+                &self.block_with_state(id)?.header,
+                address,
+                &keys,
+            )?,
+        };
         let bytes = |proof: Vec<bytes::Bytes>| proof.into_iter().map(Bytes::from).collect();
         let storage = slots.into_iter().zip(proof.slots);
         Ok(EIP1186AccountProofResponse {
@@ -48,6 +88,20 @@ impl Api {
         })
     }
 
+    fn pending_proof(&self, address: Address, slots: &[U256]) -> Result<Proof, RpcError> {
+        let (backend, block, budget) = (self.backend.as_ref(), self.next_block()?, self.budget(Work::Call));
+        let paths = block.roots(backend, &budget)?.0.prove(address, slots)?;
+        let view = View::pending(backend, block, &budget);
+        let AccountInfo { nonce, balance, code_hash, .. } = view.basic_ref(address)?.unwrap_or_default();
+        let slots =
+            slots.iter().zip(paths.slots).map(|(slot, nodes)| Ok((view.storage_ref(address, *slot)?, nodes)));
+        Ok(Proof {
+            account: Account { nonce, balance, code_hash, storage_root: paths.storage_root },
+            nodes: paths.account,
+            slots: slots.collect::<Result<_, RpcError>>()?,
+        })
+    }
+
     /// Handles `eth_getStorageValues`, which reads slots of several accounts.
     pub(super) fn storage_values(
         &self,
@@ -59,13 +113,10 @@ impl Api {
             1..=MAX_SLOTS => {}
             _ => return Err(RpcError::new(-38026, format!("too many slots (max {MAX_SLOTS})"))),
         }
-        let (backend, number) = (self.backend.as_ref(), self.block_with_state(id)?.header.number);
-        let value = |address, slot: B256| -> Result<B256, RpcError> {
-            Ok(state::slot_at(backend, address, slot.into(), number)?.into())
-        };
+        let view = self.state(id)?;
         let values = slots.into_iter().map(|(address, slots)| {
-            let values = slots.into_iter().map(|slot| value(address, slot)).collect::<Result<_, _>>()?;
-            Ok((address, values))
+            let values = slots.into_iter().map(|slot| view.storage_ref(address, slot.into()).map(B256::from));
+            Ok((address, values.collect::<Result<_, _>>()?))
         });
         values.collect()
     }

@@ -73,6 +73,11 @@ impl Api {
         }
     }
 
+    /// Like `block`, but returns `None` for the pending block, which has no receipts and no final header.
+    pub(super) fn executed_block(&self, id: BlockId) -> Result<Option<BlockRecord>, RpcError> {
+        if id.is_pending() { Ok(None) } else { self.block(id) }
+    }
+
     /// Returns an error if this node lacks any block in `from..=to`. A block is missing if it was pruned, or
     /// if the node started from a snapshot that did not contain it. Block 0 is always available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {

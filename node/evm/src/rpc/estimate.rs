@@ -2,7 +2,7 @@
 
 use alloy_eips::BlockId;
 use alloy_evm::call::{CallError, caller_gas_allowance};
-use alloy_primitives::TxKind;
+use alloy_primitives::{TxKind, U256};
 use alloy_rpc_types_eth::state::StateOverride;
 use alloy_rpc_types_eth::{BlockOverrides, TransactionRequest};
 use revm::DatabaseRef;
@@ -10,13 +10,15 @@ use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction};
 
 use super::Api;
-use super::calls::Sandbox;
+use super::budget::Work;
 use super::error::RpcError;
 use super::reasons::{output, refused};
 use super::request::check_blob_fee;
+use super::sandbox::Sandbox;
+use super::view::View;
 
 /// Minimum gas of any transaction.
-const MIN_GAS: u64 = 21_000;
+pub(super) const MIN_GAS: u64 = 21_000;
 
 /// Gas stipend that the callee receives in a call with value.
 const STIPEND: u64 = 2_300;
@@ -26,6 +28,9 @@ const ESTIMATE_ERROR: f64 = 0.015;
 
 impl Api {
     /// Handles `eth_estimateGas`.
+    ///
+    /// By default, the transaction runs on the latest state, as in geth, but with the number and time of the next
+    /// block, because it cannot enter an earlier one.
     pub(super) fn estimate_gas(
         &self,
         request: TransactionRequest,
@@ -34,20 +39,56 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Result<u64, RpcError> {
         check_blob_fee(&request)?;
-        let mut sandbox = self.sandbox(&self.block_with_state(id)?, state, overrides)?;
+        let sandbox = if id.is_some() { self.sandbox(id, Work::Call)? } else { self.empty_next_block()? };
+        let may_be_later =
+            overrides.is_none() && sandbox.db.db.pending.as_ref().is_some_and(|block| !block.txs.is_empty());
+        let mut sandbox = sandbox.overridden(state, overrides)?;
         let requested = request.gas.filter(|gas| *gas >= MIN_GAS);
         let cap = sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
         let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
         let tx = self.callable(&mut sandbox.env, request)?;
-        estimate(&mut sandbox, &tx, most)
+        let gas = estimate(&mut sandbox, &tx, most)?;
+        if may_be_later { allow_for_later_block(&mut sandbox, &tx, gas, most) } else { Ok(gas) }
     }
+
+    /// Returns a sandbox with the latest state and the environment of the next block.
+    fn empty_next_block(&self) -> Result<Sandbox<'_>, RpcError> {
+        let (head, chain) = (self.block_with_state(None)?, &self.shared.chain);
+        let mut env = chain.next(&head.header, self.next_time(&head.header));
+        // Clients derive their fees from either block.
+        env.block_env.basefee = env.block_env.basefee.min(head.header.base_fee_per_gas.unwrap_or_default());
+        let view = View::after(self.backend.as_ref(), head.header.number, &self.budget(Work::Call));
+        let mut sandbox = Sandbox::new(view, env);
+        sandbox.begin_block(chain, head.hash)?;
+        Ok(sandbox)
+    }
+}
+
+/// Raises an estimate for the pending block, so that it also suffices in the block after it.
+///
+/// A pending transaction may already have paid for a write that a contract makes once per block or timestamp. If the
+/// estimated transaction misses that block, it pays for the write itself.
+fn allow_for_later_block(
+    sandbox: &mut Sandbox<'_>,
+    tx: &TxEnv,
+    gas: u64,
+    most: u64,
+) -> Result<u64, RpcError> {
+    sandbox.env.block_env.number += U256::ONE;
+    sandbox.env.block_env.timestamp += U256::ONE;
+    if succeeds(attempt(sandbox, tx, gas)?.as_ref()) {
+        return Ok(gas);
+    }
+    // A transaction that is only valid in the pending block keeps its estimate.
+    let later = estimate(sandbox, tx, most).unwrap_or(gas);
+    sandbox.budget().result().map(|()| later.max(gas))
 }
 
 /// Runs a transaction with the given gas limit. Returns `None` if the limit is too low for the transaction to
 /// start. To start, a transaction must cover both its intrinsic gas and the minimum cost of its calldata
 /// (EIP-7623).
 fn attempt(sandbox: &mut Sandbox<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
-    match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() }) {
+    match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() })? {
         Ok(done) => Ok(Some(done.result)),
         Err(EVMError::Transaction(
             InvalidTransaction::CallGasCostMoreThanGasLimit { .. }
@@ -76,7 +117,7 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
     if tx.gas_price > 0 {
         let allowance = caller_gas_allowance(&mut sandbox.db, tx).map_err(|error| match error {
             CallError::InsufficientFunds(_) => RpcError::server("insufficient funds for transfer"),
-            CallError::Database(error) => error.into(),
+            CallError::Database(error) => error,
         })?;
         high = high.min(allowance);
     }

@@ -1,15 +1,16 @@
-//! Fee history and the suggested priority fee.
+//! `eth_feeHistory`: the base fees and tips of recent blocks.
 
+use alloy_consensus::Header;
 use alloy_consensus::transaction::Transaction;
 use alloy_eips::BlockNumberOrTag;
 use alloy_rpc_types_eth::FeeHistory;
 
 use super::Api;
+use super::budget::Work;
 use super::error::RpcError;
+use crate::Chain;
 use crate::tables::BlockRecord;
-
-/// Suggested priority fee, in wei. Transactions are ordered by arrival, so a higher fee gains nothing.
-pub(super) const TIP: u64 = 1_000_000;
+use crate::tx::Sent;
 
 /// Maximum number of blocks per request.
 const MAX_BLOCKS: u64 = 1024;
@@ -19,6 +20,8 @@ const MAX_PERCENTILES: usize = 100;
 
 impl Api {
     /// Handles `eth_feeHistory`.
+    ///
+    /// Wallets choose their tip from the rewards, so no reward is below the pool's minimum tip.
     pub(super) fn fee_history(
         &self,
         count: u64,
@@ -32,64 +35,91 @@ impl Api {
         if !in_order || percentiles.iter().any(|percentile| !(0.0..=100.0).contains(percentile)) {
             return Err(RpcError::params("invalid reward percentile"));
         }
-        let last = self.number_of(newest)?;
-        if last > self.head() {
+        let budget = self.budget(Work::Blocks);
+        let pending = newest.is_pending().then(|| self.next_block()).transpose()?;
+        let stored =
+            pending.as_ref().map_or_else(|| self.number_of(newest), |block| Ok(block.parent.number))?;
+        if stored > self.head() {
             return Err(RpcError::server(format!(
-                "request beyond head block: requested {last}, head {}",
+                "request beyond head block: requested {stored}, head {}",
                 self.head()
             )));
         }
+        let last = stored + u64::from(pending.is_some());
         let count = count.min(MAX_BLOCKS).min(last + 1);
         let mut history = FeeHistory { oldest_block: last + 1 - count, ..FeeHistory::default() };
         if count == 0 {
             return Ok(history);
         }
-        let mut rewards = Vec::new();
-        let mut next = 0;
-        for number in history.oldest_block..=last {
+        let (mut all_rewards, mut next) = (Vec::new(), 0);
+        for number in history.oldest_block..=stored {
+            budget.proceed()?;
             let block = self.stored_block(number)?;
-            let header = &block.header;
-            history.base_fee_per_gas.push(header.base_fee_per_gas.unwrap_or_default().into());
-            history.gas_used_ratio.push(header.gas_used as f64 / header.gas_limit.max(1) as f64);
-            history.base_fee_per_blob_gas.push(1);
-            history.blob_gas_used_ratio.push(0.0);
-            next = Self::base_fee(header);
+            next = add(&mut history, &block.header);
             if !percentiles.is_empty() {
-                rewards.push(self.rewards(&block, percentiles)?);
+                all_rewards.push(self.stored_rewards(&block, percentiles)?);
             }
+        }
+        if let Some(block) = pending {
+            let header = &self.pending_record(&block)?.header;
+            next = add(&mut history, header);
+            let txs = block.txs.iter().map(|tx| &**tx);
+            all_rewards.push(rewards(header, txs.zip(block.cumulative_gas()), percentiles));
         }
         history.base_fee_per_gas.push(next.into());
         history.base_fee_per_blob_gas.push(1);
-        history.reward = (!percentiles.is_empty()).then_some(rewards);
+        let min_tip = self.shared.pool.min_tip();
+        all_rewards.iter_mut().flatten().for_each(|tip| *tip = min_tip.max(*tip));
+        history.reward = (!percentiles.is_empty()).then_some(all_rewards);
         Ok(history)
     }
 
-    /// Returns a block's priority fees at the given percentiles, weighted by gas used.
-    fn rewards(&self, block: &BlockRecord, percentiles: &[f64]) -> Result<Vec<u128>, RpcError> {
-        let bodies = self.bodies(block)?;
-        if bodies.is_empty() {
-            return Ok(vec![0; percentiles.len()]);
-        }
-        let base = block.header.base_fee_per_gas.unwrap_or_default();
-        let mut before = 0;
-        let paid = bodies.iter().zip(self.records(block)?).map(|(tx, receipt)| {
-            let gas =
-                receipt.cumulative_gas_used - std::mem::replace(&mut before, receipt.cumulative_gas_used);
-            (tx.effective_tip_per_gas(base).unwrap_or_default(), gas)
-        });
-        let mut paid: Vec<(u128, u64)> = paid.collect();
-        paid.sort_unstable();
-        let (mut tips, mut sum) = (paid.iter().peekable(), 0);
-        let mut tip = 0;
-        Ok(percentiles
-            .iter()
-            .map(|percentile| {
-                let threshold = block.header.gas_used as f64 * percentile / 100.0;
-                while let Some((next, gas)) = tips.next_if(|_| sum == 0 || (sum as f64) < threshold) {
-                    (tip, sum) = (*next, sum + gas);
-                }
-                tip
-            })
-            .collect())
+    /// Returns the `rewards` of a stored block.
+    pub(super) fn stored_rewards(
+        &self,
+        block: &BlockRecord,
+        percentiles: &[f64],
+    ) -> Result<Vec<u128>, RpcError> {
+        let txs = self.bodies(block)?;
+        let receipts = if txs.is_empty() { Vec::new() } else { self.records(block)? };
+        let gas = receipts.iter().map(|receipt| receipt.cumulative_gas_used);
+        Ok(rewards(&block.header, txs.iter().zip(gas), percentiles))
     }
+}
+
+/// Adds a block to the history, and returns the base fee of the next block.
+fn add(history: &mut FeeHistory, header: &Header) -> u64 {
+    history.base_fee_per_gas.push(header.base_fee_per_gas.unwrap_or_default().into());
+    history.gas_used_ratio.push(header.gas_used as f64 / header.gas_limit.max(1) as f64);
+    history.base_fee_per_blob_gas.push(1);
+    history.blob_gas_used_ratio.push(0.0);
+    Chain::next_base_fee(header)
+}
+
+/// Returns a block's priority fees at the given percentiles, weighted by gas used. `txs` pairs each transaction with
+/// the cumulative gas of its receipt.
+fn rewards<'a>(
+    header: &Header,
+    txs: impl Iterator<Item = (&'a Sent, u64)>,
+    percentiles: &[f64],
+) -> Vec<u128> {
+    let base = header.base_fee_per_gas.unwrap_or_default();
+    let mut before = 0;
+    let paid = txs.map(|(tx, after)| {
+        (tx.effective_tip_per_gas(base).unwrap_or_default(), after - std::mem::replace(&mut before, after))
+    });
+    let mut paid: Vec<(u128, u64)> = paid.collect();
+    paid.sort_unstable();
+    let (mut tips, mut sum) = (paid.iter().peekable(), 0);
+    let mut tip = 0;
+    percentiles
+        .iter()
+        .map(|percentile| {
+            let threshold = header.gas_used as f64 * percentile / 100.0;
+            while let Some((next, gas)) = tips.next_if(|_| sum == 0 || (sum as f64) < threshold) {
+                (tip, sum) = (*next, sum + gas);
+            }
+            tip
+        })
+        .collect()
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::error::RpcError;
 use super::unsigned::{unsigned, without_signature};
-use super::{Api, fees, to_json};
+use super::{Api, to_json};
 use crate::state;
 use crate::tables::Account;
 use crate::tx::Refusal;
@@ -81,9 +81,10 @@ impl Api {
             (None, Some(0), Some(_)) => return refuse("maxFeePerGas must be non-zero"),
             (None, ..) => {}
         }
-        let tip = tip.unwrap_or(u128::from(fees::TIP));
+        let tip = tip.map_or_else(|| self.suggested_tip(), Ok)?;
         let head = self.block_with_state(None)?.header;
-        let most = most.unwrap_or(tip + 2 * u128::from(head.base_fee_per_gas.unwrap_or_default()));
+        let most =
+            most.unwrap_or(tip.saturating_add(2 * u128::from(head.base_fee_per_gas.unwrap_or_default())));
         if most < tip {
             return refuse(&format!("maxFeePerGas ({most:#x}) < maxPriorityFeePerGas ({tip:#x})"));
         }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::{BlockId, BlockNumberOrTag};
 use alloy_primitives::{Address, B256, Bytes, U64, U256, keccak256};
 use alloy_rpc_types_eth::state::StateOverride;
@@ -12,9 +13,7 @@ use alloy_rpc_types_eth::{
     AccessListResult, Block, BlockOverrides, EIP1186AccountProofResponse, FeeHistory, Header, Log,
     Transaction, TransactionReceipt, TransactionRequest,
 };
-use alloy_rpc_types_trace::geth::{
-    GethDebugTracingCallOptions, GethDebugTracingOptions, GethTrace, TraceResult,
-};
+use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
 use alloy_serde::JsonStorageKey;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -27,9 +26,9 @@ use super::logs::LogQuery;
 use super::params::Number;
 use super::pending::TransactionStatus;
 use super::syncing::SyncStatus;
-use super::table::methods;
-use super::{Api, Server, blocks, fees, simulate};
-use crate::state;
+use super::table::{methods, to_raw};
+use super::{Api, Server, blocks, simulate};
+use crate::Chain;
 
 methods! {
     // eth: the chain and its fees
@@ -39,11 +38,9 @@ methods! {
     Memory eth_coinbase() -> Address = local(api) { api.shared.chain.fee_recipient() }
     Read eth_capabilities() -> Capabilities = local(api) { api.capabilities()? }
     Read eth_config() -> Value = local(api) { api.fork_config()? }
-    Read eth_gasPrice() -> U256 = local(api) {
-        U256::from(Api::base_fee(&api.block_with_state(None)?.header) + fees::TIP)
-    }
-    Memory eth_maxPriorityFeePerGas() -> U64 = local(_) { U64::from(fees::TIP) }
-    Read eth_baseFee() -> U64 = local(api) { U64::from(Api::base_fee(&api.block_with_state(None)?.header)) }
+    Read eth_gasPrice() -> U256 = local(api) { U256::from(api.gas_price()?) }
+    Read eth_maxPriorityFeePerGas() -> U256 = local(api) { U256::from(api.suggested_tip()?) }
+    Read eth_baseFee() -> U64 = local(api) { U64::from(Chain::next_base_fee(&api.block_with_state(None)?.header)) }
     Memory eth_blobBaseFee() -> U64 = local(_) { U64::from(1) }
     Scan eth_feeHistory(count: Number, newest: BlockNumberOrTag, percentiles: Option<Vec<f64>>)
         -> FeeHistory = local(api) { api.fee_history(count.0, newest, &percentiles.unwrap_or_default())? }
@@ -56,12 +53,10 @@ methods! {
         U64::from(server.transaction_count(address, block).await?)
     }
     Read eth_getCode(address: Address, block: Option<BlockId>) -> Bytes = local(api) {
-        let hash = api.account_after(address, block)?.code_hash;
-        state::code(api.backend.as_ref(), hash)?.unwrap_or_default().into()
+        api.code(address, block)?
     }
     Read eth_getStorageAt(address: Address, slot: JsonStorageKey, block: Option<BlockId>) -> B256 = local(api) {
-        let number = api.block_with_state(block)?.header.number;
-        state::slot_at(api.backend.as_ref(), address, slot.as_b256().into(), number)?.into()
+        api.storage_at(address, slot.as_b256(), block)?
     }
     Scan eth_getStorageValues(slots: BTreeMap<Address, Vec<B256>>, block: Option<BlockId>)
         -> BTreeMap<Address, Vec<B256>> = local(api) { api.storage_values(slots, block)? }
@@ -69,20 +64,26 @@ methods! {
         -> EIP1186AccountProofResponse = local(api) { api.proof(address, slots, block)? }
 
     // eth: blocks
-    Read eth_getBlockByNumber(number: BlockNumberOrTag, full: Option<bool>) -> Option<Block> = local(api) {
-        api.block_by(number.into(), full)?
+    Read eth_getBlockByNumber(number: BlockNumberOrTag, full: Option<bool>) -> Box<RawValue> = local(api) {
+        match number.is_pending() {
+            true => api.pending_block(full.unwrap_or(false))?,
+            false => to_raw(&api.block_by(number.into(), full)?)?,
+        }
     }
     Read eth_getBlockByHash(hash: B256, full: Option<bool>) -> Option<Block> = local(api) {
         api.block_by(hash.into(), full)?
     }
     Read eth_getHeaderByNumber(number: BlockNumberOrTag) -> Option<Header> = local(api) {
-        api.block(number.into())?.map(|block| blocks::header(&block))
+        api.executed_block(number.into())?.map(|block| blocks::header(&block))
     }
     Read eth_getHeaderByHash(hash: B256) -> Option<Header> = local(api) {
         api.block(hash.into())?.map(|block| blocks::header(&block))
     }
     Read eth_getBlockTransactionCountByNumber(number: BlockNumberOrTag) -> Option<U64> = local(api) {
-        api.block(number.into())?.map(|block| U64::from(block.txs.len()))
+        match number.is_pending() {
+            true => Some(U64::from(api.next_block()?.txs.len())),
+            false => api.block(number.into())?.map(|block| U64::from(block.txs.len())),
+        }
     }
     Read eth_getBlockTransactionCountByHash(hash: B256) -> Option<U64> = local(api) {
         api.block(hash.into())?.map(|block| U64::from(block.txs.len()))
@@ -96,7 +97,7 @@ methods! {
     Memory eth_getUncleByBlockNumberAndIndex() -> Option<Block> = local(_) { None }
     Memory eth_getUncleByBlockHashAndIndex() -> Option<Block> = local(_) { None }
     Scan eth_getBlockReceipts(block: BlockId) -> Option<Vec<TransactionReceipt>> = local(api) {
-        api.block(block)?.map(|block| api.receipts(&block)).transpose()?
+        api.executed_block(block)?.map(|block| api.receipts(&block)).transpose()?
     }
 
     // eth: transactions
@@ -154,7 +155,7 @@ methods! {
     ) -> U64 = local(api) { U64::from(api.estimate_gas(request, block, state, overrides)?) }
     Execute eth_createAccessList(request: TransactionRequest, block: Option<BlockId>, state: Option<StateOverride>)
         -> AccessListResult = local(api) { api.access_list(request, block, state)? }
-    Execute eth_simulateV1(request: simulate::Request, block: Option<BlockId>) -> Vec<Value> = local(api) {
+    Execute eth_simulateV1(request: simulate::Request, block: Option<BlockId>) -> Box<RawValue> = local(api) {
         api.simulate(request, block)?
     }
     Execute eth_fillTransaction(request: Box<RawValue>) -> Box<RawValue> = shared(server) {
@@ -169,14 +170,14 @@ methods! {
     Execute debug_storageRangeAt(block: BlockId, index: Number, address: Address, start: Bytes, limit: Number)
         -> Value = local(api) { api.storage_range(block, index.0, address, &start, limit.0)? }
     Execute debug_traceTransaction(hash: B256, options: Option<GethDebugTracingOptions>)
-        -> GethTrace = local(api) { api.trace_transaction(&hash, &options.unwrap_or_default())? }
+        -> Box<RawValue> = local(api) { api.trace_transaction(&hash, &options.unwrap_or_default())? }
     Execute debug_traceCall(
         request: TransactionRequest, block: Option<BlockId>, options: Option<GethDebugTracingCallOptions>
-    ) -> GethTrace = local(api) { api.trace_call(request, block, options.unwrap_or_default())? }
+    ) -> Box<RawValue> = local(api) { api.trace_call(request, block, options.unwrap_or_default())? }
     Execute debug_traceBlockByNumber(number: BlockNumberOrTag, options: Option<GethDebugTracingOptions>)
-        -> Vec<TraceResult> = local(api) { api.trace_block(number.into(), &options.unwrap_or_default())? }
+        -> Box<RawValue> = local(api) { api.trace_block(number.into(), &options.unwrap_or_default())? }
     Execute debug_traceBlockByHash(hash: B256, options: Option<GethDebugTracingOptions>)
-        -> Vec<TraceResult> = local(api) { api.trace_block(hash.into(), &options.unwrap_or_default())? }
+        -> Box<RawValue> = local(api) { api.trace_block(hash.into(), &options.unwrap_or_default())? }
 
     // txpool
     Memory txpool_status() -> Value = shared(server) { server.pool_status()? }
@@ -221,11 +222,13 @@ impl Api {
     }
 
     fn transaction_by(&self, id: BlockId, index: U64) -> Result<Option<Transaction>, RpcError> {
+        if id.is_pending() {
+            return self.pending_transaction_at(index.saturating_to());
+        }
         self.block(id)?.map_or(Ok(None), |block| self.transaction_at(&block, index.saturating_to()))
     }
 
     fn raw_by(&self, id: BlockId, index: U64) -> Result<Option<Bytes>, RpcError> {
-        let hash = self.block(id)?.and_then(|block| block.txs.get(index.saturating_to::<usize>()).copied());
-        hash.map_or(Ok(None), |hash| self.raw(&hash))
+        Ok(self.transaction_by(id, index)?.map(|tx| tx.inner.encoded_2718().into()))
     }
 }

@@ -10,7 +10,7 @@ use crate::tables::{BlockRecord, ReceiptRecord};
 
 impl Api {
     fn known(&self, id: BlockId) -> Result<Option<BlockRecord>, RpcError> {
-        match (self.block(id)?, id) {
+        match (self.executed_block(id)?, id) {
             (None, BlockId::Hash(hash)) => {
                 Err(RpcError::server(format!("block {} not found", hash.block_hash)))
             }
@@ -36,7 +36,7 @@ impl Api {
     /// Returns the encoded receipts. Like geth, returns `None` for an unknown block number and an empty list
     /// for an unknown hash.
     pub(super) fn raw_receipts(&self, id: BlockId) -> Result<Option<Vec<Bytes>>, RpcError> {
-        let Some(block) = self.block(id)? else { return Ok(id.is_hash().then(Vec::new)) };
+        let Some(block) = self.executed_block(id)? else { return Ok(id.is_hash().then(Vec::new)) };
         Ok(Some(self.records(&block)?.into_iter().map(encoded).collect()))
     }
 }

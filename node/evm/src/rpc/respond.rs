@@ -16,7 +16,7 @@ use super::message::{Incoming, Outgoing, Request, failure};
 use super::params::Params;
 use super::socket::Subscriptions;
 use super::table::{self, Answer, Handler, Local, Shared};
-use super::{Api, Server};
+use super::{Api, Server, next_block};
 use crate::remote::gateway::{self, Gateway};
 
 /// Time after which a batch releases its slot, so that other requests can run.
@@ -48,7 +48,7 @@ impl Server {
         let Incoming { requests, is_batch, refusal } = incoming;
         let in_progress = refusal.map_or_else(|| self.capacity().begin_request(), Err);
         let check = |request: Request| {
-            let cost = in_progress.as_ref().map_err(Clone::clone).and_then(|_| self.check(&request.method));
+            let cost = in_progress.as_ref().map_err(Clone::clone).and_then(|_| self.check(&request));
             (request, cost)
         };
         let mut left: VecDeque<Checked> = requests.into_iter().map(check).collect();
@@ -64,7 +64,7 @@ impl Server {
                 (_, "eth_subscribe", Some(subscriptions)) => out.add(id, subscriptions.begin(self, params)),
                 (_, "eth_unsubscribe", Some(subscriptions)) => out.add(id, subscriptions.end(params)),
                 (_, "eth_sendRawTransaction", _) => self.respond_to_sends(request, &mut left, &mut out).await,
-                (_, method, _) => match self.route(method) {
+                (_, method, _) => match self.route(method, params) {
                     Ok((cost, Route::Local(api, handler))) if cost != Cost::Memory => {
                         match api.capacity.enter(cost).await {
                             Ok(slot) => {
@@ -96,21 +96,25 @@ impl Server {
     }
 
     /// Checks that a method is available and within the client's rate, and returns its cost class.
-    fn check(&self, method: &str) -> Result<Cost, RpcError> {
+    fn check(&self, request: &Request) -> Result<Cost, RpcError> {
+        let method = request.method.as_str();
         let cost = match method {
             "" => Err(RpcError::new(-32600, "invalid request")),
             _ if !self.config().serves(method) => Err(RpcError::no_method(method)),
-            _ => self.route(method).map(|(cost, _)| cost),
+            _ => self.route(method, request.params.as_deref()).map(|(cost, _)| cost),
         };
         self.capacity().charge(*cost.as_ref().unwrap_or(&Cost::Memory))?;
         cost
     }
 
-    fn route(&self, method: &str) -> Result<(Cost, Route<'_>), RpcError> {
+    fn route(&self, method: &str, params: Option<&RawValue>) -> Result<(Cost, Route<'_>), RpcError> {
         match (table::find(method).map(|method| (method.cost, method.handler)), self) {
             (Some((cost, Handler::Shared(handler))), _) => Ok((cost, Route::Shared(handler))),
             (Some((cost, Handler::Local(handler))), Self::Embedded(api)) => {
-                Ok((cost, Route::Local(api, handler)))
+                // Building the pending block executes transactions, which must not delay plain reads.
+                let executes = matches!(cost, Cost::Read | Cost::Scan)
+                    && params.is_some_and(|params| next_block::may_be_named_in(params.get()));
+                Ok((if executes { Cost::Execute } else { cost }, Route::Local(api, handler)))
             }
             (known, Self::External(gateway)) if gateway::is_read_only(method) => {
                 Ok((known.map_or_else(|| gateway::cost(method), |(cost, _)| cost), Route::External(gateway)))
@@ -125,7 +129,7 @@ impl Server {
     ///
     /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
     pub(super) async fn call(&self, method: &str, params: Option<&RawValue>) -> Answer {
-        match self.route(method)? {
+        match self.route(method, params)? {
             (_, Route::Shared(handler)) => handler(self.clone(), Params::parse(params)?)?.await,
             (cost, Route::External(gateway)) => {
                 gateway.call(cost, method, params.unwrap_or(no_params())).await

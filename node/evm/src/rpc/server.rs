@@ -100,7 +100,8 @@ impl Server {
             Self::External(_) => 0,
         };
         // Empty logs yield the most JSON for their gas: under one byte per unit, or 1.25 with refunds.
-        self.config().result_bytes.max(usize::try_from(gas.saturating_add(gas / 2)).unwrap_or(usize::MAX))
+        let of_block = usize::try_from(gas.saturating_add(gas / 2)).unwrap_or(usize::MAX);
+        self.config().result_bytes.max(of_block).max(self.config().execution.trace_bytes)
     }
 
     /// Runs blocking work in a slot of its cost class.

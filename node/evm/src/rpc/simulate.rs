@@ -1,25 +1,33 @@
 //! `eth_simulateV1`: executes blocks of calls on top of an existing block, without persisting them.
 
 mod block;
+mod inspected;
 mod logs;
 mod plan;
-mod roots;
+pub(super) mod roots;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use alloy_consensus::Header;
 use alloy_eips::BlockId;
+use alloy_evm::overrides::OverrideBlockHashes;
 use alloy_primitives::B256;
+use alloy_rpc_types_eth::Block;
 use alloy_rpc_types_eth::simulate::{SimulatePayload, SimulatedBlock};
-use revm::database::State;
+use revm::database::{State, WrapDatabaseRef};
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use self::roots::Roots;
 use super::Api;
+use super::budget::{Budget, Json, Work};
 use super::error::RpcError;
 use super::to_json;
 use super::unsigned::without_signature;
+use super::view::View;
 use crate::Chain;
-use crate::database::StateAt;
 
 /// A simulation request. Deserialisation rejects unknown block overrides, so that typos are reported.
 #[derive(Debug)]
@@ -63,7 +71,8 @@ impl<'de> Deserialize<'de> for Request {
 /// State of a running simulation.
 struct Simulation<'a> {
     chain: &'a Chain,
-    state: State<StateAt<'a>>,
+    budget: Rc<Budget>,
+    state: State<WrapDatabaseRef<View<'a>>>,
     roots: Roots<'a>,
     parent: Header,
     parent_hash: B256,
@@ -77,15 +86,28 @@ struct Simulation<'a> {
 
 impl Api {
     /// Handles `eth_simulateV1`, running each block on top of the previous one.
-    pub(super) fn simulate(&self, request: Request, id: Option<BlockId>) -> Result<Vec<Value>, RpcError> {
+    pub(super) fn simulate(&self, request: Request, id: Option<BlockId>) -> Result<Box<RawValue>, RpcError> {
         let Request(request) = request;
-        let (backend, base) = (self.backend.as_ref(), self.block_with_state(id)?);
+        let (backend, budget) = (self.backend.as_ref(), self.budget(Work::Blocks));
+        let (base, view, roots) = if id.is_some_and(|id| id.is_pending()) {
+            let block = self.next_block()?;
+            let (base, roots) = (self.pending_record(&block)?.clone(), block.roots(backend, &budget)?.0);
+            (base, View::pending(backend, block, &budget), roots)
+        } else {
+            let base = self.block_with_state(id)?;
+            let view = View::after(backend, base.header.number, &budget);
+            let roots = Roots::new(backend, base.header.clone(), &budget);
+            (base, view, roots)
+        };
         let blocks = plan::plan(request.block_state_calls, &base.header)?;
-        let database = StateAt::after(backend, base.header.number);
+        let mut state = State::builder().with_database_ref(view).with_bundle_update().build();
+        state.override_block_hashes(BTreeMap::from([(base.header.number, base.hash)]));
+        let mut json = Json::new(&budget);
         let mut simulation = Simulation {
             chain: &self.shared.chain,
-            state: State::builder().with_database(database).with_bundle_update().build(),
-            roots: Roots::new(backend, base.header.clone()),
+            budget,
+            state,
+            roots,
             parent: base.header,
             parent_hash: base.hash,
             gas: self.config.call_gas,
@@ -93,13 +115,25 @@ impl Api {
             transfers: request.trace_transfers,
             full_txs: request.return_full_transactions,
         };
-        blocks.into_iter().map(|block| simulation.run(block).and_then(as_json)).collect()
+        json.raw("[");
+        for block in blocks {
+            simulation.budget.proceed()?;
+            let block = simulation.run(block);
+            // An exceeded budget is the cause of any other error.
+            simulation.budget.result()?;
+            json.element().value(shown(block?)?);
+        }
+        json.raw("]");
+        json.finish()
     }
 }
 
-fn as_json(block: SimulatedBlock) -> Result<Value, RpcError> {
-    let mut block = to_json(block)?;
-    let transactions = block["transactions"].as_array_mut().into_iter().flatten();
-    transactions.filter(|tx| tx.is_object()).for_each(without_signature);
-    Ok(block)
+/// Gives the transactions of a block geth's form.
+fn shown(block: SimulatedBlock) -> Result<SimulatedBlock<Block<Value>>, RpcError> {
+    let inner = block.inner.try_map_transactions(|tx| {
+        let mut tx = to_json(tx)?;
+        without_signature(&mut tx);
+        Ok::<_, RpcError>(tx)
+    })?;
+    Ok(SimulatedBlock { inner, calls: block.calls })
 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 
 use alloy_eips::BlockId;
-use alloy_evm::ToTxEnv;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_rlp::Decodable;
 use alloy_trie::EMPTY_ROOT_HASH;
@@ -13,8 +12,8 @@ use baton_storage::{Direction, Family, StoreError};
 use serde_json::{Value, json};
 
 use super::Api;
+use super::budget::Work;
 use super::error::RpcError;
-use super::traces::run_again;
 use crate::proof::{Trees, retry_read, set_slot, slot_key};
 use crate::state::StoredNodes;
 use crate::tables::{Key, damaged};
@@ -39,24 +38,15 @@ impl Api {
         start: &Bytes,
         most: u64,
     ) -> Result<Value, RpcError> {
-        let block = self.block(id)?.ok_or_else(|| RpcError::server("block not found"))?;
-        let earlier = usize::try_from(index).unwrap_or(usize::MAX);
-        if earlier > 0 && earlier >= block.txs.len() {
-            let reason = format!("transaction index {index} out of range for block {}", block.hash);
-            return Err(RpcError::server(reason));
-        }
-        let bodies = self.bodies(&block)?;
-        let mut sandbox = self.before(&block)?;
-        for tx in &bodies[..earlier] {
-            run_again(&mut sandbox, &tx.to_tx_env())?;
-        }
+        let block = self.replay(id)?;
+        let sandbox = self.before(&block, index, Work::Replay)?;
         let account = sandbox.db.cache.accounts.get(&address);
         let changed: BTreeMap<U256, U256> = account
             .into_iter()
             .flat_map(|account| &account.storage)
             .map(|(slot, value)| (*slot, *value))
             .collect();
-        let parent = self.block(BlockId::from(block.header.number - 1))?;
+        let parent = self.block(BlockId::from(block.record.header.number - 1))?;
         let parent = parent.ok_or_else(|| RpcError::server("header not found"))?.header;
         let (backend, most) =
             (self.backend.as_ref(), usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default());
@@ -67,8 +57,11 @@ impl Api {
         let length = start.len().min(32);
         from[..length].copy_from_slice(&start[..length]);
         let nodes = StoredNodes { backend, owner: Some(address) };
-        let mut found = retry_read(|| {
-            let (account, mut trie) = Trees::after(backend, &parent)?.storage(address)?;
+        let budget = sandbox.budget();
+        let found = retry_read(|| {
+            budget.release();
+            let allow = |bytes| budget.allow(bytes);
+            let (account, mut trie) = Trees::after(backend, &parent, &allow)?.storage(address, &allow)?;
             if account.storage_root == EMPTY_ROOT_HASH && changed.is_empty() {
                 return Ok(None);
             }
@@ -77,13 +70,14 @@ impl Api {
             }
             trie.commit();
             trie.range(&nodes, from.into(), most + 1).map(Some)
-        })?;
-        let Some(found) = &mut found else { return Ok(json!({ "storage": null, "nextKey": null })) };
+        });
+        budget.result()?;
+        let Some(mut found) = found? else { return Ok(json!({ "storage": null, "nextKey": null })) };
         let next = (found.len() > most).then(|| found.pop()).flatten().map(|(next, _)| next);
         let known =
             if found.is_empty() { HashMap::new() } else { self.hashed_slots(address, changed.keys())? };
         let mut storage = serde_json::Map::new();
-        for (hash, leaf) in found.drain(..) {
+        for (hash, leaf) in found {
             let value = U256::decode(&mut &leaf[..]).map_err(|error| damaged("a slot", &error))?;
             let entry = json!({ "key": known.get(&hash), "value": B256::from(value) });
             storage.insert(hash.to_string(), entry);

@@ -1,11 +1,14 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
+mod budgets;
+mod calls;
 mod events;
-mod history;
-
 mod external;
+mod fees;
 mod fuzz;
+mod history;
 mod limits;
+mod next_block;
 mod sockets;
 
 use std::sync::Arc;

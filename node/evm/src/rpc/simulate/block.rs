@@ -10,11 +10,9 @@ use alloy_consensus::{Header, ReceiptEnvelope};
 use alloy_eips::eip4895::Withdrawals;
 use alloy_evm::block::{BlockExecutionResult, BlockExecutor};
 use alloy_evm::eth::receipt_builder::AlloyReceiptBuilder;
-use alloy_evm::eth::{
-    EthBlockExecutionCtx, EthBlockExecutor, EthEvmFactory, EthTxResult, NextEvmEnvAttributes,
-};
+use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthTxResult, NextEvmEnvAttributes};
 use alloy_evm::overrides::{OverrideBlockHashes, apply_state_overrides};
-use alloy_evm::{Evm, EvmEnv, EvmFactory};
+use alloy_evm::{Evm, EvmEnv};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, Bloom, Log as Event};
 use alloy_rlp::Encodable;
@@ -28,15 +26,19 @@ use revm::database::bal::EvmDatabaseError;
 use revm::database::states::bundle_state::BundleRetention;
 
 use super::Simulation;
+use super::inspected::Inspected;
 use super::logs::Logs;
 use super::plan::Planned;
 use super::roots::Change;
-use crate::database::ReadError;
+use crate::rpc::budget::Metered;
 use crate::rpc::error::RpcError;
 use crate::rpc::precompiles::Replaced;
 use crate::rpc::reasons::{code, halted, refused};
 use crate::rpc::request::{BLOBS, is_free, runnable};
 use crate::rpc::unsigned::{Unsigned, unsigned};
+
+/// Memory per call for its transaction, receipt and result, excluding their data.
+const CALL_BYTES: usize = 4_096;
 
 /// An executed call and its result.
 struct ExecutedCall {
@@ -80,13 +82,16 @@ impl Simulation<'_> {
             tx_count_hint: Some(calls.len()),
             slot_number: None,
         };
-        let logs = Logs::new(self.transfers);
-        let mut evm = EthEvmFactory::default().create_evm_with_inspector(&mut self.state, env.clone(), logs);
+        let logs = Metered::new(&self.budget, Logs::new(self.transfers, &self.budget));
+        let mut evm = Inspected::new(&mut self.state, env.clone(), logs);
         replaced.apply(evm.precompiles_mut());
         let mut executor = EthBlockExecutor::new(evm, context, self.chain, AlloyReceiptBuilder::default());
         executor.apply_pre_execution_changes().map_err(internal)?;
+        // The logs of system calls are not shown.
+        executor.evm.inspector_mut().inner.take();
         let mut done = Vec::with_capacity(calls.len());
         for call in calls {
+            self.budget.proceed()?;
             let (mut call, left) = (call.clone(), env.block_env.gas_limit - executor.cumulative_tx_gas_used);
             let sender = call.from.unwrap_or_default();
             let next = executor.evm.db_mut().basic(sender)?.unwrap_or_default().nonce;
@@ -98,8 +103,8 @@ impl Simulation<'_> {
             }
             call.gas = Some(wanted.min(self.gas));
             let tx = transaction(call.clone(), self.chain.id(), &env, self.validates)?;
-            executor.evm.cfg.disable_base_fee = !self.validates && is_free(&tx);
-            let refuse = |error: EVMError<EvmDatabaseError<ReadError>>| {
+            executor.evm.0.ctx.cfg.disable_base_fee = !self.validates && is_free(&tx);
+            let refuse = |error: EVMError<EvmDatabaseError<RpcError>>| {
                 let code = code(&error);
                 let reason = refused(error, &tx, &env).message;
                 RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
@@ -115,13 +120,17 @@ impl Simulation<'_> {
             }
             let ran = executor.evm.transact(tx.clone()).map_err(refuse)?;
             let (result, unsigned) = (ran.result.clone(), unsigned(call, self.chain.id()));
+            // A revert's output is also shown as the error's data and message.
+            self.budget.hold(
+                CALL_BYTES + 4 * (unsigned.raw.len() + result.output().map_or(0, |output| output.len())),
+            );
             self.gas = self.gas.saturating_sub(result.tx_gas_used());
             executor.commit_transaction(EthTxResult {
                 result: ran,
                 blob_gas_used: unsigned.tx.blob_gas_used().unwrap_or_default(),
                 tx_type: unsigned.tx.tx_type(),
             });
-            let logs = executor.evm.inspector_mut().take();
+            let logs = executor.evm.inspector_mut().inner.take();
             done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
@@ -284,7 +293,9 @@ fn rpc_block(
 }
 
 fn outcome(result: ExecutionResult, logs: Vec<Log>, capped: bool) -> SimCallResult {
-    let (gas_used, max_used_gas) = (result.tx_gas_used(), Some(result.gas().total_gas_spent()));
+    let gas_used = result.tx_gas_used();
+    // The minimum cost of calldata (EIP-7623) can exceed the gas that was spent.
+    let max_used_gas = Some(result.gas().total_gas_spent().max(gas_used));
     let status = result.is_success();
     let (return_data, error) = match result {
         ExecutionResult::Success { output, .. } => (output.into_data(), None),

@@ -1,5 +1,7 @@
 //! Collects the logs of a simulated call, and optionally adds a log for each ether transfer.
 
+use std::rc::Rc;
+
 use alloy_primitives::{Address, B256, Log, LogData, U256};
 use revm::Inspector;
 use revm::context::ContextTr;
@@ -7,17 +9,23 @@ use revm::context::JournalTr;
 use revm::interpreter::{CallInputs, CallOutcome, CallScheme, CreateInputs, CreateOutcome};
 use revm_inspectors::transfer::{TRANSFER_EVENT_TOPIC, TRANSFER_LOG_EMITTER};
 
+use crate::rpc::budget::Budget;
+
+/// Memory per log, excluding its data, in the call's result, its receipt and the response together.
+const LOG_BYTES: usize = 1_024;
+
 /// An inspector that collects logs per call frame and discards those of failed frames.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Logs {
     transfers: bool,
+    budget: Rc<Budget>,
     frames: Vec<Vec<Log>>,
     ended: Vec<Log>,
 }
 
 impl Logs {
-    pub(super) fn new(transfers: bool) -> Self {
-        Self { transfers, ..Self::default() }
+    pub(super) fn new(transfers: bool, budget: &Rc<Budget>) -> Self {
+        Self { transfers, budget: Rc::clone(budget), frames: Vec::new(), ended: Vec::new() }
     }
 
     /// Takes the logs of the last call.
@@ -27,6 +35,7 @@ impl Logs {
     }
 
     fn add(&mut self, log: Log) {
+        self.budget.hold(LOG_BYTES + log.data.data.len());
         if let Some(frame) = self.frames.last_mut() {
             frame.push(log);
         }

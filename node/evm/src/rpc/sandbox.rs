@@ -1,0 +1,120 @@
+//! Runs transactions in memory, within a request's budget.
+
+use std::rc::Rc;
+
+use alloy_evm::block::SystemCaller;
+use alloy_evm::eth::{EthEvmContext, EthEvmFactory};
+use alloy_evm::overrides::{apply_block_overrides, apply_state_overrides};
+use alloy_evm::{Evm, EvmEnv, EvmFactory};
+use alloy_primitives::B256;
+use alloy_rpc_types_eth::BlockOverrides;
+use alloy_rpc_types_eth::state::StateOverride;
+use revm::context::TxEnv;
+use revm::context::result::{EVMError, ResultAndState};
+use revm::database::CacheDB;
+use revm::inspector::NoOpInspector;
+use revm::{DatabaseCommit, Inspector};
+
+use super::budget::{Budget, Metered};
+use super::error::RpcError;
+use super::precompiles::Replaced;
+use super::reasons::refused;
+use super::view::View;
+use crate::Chain;
+
+/// A temporary in-memory overlay on a state.
+pub(super) type Scratch<'a> = CacheDB<View<'a>>;
+
+/// The outcome of a transaction that stayed within the budget. An error means that the transaction is invalid.
+pub(super) type Outcome = Result<ResultAndState, EVMError<RpcError>>;
+
+/// The state, EVM environment and precompile overrides with which calls run.
+pub(super) struct Sandbox<'a> {
+    pub(super) db: Scratch<'a>,
+    pub(super) env: EvmEnv,
+    /// Number of logs that the committed transactions emitted.
+    pub(super) logs: usize,
+    replaced: Replaced,
+}
+
+impl<'a> Sandbox<'a> {
+    /// Creates a sandbox without overrides.
+    pub(super) fn new(view: View<'a>, env: EvmEnv) -> Self {
+        Self { db: CacheDB::new(view), env, logs: 0, replaced: Replaced::default() }
+    }
+
+    pub(super) fn budget(&self) -> &Rc<Budget> {
+        &self.db.db.budget
+    }
+
+    /// Applies a request's overrides.
+    pub(super) fn overridden(
+        mut self,
+        state: Option<StateOverride>,
+        block: Option<BlockOverrides>,
+    ) -> Result<Self, RpcError> {
+        if let Some(block) = block {
+            let unsupported =
+                [("beaconRoot", block.beacon_root.is_some()), ("withdrawals", block.withdrawals.is_some())];
+            if let Some((field, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
+                let reason = format!("block override \"{field}\" is not supported for this RPC method");
+                return Err(RpcError::params(reason));
+            }
+            apply_block_overrides(block, &mut self.db, &mut self.env.block_env);
+        }
+        if let Some(state) = state {
+            self.replaced = Replaced::by(&state, self.env.cfg_env.spec)?;
+            let applied = apply_state_overrides(state, &mut self.db);
+            self.budget().result()?;
+            applied.map_err(|error| RpcError::params(error.to_string()))?;
+        }
+        Ok(self)
+    }
+
+    /// Runs the system calls that precede the transactions of a block.
+    pub(super) fn begin_block(&mut self, chain: &Chain, parent_hash: B256) -> Result<(), RpcError> {
+        let budget = Rc::clone(self.budget());
+        let inspector = Metered::new(&budget, NoOpInspector);
+        let mut evm =
+            EthEvmFactory::default().create_evm_with_inspector(&mut self.db, self.env.clone(), inspector);
+        let mut system = SystemCaller::new(chain);
+        let called = system
+            .apply_blockhashes_contract_call(parent_hash, &mut evm)
+            .and_then(|()| system.apply_beacon_root_contract_call(Some(B256::ZERO), &mut evm));
+        budget.result()?;
+        called.map_err(|error| RpcError::new(-32603, error.to_string()))
+    }
+
+    /// Runs a transaction and returns its state changes without committing them.
+    pub(super) fn run(&mut self, tx: &TxEnv) -> Result<Outcome, RpcError> {
+        self.transact(tx, NoOpInspector)
+    }
+
+    /// Like `run`, with an inspector attached. An invalid transaction is an error.
+    pub(super) fn inspect<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<ResultAndState, RpcError>
+    where
+        I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
+    {
+        let env = self.env.clone();
+        self.transact(tx, inspector)?.map_err(|error| refused(error, tx, &env))
+    }
+
+    pub(super) fn commit(&mut self, done: ResultAndState) {
+        self.logs += done.result.logs().len();
+        self.db.commit(done.state);
+    }
+
+    fn transact<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<Outcome, RpcError>
+    where
+        I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
+    {
+        let budget = Rc::clone(self.budget());
+        budget.proceed()?;
+        let inspector = Metered::new(&budget, inspector);
+        let mut evm =
+            EthEvmFactory::default().create_evm_with_inspector(&mut self.db, self.env.clone(), inspector);
+        self.replaced.apply(evm.precompiles_mut());
+        let outcome = evm.transact(tx.clone());
+        budget.result().map(|()| outcome)
+    }
+}
