@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
-# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis.
+# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -30,6 +30,8 @@ night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \
     scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib chain::tests::fuzz -- --nocapture
+BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} night rpc \
+    scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib rpc::tests::fuzz -- --nocapture
 
 if ((${#failed[@]} > 0)); then
     say "failed: ${failed[*]}"

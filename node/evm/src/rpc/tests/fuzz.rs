@@ -1,6 +1,6 @@
 //! Sends mutated requests for every method. No handler may panic, and every response must be well-formed.
 //!
-//! `BATON_FUZZ_SECONDS` sets the duration of a longer run, and `BATON_SEED` its first seed.
+//! `BATON_RPC_FUZZ_SECONDS` sets the duration of a longer run, and `BATON_SEED` its first seed.
 
 use std::time::Duration;
 
@@ -166,7 +166,7 @@ fn results(response: &[u8], requests: Option<usize>) -> Option<usize> {
 #[actix::test]
 async fn mutated_requests_get_well_formed_answers() {
     let number = |name| std::env::var(name).map_or(0, |text| text.parse::<u64>().expect(name));
-    let (first, duration) = (number("BATON_SEED"), Duration::from_secs(number("BATON_FUZZ_SECONDS")));
+    let (first, duration) = (number("BATON_SEED"), Duration::from_secs(number("BATON_RPC_FUZZ_SECONDS")));
     let node = Node::at(BLOCKS);
     let _queue = node.member(1_000).await;
     let server = server(&node, Config { call_gas: 200_000, ..Config::default() });
