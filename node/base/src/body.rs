@@ -134,7 +134,8 @@ impl Unsent {
         } else if state.bytes > 0 && state.bytes + bytes > self.budget.bytes / 4 {
             return None;
         } else {
-            Some(self.budget.take(bytes)?)
+            // A response above the whole budget takes all of it. Otherwise it could never be sent.
+            Some(self.budget.take(bytes.min(self.budget.bytes))?)
         };
         let number = state.next;
         state.next += 1;
@@ -281,6 +282,14 @@ mod tests {
         let small: Vec<_> = (0..4).map(|_| client.hold(answer(FREE_ALLOWANCE / 4))).collect();
         assert!(small.iter().all(Option::is_some), "those of health and metrics do not");
         assert!(client.hold(answer(1)).is_none(), "unless the client leaves them unread too");
+    }
+
+    #[test]
+    fn a_reply_above_the_budget_is_sent_alone() {
+        let budget = Budget::new(2 * FREE_ALLOWANCE);
+        let hold = || Unsent::new(budget.clone()).hold(answer(3 * FREE_ALLOWANCE));
+        let first = hold();
+        assert!(first.is_some() && hold().is_none());
     }
 
     #[test]

@@ -35,3 +35,33 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
     let (origins, hosts) = (settings.value(table::ETH_ORIGINS), settings.value(table::ETH_HOSTS));
     Ok(Config { origins, hosts, namespaces, clients, ..Config::default() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::settings::{Env, Flags};
+
+    fn read(flags: &[(&'static str, &str)]) -> Result<Config, ExitError> {
+        let flags = Flags(flags.iter().map(|(name, value)| (*name, (*value).to_owned())).collect());
+        config(&Settings::gather(None, &flags, &Env([].into())).unwrap())
+    }
+
+    #[test]
+    fn by_default_all_is_served_without_limits_per_client() {
+        assert_eq!(format!("{:?}", read(&[]).unwrap()), format!("{:?}", Config::default()));
+    }
+
+    #[test]
+    fn invalid_settings_are_refused_by_name() {
+        for (name, valid, invalid) in [
+            ("eth.namespaces", "eth,txpoolExt", "eth,admin"),
+            ("eth.proxies", "10.0.0.0/8,::1", "proxy.example"),
+            ("eth.exempt_clients", "192.0.2.1", "192.0.2.1/33"),
+            ("eth.proxy_header", "X-Real-IP", "X-Real-IP:"),
+        ] {
+            read(&[(name, valid)]).unwrap();
+            let refusal = read(&[(name, invalid)]).unwrap_err().to_string();
+            assert!(refusal.contains(name), "{refusal}");
+        }
+    }
+}

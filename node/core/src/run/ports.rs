@@ -115,8 +115,8 @@ impl Ports {
         }
         if let (Some((listener, threads)), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");
-            let router = serve(intake);
             let _on_its_threads = threads.enter();
+            let router = serve(intake);
             servers.add(|closed| listener.with_fair_shares().serve(router, closed));
         }
         if let Some((listener, limits)) = self.metrics {

@@ -13,6 +13,9 @@ use super::memory::{Budget, Buffer, Reservation};
 
 const MIB: usize = 1 << 20;
 
+/// Maximum size of JSON that is parsed on an asynchronous thread.
+const MAX_INLINE_BYTES: usize = 64 << 10;
+
 /// Increase of the nice value for threads that search or execute.
 const NICENESS: i32 = 10;
 
@@ -39,6 +42,12 @@ pub(crate) enum Cost {
 }
 
 impl Cost {
+    /// Returns the class in which `bytes` of JSON are parsed. A large text would delay the other connections of
+    /// an asynchronous thread. It is usually a batch of transactions.
+    pub(super) const fn of_parsing(bytes: usize) -> Self {
+        if bytes > MAX_INLINE_BYTES { Self::Submit } else { Self::Memory }
+    }
+
     /// Returns the number of requests that one request of this class counts as in the rate limit.
     const fn weight(self) -> u32 {
         match self {

@@ -172,9 +172,9 @@ impl Buffer {
         Bytes::from_owner(self)
     }
 
-    /// Frees the content, and returns its reservation for the data that was parsed from it.
-    pub(super) fn into_reservation(self) -> Reservation {
-        self.reservation
+    /// Separates the content from its reservation, which can then cover the data that is parsed from it.
+    pub(super) fn into_parts(self) -> (Bytes, Reservation) {
+        (self.bytes.into(), self.reservation)
     }
 }
 

@@ -33,6 +33,11 @@ pub(super) struct Request {
 }
 
 impl Request {
+    /// Returns the size of the parameters.
+    pub(super) fn params_bytes(&self) -> usize {
+        self.params.as_ref().map_or(0, |params| params.get().len())
+    }
+
     /// Parses a request. An invalid request has an empty method, and always has an id.
     fn parse(json: &RawValue) -> Self {
         // serde would also accept an array of the field values, so require an object.
@@ -76,9 +81,9 @@ impl Incoming {
 
     /// Raises `reservation` to the memory that the parsed requests hold. They are refused if it is not available.
     pub(super) fn charged_to(self, reservation: &mut Reservation) -> Self {
-        let len = |json: &Option<Box<RawValue>>| json.as_ref().map_or(0, |json| json.get().len());
         let size = |request: &Request| {
-            size_of::<(Request, RpcError)>() + request.method.len() + len(&request.id) + len(&request.params)
+            let id_bytes = request.id.as_ref().map_or(0, |id| id.get().len());
+            size_of::<(Request, RpcError)>() + request.method.len() + id_bytes + request.params_bytes()
         };
         match reservation.grow_to(REQUEST_OVERHEAD_BYTES + self.requests.iter().map(size).sum::<usize>()) {
             Ok(()) => self,
@@ -88,7 +93,8 @@ impl Incoming {
         }
     }
 
-    fn refused(id: Option<Box<RawValue>>, is_batch: bool, error: RpcError) -> Self {
+    /// Returns a message whose only response is `error`.
+    pub(super) fn refused(id: Option<Box<RawValue>>, is_batch: bool, error: RpcError) -> Self {
         let id = id.or_else(|| Some(RawValue::NULL.to_owned()));
         let request = Request { id, method: String::new(), params: None };
         Self { requests: [request].into(), is_batch, refusal: Some(error) }

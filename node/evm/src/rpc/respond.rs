@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
+use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
 use super::params::Params;
 use super::socket::Subscriptions;
@@ -37,6 +38,14 @@ enum Route<'a> {
 type Checked = (Request, Result<Cost, RpcError>);
 
 impl Server {
+    /// Parses a request or batch, and charges it to `reservation`.
+    pub(super) async fn parse(&self, body: Bytes, reservation: &mut Reservation) -> Incoming {
+        let max_batch = self.config().batch;
+        let parsed =
+            self.capacity().run(Cost::of_parsing(body.len()), move || Ok(Incoming::parse(&body, max_batch)));
+        parsed.await.unwrap_or_else(|error| Incoming::refused(None, false, error)).charged_to(reservation)
+    }
+
     /// Handles a request or batch. Returns `None` if no response is expected.
     ///
     /// `subscriptions` is set only for WebSocket connections.
@@ -129,8 +138,15 @@ impl Server {
     ///
     /// Returns the JSON-RPC error for the client if the request is invalid or cannot be served.
     pub(super) async fn call(&self, method: &str, params: Option<&RawValue>) -> Answer {
+        let parsing = Cost::of_parsing(params.map_or(0, |params| params.get().len()));
         match self.route(method, params)? {
-            (_, Route::Shared(handler)) => handler(self.clone(), Params::parse(params)?)?.await,
+            (_, Route::Shared(handler)) => {
+                let (server, params) = (self.clone(), params.map(ToOwned::to_owned));
+                self.capacity()
+                    .run(parsing, move || handler(server, Params::parse(params.as_deref())?))
+                    .await?
+                    .await
+            }
             (cost, Route::External(gateway)) => {
                 gateway.call(cost, method, params.unwrap_or(no_params())).await
             }
@@ -141,7 +157,7 @@ impl Server {
                     handler(&api, Params::parse(params.as_deref())?, &mut out, limit)?;
                     serde_json::from_slice(out.as_ref()).map_err(|error| RpcError::internal(&error))
                 };
-                self.capacity().run(cost, work).await
+                self.capacity().run(if cost == Cost::Memory { parsing } else { cost }, work).await
             }
         }
     }
@@ -150,15 +166,18 @@ impl Server {
     async fn respond_to_sends(&self, first: Request, left: &mut VecDeque<Checked>, out: &mut Outgoing) {
         let sends = |(request, cost): &&Checked| cost.is_ok() && request.method == first.method;
         let more = left.iter().take(MAX_TXS_PER_WRITE - 1).take_while(sends).count();
-        let (mut ids, mut raw) = (Vec::new(), Vec::new());
-        for request in std::iter::once(first).chain(left.drain(..more).map(|(request, _)| request)) {
-            let read = Params::parse(request.params.as_deref()).and_then(Params::only);
-            ids.push((request.id, read.map(|tx| raw.push(tx))));
-        }
-        let mut sent = self.send_all(raw).await.into_iter();
-        for (id, read) in ids {
-            out.add(id.as_deref(), read.and_then(|()| sent.next().expect("one answer for each")));
-        }
+        let requests: Vec<_> =
+            std::iter::once(first).chain(left.drain(..more).map(|(request, _)| request)).collect();
+        let parsing = Cost::of_parsing(requests.iter().map(Request::params_bytes).sum());
+        let (ids, params): (Vec<_>, Vec<_>) =
+            requests.into_iter().map(|request| (request.id, request.params)).unzip();
+        let read = |params: Option<Box<RawValue>>| Params::parse(params.as_deref())?.only();
+        let results =
+            match self.capacity().run(parsing, move || Ok(params.into_iter().map(read).collect())).await {
+                Ok(raw) => self.send_all(raw).await,
+                Err(error) => vec![Err(error); ids.len()],
+            };
+        ids.iter().zip(results).for_each(|(id, result)| out.add(id.as_deref(), result));
     }
 }
 

@@ -23,7 +23,7 @@ use super::clients::Client;
 use super::error::RpcError;
 use super::forward::Forward;
 use super::memory::Buffer;
-use super::message::{Incoming, REQUEST_OVERHEAD_BYTES};
+use super::message::REQUEST_OVERHEAD_BYTES;
 use super::{Api, Config, Submission, hosts, socket};
 use crate::pool::Pool;
 use crate::remote::gateway::Gateway;
@@ -213,9 +213,8 @@ async fn post(State(server): State<Server>, request: Request) -> Response {
             return server.with_cors(headers, (status, [(header::CONNECTION, "close")], reason));
         }
     };
-    let incoming = Incoming::parse(body.as_ref(), server.config().batch);
-    let mut reservation = body.into_reservation();
-    let incoming = incoming.charged_to(&mut reservation);
+    let (body, mut reservation) = body.into_parts();
+    let incoming = server.parse(body, &mut reservation).await;
     let answer = server.respond(incoming, None).await.unwrap_or_default();
     server.with_cors(headers, ([(header::CONTENT_TYPE, "application/json")], answer))
 }

@@ -27,6 +27,9 @@ const MAX_SUBSCRIPTIONS: usize = 100;
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
 const MAX_WAITING: usize = 100;
 
+/// Maximum size of a subscription's parameters. The largest criteria that geth allows take about 320 kB.
+const MAX_PARAMS_BYTES: usize = 512 << 10;
+
 /// The memory that a subscription is charged in addition to its parameters.
 const SUBSCRIPTION_BYTES: usize = 512;
 
@@ -55,8 +58,7 @@ async fn exchange(
                     continue;
                 };
                 let mut reservation = server.capacity().request_memory();
-                let incoming = Incoming::parse(&message, server.config().batch).charged_to(&mut reservation);
-                drop(message);
+                let incoming = server.parse(message, &mut reservation).await;
                 if waits_for_a_block(&incoming) && waiting.len() < MAX_WAITING {
                     let server = server.clone();
                     waiting.spawn(async move {
@@ -122,9 +124,13 @@ impl Subscriptions {
         if self.by_id.len() >= MAX_SUBSCRIPTIONS {
             return Err(RpcError::limit("too many subscriptions"));
         }
+        let params_bytes = params.map_or(0, |params| params.get().len());
+        if params_bytes > MAX_PARAMS_BYTES {
+            return Err(RpcError::params(format!("the parameters exceed {MAX_PARAMS_BYTES} bytes")));
+        }
         let capacity = server.capacity().clone();
         let mut reservation = capacity.socket_memory();
-        reservation.grow_to(SUBSCRIPTION_BYTES + params.map_or(0, |params| params.get().len()))?;
+        reservation.grow_to(SUBSCRIPTION_BYTES + params_bytes)?;
         let mut feed = match server {
             Server::Embedded(api) => Feed::Embedded(Box::new(api.subscription(Params::parse(params)?)?)),
             Server::External(gateway) => {

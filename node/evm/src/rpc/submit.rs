@@ -27,13 +27,14 @@ impl Server {
     /// On success, the transaction is durable on a member. That member forwards the transaction to each new
     /// leader until a block contains it.
     pub(super) async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
-        self.send_all(vec![raw]).await.pop().expect("one answer for each")
+        self.send_all(vec![Ok(raw)]).await.pop().expect("one answer for each")
     }
 
-    /// Submits several transactions in order. On a member, they share one disk write.
-    pub(super) async fn send_all(&self, raw: Vec<Bytes>) -> Vec<Result<B256, RpcError>> {
+    /// Submits several transactions in order. On a member, they share one disk write. An error in `raw` is
+    /// returned in its place.
+    pub(super) async fn send_all(&self, raw: Vec<Result<Bytes, RpcError>>) -> Vec<Result<B256, RpcError>> {
         let (senders, count) = (self.senders().clone(), raw.len());
-        let verify = move |raw: Bytes| Ok(admission::read(&senders, &Tx(raw.0))?);
+        let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
         let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
         let mut txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
             Ok(txs) => txs,
