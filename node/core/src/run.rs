@@ -353,7 +353,6 @@ fn seed() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use baton_messages::status::GetNodeStatus;
     use baton_messages::types::Tx;
     use baton_storage::memory::{Disk, options};
     use bytes::Bytes;
