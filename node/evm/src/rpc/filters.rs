@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alloy_primitives::U256;
 use alloy_rpc_types_eth::{FilterChanges, Log};
+use serde::{Serialize, Serializer};
 use tokio::time::{Duration, Instant};
 
 use super::Api;
@@ -49,6 +50,49 @@ enum FilterKind {
     Pending(Arc<Mutex<PendingWatch>>),
 }
 
+/// The result of a poll.
+///
+/// The server refuses a response that exceeds its memory budget by failing the serialisation. The poll is then
+/// undone, so that the client does not lose the events.
+#[derive(Debug)]
+pub(super) struct Polled {
+    pub(super) changes: FilterChanges,
+    undo: Undo,
+}
+
+#[derive(Debug)]
+enum Undo {
+    Chain { filters: Arc<Filters>, id: U256, from: Cursor, to: Cursor },
+    Pending(Arc<Mutex<PendingWatch>>),
+}
+
+impl Polled {
+    fn undo(&self) {
+        let count = match &self.changes {
+            FilterChanges::Empty => 0,
+            FilterChanges::Logs(logs) => logs.len(),
+            FilterChanges::Hashes(hashes) => hashes.len(),
+            FilterChanges::Transactions(txs) => txs.len(),
+        };
+        match &self.undo {
+            _ if count == 0 => {}
+            Undo::Chain { filters, id, from, to } => {
+                // If another poll has returned later events, only an error can reveal the gap.
+                if !filters.move_cursor(*id, *to, *from) {
+                    filters.lock().remove(id);
+                }
+            }
+            Undo::Pending(watch) => watch.lock().unwrap_or_else(PoisonError::into_inner).mark_missed(count),
+        }
+    }
+}
+
+impl Serialize for Polled {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.changes.serialize(serializer).inspect_err(|_| self.undo())
+    }
+}
+
 impl Filters {
     fn lock(&self) -> MutexGuard<'_, HashMap<U256, InstalledFilter>> {
         self.by_id.lock().unwrap_or_else(PoisonError::into_inner)
@@ -69,7 +113,7 @@ impl Filters {
     }
 
     /// Moves a filter's position. Returns `false` if a concurrent poll has moved it first.
-    fn advance(&self, id: U256, from: Cursor, to: Cursor) -> bool {
+    fn move_cursor(&self, id: U256, from: Cursor, to: Cursor) -> bool {
         match self.lock().get_mut(&id).map(|installed| &mut installed.kind) {
             Some(FilterKind::Chain { next, .. }) if *next == from => {
                 *next = to;
@@ -77,24 +121,6 @@ impl Filters {
             }
             _ => false,
         }
-    }
-}
-
-/// The events that a poll has taken from a filter.
-///
-/// If the response has no room for them, they are lost. The filter is then uninstalled, so that the client
-/// notices the gap.
-pub(super) struct Polled {
-    changes: FilterChanges,
-    api: Api,
-    id: U256,
-}
-
-impl serde::Serialize for Polled {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.changes.serialize(serializer).inspect_err(|_| {
-            self.api.uninstall_filter(self.id);
-        })
     }
 }
 
@@ -144,15 +170,10 @@ impl Api {
         self.filters.lock().remove(&id).is_some()
     }
 
-    /// Handles `eth_getFilterChanges`.
-    pub(super) fn poll_filter(&self, id: U256) -> Result<Polled, RpcError> {
-        Ok(Polled { changes: self.filter_changes(id)?, api: self.clone(), id })
-    }
-
-    /// Returns the next events of a filter. A filter whose next events are permanently unavailable fails once, and
+    /// Handles `eth_getFilterChanges`. A filter whose next events are permanently unavailable fails once, and
     /// is then uninstalled. After any other error, the next poll repeats the read.
-    pub(super) fn filter_changes(&self, id: U256) -> Result<FilterChanges, RpcError> {
-        // Stay well below the response limit, because the events of a refused response would be lost.
+    pub(super) fn filter_changes(&self, id: U256) -> Result<Polled, RpcError> {
+        // Leave room for the other responses of a batch.
         let bytes = self.config.answer_bytes / 2;
         let deadline = Instant::now() + self.config.history.search_timeout;
         let budget = Budget { items: self.config.logs, bytes, deadline };
@@ -160,7 +181,8 @@ impl Api {
             let (logs, from) = match self.filters.touch(id)? {
                 FilterKind::Chain { logs, next } => (logs, next),
                 FilterKind::Pending(watch) => {
-                    return watch.lock().unwrap_or_else(PoisonError::into_inner).take(bytes);
+                    let changes = watch.lock().unwrap_or_else(PoisonError::into_inner).take(bytes)?;
+                    return Ok(Polled { changes, undo: Undo::Pending(watch) });
                 }
             };
             let read = match logs {
@@ -172,7 +194,10 @@ impl Api {
                     .map(|step| (FilterChanges::Hashes(step.items), step.next)),
             };
             match read {
-                Ok((changes, next)) if self.filters.advance(id, from, next) => return Ok(changes),
+                Ok((changes, to)) if self.filters.move_cursor(id, from, to) => {
+                    let undo = Undo::Chain { filters: Arc::clone(&self.filters), id, from, to };
+                    return Ok(Polled { changes, undo });
+                }
                 // A concurrent poll has returned these events. Continue after them.
                 Ok(_) => {}
                 Err(error) => {

@@ -137,7 +137,7 @@ methods! {
     Read eth_newPendingTransactionFilter(full: Option<bool>) -> U256 = local(api) {
         api.new_pending_filter(api.capacity.client(), full.unwrap_or(false))?
     }
-    Scan eth_getFilterChanges(id: U256) -> Polled = local(api) { api.poll_filter(id)? }
+    Scan eth_getFilterChanges(id: U256) -> Polled = local(api) { api.filter_changes(id)? }
     Scan eth_getFilterLogs(id: U256) -> Vec<Log> = local(api) { api.filter_logs(id)? }
     Read eth_uninstallFilter(id: U256) -> bool = local(api) { api.uninstall_filter(id) }
     // A WebSocket connection answers these two itself.

@@ -138,6 +138,12 @@ impl PendingWatch {
         })
     }
 
+    /// Records that the last `count` transactions did not reach the client, so that `take` reports the gap.
+    pub(super) fn mark_missed(&mut self, count: usize) {
+        let skipped = self.peeked.take().map_or(0, |peeked| peeked.err().unwrap_or(1));
+        self.peeked = Some(Err(count as u64 + skipped));
+    }
+
     fn try_next(&mut self) -> Option<Result<Arc<Sent>, u64>> {
         self.peeked.take().or_else(|| match self.feed.try_recv() {
             Ok(tx) => Some(Ok(tx)),
@@ -176,5 +182,7 @@ mod tests {
         assert_eq!(take(usize::MAX), Err("missed 3 pending transactions: read them more often".to_owned()));
         assert_eq!(take(usize::MAX), Ok(vec![5, 6, 7, 8]));
         assert_eq!(take(usize::MAX), Ok(vec![]));
+        watch.mark_missed(4);
+        assert!(watch.take(usize::MAX).unwrap_err().message.starts_with("missed 4 "));
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn subscribe(api: &Api, params: Value) -> Result<Feed, RpcError> {
 
 /// Polls a log filter, and returns the block number and log index of each log.
 pub(super) fn poll(api: &Api, id: U256) -> Result<Vec<(u64, u64)>, RpcError> {
-    let changes = api.filter_changes(id)?;
+    let changes = api.filter_changes(id)?.changes;
     let logs = changes.as_logs().unwrap().iter();
     Ok(logs.map(|log| (log.block_number.unwrap(), log.log_index.unwrap())).collect())
 }
@@ -146,6 +146,22 @@ async fn a_block_above_all_limits_is_readable_in_every_way() {
 }
 
 #[test]
+fn a_poll_whose_response_is_refused_loses_no_events() {
+    let mut node = Node::at(0);
+    let api = configured(&node, |config| config.logs = 2);
+    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
+    node.execute(vec![emit(0, 6, 0)]);
+    let refuse = |polled| assert!(serde_json::to_writer(&mut [0; 100][..], &polled).is_err());
+    refuse(api.filter_changes(filter).unwrap());
+    assert_eq!(poll(&api, filter), Ok(vec![(1, 0), (1, 1)]));
+
+    let overtaken = api.filter_changes(filter).unwrap();
+    assert_eq!(poll(&api, filter), Ok(vec![(1, 4), (1, 5)]));
+    refuse(overtaken);
+    assert_eq!(poll(&api, filter).unwrap_err().message, "filter not found");
+}
+
+#[test]
 fn a_filter_reports_only_new_logs_within_its_bounds() {
     let mut node = chain(&[1], 0);
     let api = node.reads();
@@ -173,7 +189,7 @@ async fn a_backlog_of_blocks_comes_in_bounded_parts() {
     (0..40).for_each(|_| node.execute(vec![]));
     let hashes: Vec<B256> = (1..=40).map(|number| api.stored_block(number).unwrap().hash).collect();
     for part in hashes.chunks(25) {
-        assert_eq!(api.filter_changes(filter).unwrap().as_hashes(), Some(part));
+        assert_eq!(api.filter_changes(filter).unwrap().changes.as_hashes(), Some(part));
     }
     let mut numbers = next_numbers(&mut feed, "number").await;
     assert!(numbers.len() < 40);

@@ -121,6 +121,8 @@ async fn readers_of_pruned_history_get_code_4444() {
         ("eth_getLogs", json!([{ "blockHash": block }])),
         ("eth_feeHistory", json!(["0x3", "0x5", []])),
         ("eth_getBalance", json!([Address::ZERO, "0x2"])),
+        // BLOCKHASH(2), on a state that is kept.
+        ("eth_call", json!([{ "input": "0x600240" }, "0x5"])),
         ("debug_getRawHeader", json!([block])),
         ("debug_getRawBlock", json!(["0x2"])),
         ("debug_getRawReceipts", json!([block])),

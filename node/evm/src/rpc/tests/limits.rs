@@ -140,7 +140,7 @@ async fn unread_answers_have_a_budget_per_client() {
 }
 
 #[tokio::test]
-async fn a_filter_whose_events_do_not_fit_is_uninstalled() {
+async fn a_filter_keeps_the_events_that_did_not_fit() {
     let mut node = Node::at(0);
     let server = server(&node, Config::default());
     let id = exchange(&server, 1, request("eth_newBlockFilter", json!([]))).await["result"].take();
@@ -156,7 +156,7 @@ async fn a_filter_whose_events_do_not_fit_is_uninstalled() {
     let poll = request("eth_getFilterChanges", json!([id]));
     assert_eq!(exchange(&server, 1, &poll).await["error"]["code"], -32005);
     drop(earlier);
-    assert_eq!(exchange(&server, 1, &poll).await["error"]["message"], "filter not found");
+    assert_eq!(exchange(&server, 1, &poll).await["result"].as_array().map(Vec::len), Some(10));
 }
 
 #[tokio::test]
