@@ -29,7 +29,7 @@ use actix::Addr;
 use alloy_consensus::transaction::Transaction;
 use alloy_primitives::{Address, B256, U256};
 use baton_messages::types::{Hash, Tx};
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 pub use self::fate::Fate;
 use self::index::{Index, Origin};
@@ -217,6 +217,8 @@ struct Shared {
     config: Config,
     index: RwLock<Index>,
     feed: broadcast::Sender<Arc<Sent>>,
+    /// Whether the index still lacks the transactions that were queued before a restart.
+    is_loading: watch::Sender<bool>,
     /// Set when the actor starts.
     mempool: OnceLock<Addr<Mempool>>,
 }
@@ -236,7 +238,26 @@ impl Pool {
     #[must_use]
     pub fn new(config: Config) -> Self {
         let (index, feed) = (RwLock::new(Index::new(config)), broadcast::channel(FEED_CAPACITY).0);
-        Self(Arc::new(Shared { config, index, feed, mempool: OnceLock::new() }))
+        Self(Arc::new(Shared {
+            config,
+            index,
+            feed,
+            is_loading: watch::Sender::new(false),
+            mempool: OnceLock::new(),
+        }))
+    }
+
+    /// Announces that an actor will start for this pool. `loaded` then waits until it knows the queue.
+    pub fn expect_actor(&self) {
+        self.0.is_loading.send_replace(true);
+    }
+
+    /// Waits until the pool has the transactions that were queued before a restart (P12).
+    pub async fn loaded(&self) {
+        if *self.0.is_loading.borrow() {
+            // The sender lives as long as `self`.
+            let _ = self.0.is_loading.subscribe().wait_for(|is_loading| !is_loading).await;
+        }
     }
 
     fn index(&self) -> RwLockReadGuard<'_, Index> {

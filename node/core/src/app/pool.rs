@@ -22,6 +22,7 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
 
 /// Describes the actor that owns `pool`, for a node's wiring.
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
+    pool.expect_actor();
     Pool::new(move |links| {
         let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs }| Queue {
             post_each,

@@ -37,6 +37,10 @@ const REREAD_ACCOUNTS: usize = 256;
 /// Maximum time for which a request for candidates waits until the sequencer has reported the previous block.
 const SCAN_WAIT: Duration = Duration::from_millis(100);
 
+/// Maximum time for which requests wait until the sequencer has read its queue. A node that cannot read it must
+/// still serve the chain.
+const LOAD_WAIT: Duration = Duration::from_secs(10);
+
 /// The sequencer's ports.
 #[derive(Clone, Debug)]
 pub struct Queue {
@@ -184,6 +188,7 @@ impl Mempool {
             gone.iter().rev().for_each(|id| index.remove(id, Stage::Stored, None));
         });
         self.added(&txs);
+        self.pool.0.is_loading.send_replace(false);
     }
 
     /// Reads the head, the stale accounts, and the sponsors of their transactions.
@@ -286,6 +291,10 @@ impl Actor for Mempool {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.pool.0.mempool.set(ctx.address()).expect("a pool has one owner");
         ctx.run_interval(TICK, Self::tick);
+        let wait = if self.queue.is_some() { LOAD_WAIT } else { Duration::ZERO };
+        ctx.run_later(wait, |this, _| {
+            this.pool.0.is_loading.send_replace(false);
+        });
     }
 }
 

@@ -3,12 +3,18 @@
 //! The limit is twice `config.evolve.contractSizeLimit`, from an activation height on. No method reports it, but
 //! `eth_call` enforces it.
 
+use alloy_consensus::Transaction;
 use alloy_primitives::Bytes;
+use baton_messages::types::Tx;
 use revm::primitives::eip3860::MAX_INITCODE_SIZE;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::client::{CallError, Client};
+use crate::tx;
+
+/// The error message of Ethereum clients for too much init code.
+const TOO_LARGE: &str = "max initcode size exceeded";
 
 /// Returns the lowest of these init code sizes that exceeds the chain's limit, if any. Sizes within Ethereum's
 /// limit cost no request.
@@ -37,7 +43,15 @@ pub(super) async fn allows(eth: &Client, size: usize) -> Result<bool, CallError>
     let creation = json!({ "data": Bytes::from(vec![0; size]) });
     match eth.call::<IgnoredAny>("eth_call", (creation, "latest")).await {
         Ok(_) => Ok(true),
-        Err(CallError::Rpc { message, .. }) => Ok(!message.contains("max initcode size exceeded")),
+        Err(CallError::Rpc { message, .. }) => Ok(!message.contains(TOO_LARGE)),
         Err(error) => Err(error),
+    }
+}
+
+/// Returns whether the client's pool has refused, with `message`, a deployment that the chain accepts.
+pub(super) async fn is_only_pools_limit(eth: &Client, tx: &Tx, message: &str) -> bool {
+    match tx::decode(&tx.0).ok().filter(|_| message.contains(TOO_LARGE)) {
+        Some(tx) => allows(eth, tx.input().len()).await.unwrap_or(false),
+        None => false,
     }
 }

@@ -16,6 +16,7 @@ use tracing::debug;
 
 use super::RemoteHandle;
 use super::client::{CallError, Client};
+use super::code_limit;
 use crate::rpc::Config;
 use crate::rpc::capacity::{Capacity, Cost, Slots};
 use crate::rpc::error::RpcError;
@@ -139,6 +140,12 @@ impl Gateway {
     pub(crate) async fn offer(&self, tx: &Tx) -> Result<(), RpcError> {
         let _slot = self.capacity.enter(Cost::Submit).await?;
         match self.eth.call::<IgnoredAny>("eth_sendRawTransaction", [Bytes(tx.0.clone())]).await {
+            // ev-reth's pool keeps Ethereum's limit for init code, even where the chain allows more.
+            Err(CallError::Rpc { message, .. })
+                if code_limit::is_only_pools_limit(&self.eth, tx, &message).await =>
+            {
+                Ok(())
+            }
             Err(CallError::Rpc { code, message, data, .. }) if !is_ignorable(&message) => {
                 Err(RpcError { code, message, data })
             }

@@ -56,6 +56,7 @@ impl Server {
     ) -> Option<Bytes> {
         let Incoming { requests, is_batch, refusal } = incoming;
         let in_progress = refusal.map_or_else(|| self.capacity().begin_request(), Err);
+        self.pool().loaded().await;
         let check = |request: Request| {
             let cost = in_progress.as_ref().map_err(Clone::clone).and_then(|_| self.check(&request));
             (request, cost)

@@ -298,7 +298,11 @@ async fn a_loaded_queue_is_indexed_and_cleaned() {
         queue.txs = loaded.iter().map(Tx::hash).collect();
         queue.notify(QueueChanged::Loaded(loaded));
     };
+    rig.pool.expect_actor();
+    assert!(tokio::time::timeout(Duration::from_secs(1), rig.pool.loaded()).await.is_err());
     FakeQueue::visit(&rig.queue, load).await;
+    rig.pool.loaded().await;
+    assert_eq!(rig.pool.len(), 2);
     assert_eq!(rig.queued().await, [txs[2].hash(), txs[3].hash()]);
     assert_eq!(rig.pool.next_nonce(Key::of(0).address(), 0), 2);
     assert_eq!(rig.mine().await, txs[2..], "the minimum tip does not apply to accepted transactions");

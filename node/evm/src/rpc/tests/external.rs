@@ -24,7 +24,12 @@ type Received = Arc<Mutex<Vec<String>>>;
 
 /// Answers as a client that has blocks up to 2, and a full pool without this node's transactions.
 fn answer(method: &str, params: &Value) -> Value {
+    let bytes = |hex: &Value| hex.as_str().map_or(0, |hex| hex.len() / 2 - 1);
+    let too_large = json!({ "error": { "code": -32000, "message": "max initcode size exceeded" } });
     let result = match method {
+        // Like ev-reth, the pool keeps Ethereum's limit for init code on a chain that allows more.
+        "eth_sendRawTransaction" if bytes(&params[0]) > 49_152 => return too_large,
+        "eth_call" if bytes(&params[0]["data"]) > 65_536 => return too_large,
         "eth_sendRawTransaction" => {
             return json!({ "error": { "code": -32000, "message": "txpool is full" } });
         }
@@ -115,6 +120,18 @@ async fn pending_transactions_come_from_the_nodes_pool() {
     assert_eq!(result("eth_getRawTransactionByHash", json!([hash])).await, json!(raw[1]));
     assert_eq!(result("txpool_status", json!([])).await["pending"], "0x2");
     assert_eq!(result("baton_getTransactionStatus", json!([hash])).await["status"], "ready");
+}
+
+#[tokio::test]
+async fn the_chains_code_limit_counts_not_that_of_the_clients_pool() {
+    let (Server::External(gateway), _) = external(Config::default(), RemoteHandle::default()).await else {
+        unreachable!("it is external");
+    };
+    for (bytes, is_accepted) in [(60_000, true), (70_000, false)] {
+        let creation = alloy_consensus::TxEip1559 { input: vec![0; bytes].into(), ..Default::default() };
+        let offered = gateway.offer(&baton_messages::types::Tx(Key::of(0).raw(creation).0)).await;
+        assert_eq!(offered.is_ok(), is_accepted, "{offered:?}");
+    }
 }
 
 #[tokio::test]
