@@ -9,6 +9,9 @@ use serde_json::value::RawValue;
 use super::Budget;
 use crate::rpc::error::RpcError;
 
+/// Bytes between two checks of the deadline. One cheap instruction can add megabytes to a trace.
+const CHECK_INTERVAL_BYTES: usize = 1 << 16;
+
 /// The text of a large result. It is written directly, because a `serde_json::Value` takes about ten times the
 /// memory of its text.
 ///
@@ -84,6 +87,9 @@ impl Json {
     /// Appends `bytes` and returns whether they fit.
     fn append(&mut self, bytes: &[u8]) -> bool {
         let (needed, most) = (self.text.len() + bytes.len(), self.budget.limits.trace_bytes);
+        if needed / CHECK_INTERVAL_BYTES > self.text.len() / CHECK_INTERVAL_BYTES {
+            self.budget.check_time();
+        }
         if self.has_failed() {
             return false;
         }
@@ -110,5 +116,22 @@ impl io::Write for Json {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::rpc::budget::{Limits, Work};
+
+    #[test]
+    fn writing_a_large_result_stops_at_the_deadline() {
+        let mut json =
+            Json::new(&Budget::start(Limits { timeout: Duration::ZERO, ..Limits::default() }, Work::Trace));
+        json.value(vec![0_u8; CHECK_INTERVAL_BYTES]);
+        assert!(json.written() < CHECK_INTERVAL_BYTES);
+        assert!(json.finish().unwrap_err().message.starts_with("execution timeout"));
     }
 }
