@@ -57,9 +57,11 @@ impl Horizon {
             && let Some(sync) = &follow.sync
         {
             (self.highest, self.max_lag) = (sync.highest.0, follow.max_behind);
-            // Without peers, unread DA blocks contain an unknown number of further blocks.
-            let has_backlog = sync.catch_up.is_some_and(|catch_up| catch_up.da_left > CAUGHT_UP_DA_LAG);
-            self.is_searching = follow.mode == "da" && (sync.read.is_none() || has_backlog);
+            // Without peers, each unread DA block may contain any number of further blocks. A few unread DA
+            // blocks are normal, but a node that has fallen behind must read all of them.
+            let unread = sync.read.map(|read| read.head.0.saturating_add(1).saturating_sub(read.next.0));
+            let max_unread = if self.is_searching { 0 } else { CAUGHT_UP_DA_LAG };
+            self.is_searching = follow.mode == "da" && unread.is_none_or(|unread| unread > max_unread);
         }
         self
     }
@@ -134,7 +136,7 @@ impl Api {
 #[cfg(test)]
 mod tests {
     use baton_messages::cluster::{ClusterView, Condition, MemberView};
-    use baton_messages::follow::{CatchUpView, DaRead, FollowView, SyncView};
+    use baton_messages::follow::{DaRead, FollowView, SyncView};
     use baton_messages::types::{DaHeight, Height};
 
     use super::*;
@@ -168,14 +170,16 @@ mod tests {
 
     #[test]
     fn a_da_backlog_counts_only_without_peers() {
-        let syncs = |mode, has_read: bool, da_left| {
-            let read = has_read.then_some(DaRead { next: DaHeight(1), head: DaHeight(1), strict_from: None });
-            let catch_up = Some(CatchUpView { da_left, ..CatchUpView::default() });
-            let sync = Some(SyncView { highest: Height(9), read, catch_up, ..SyncView::default() });
+        let syncs = |was_searching: bool, mode, unread: Option<u64>| {
+            let read =
+                unread.map(|unread| DaRead { next: DaHeight(1), head: DaHeight(unread), strict_from: None });
+            let sync = Some(SyncView { highest: Height(9), read, ..SyncView::default() });
             let follow = Some(FollowView { mode, sync, ..FollowView::default() });
-            numbers(STARTING.updated(&NodeStatus { follow, ..NodeStatus::default() }, 9), 9).is_some()
+            let before = Horizon { is_searching: was_searching, ..STARTING };
+            numbers(before.updated(&NodeStatus { follow, ..NodeStatus::default() }, 9), 9).is_some()
         };
-        assert!(syncs("da", true, 500) && syncs("da", false, 0));
-        assert!(!syncs("da", true, 1) && !syncs("full", true, 500) && !syncs("p2p", false, 0));
+        assert!(syncs(false, "da", Some(4)) && syncs(true, "da", Some(1)) && syncs(true, "da", None));
+        assert!(!syncs(false, "da", Some(3)) && !syncs(true, "da", Some(0)));
+        assert!(!syncs(true, "full", Some(500)) && !syncs(true, "p2p", None));
     }
 }
