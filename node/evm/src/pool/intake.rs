@@ -193,6 +193,13 @@ impl Handler<Submit> for Mempool {
     type Result = ResponseFuture<Vec<Result<(), Refusal>>>;
 
     fn handle(&mut self, Submit { txs, origin }: Submit, ctx: &mut Context<Self>) -> Self::Result {
+        if self.queue.is_none() && origin == Origin::Client {
+            let reason = "a full node accepts no transactions: send them to a cluster member";
+            return Box::pin(std::future::ready(vec![
+                Err(Refusal::Unavailable(reason.to_owned()));
+                txs.len()
+            ]));
+        }
         let (mut intake, executed) = (self.intake(ctx), Height(self.pool.index().head.number));
         Box::pin(async move {
             let groups = txs.into_iter().map(|tx| Ok(vec![Arc::new(tx)])).collect();

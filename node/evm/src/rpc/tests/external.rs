@@ -122,6 +122,17 @@ async fn pending_transactions_come_from_the_nodes_pool() {
     assert_eq!(result("baton_getTransactionStatus", json!([hash])).await["status"], "ready");
 }
 
+#[actix::test]
+async fn a_full_node_acknowledges_nothing_that_it_cannot_store() {
+    let node = Node::at(0);
+    node.full_node(vec![]).await;
+    let shared = RemoteHandle { pool: node.shared.pool.clone(), ..RemoteHandle::default() };
+    let (server, _) = external(Config::default(), shared).await;
+    let raw = Key::of(0).transfer(CHAIN_ID, 0, Address::ZERO, U256::ONE, 2_000_000_000);
+    let refused = exchange(&server, 1, request("eth_sendRawTransaction", json!([raw]))).await;
+    assert_eq!((&refused["error"]["code"], node.shared.pool.len()), (&json!(-32002), 0));
+}
+
 #[tokio::test]
 async fn the_chains_code_limit_counts_not_that_of_the_clients_pool() {
     let (Server::External(gateway), _) = external(Config::default(), RemoteHandle::default()).await else {
