@@ -6,6 +6,8 @@
 #![allow(clippy::disallowed_methods, reason = "a client of a running node, outside of the simulation")]
 
 pub mod pace;
+#[cfg(feature = "evm")]
+mod refusal;
 pub mod tally;
 pub mod target;
 #[cfg(feature = "evm")]

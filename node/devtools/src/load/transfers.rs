@@ -19,12 +19,17 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Args, Error};
 use crate::load::pace::Pace;
+use crate::load::refusal::{Verdict, verdict};
 
 /// Interval between polls for the next block.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Maximum wait for pending transfers at the end of a run.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Number of consecutive lasting refusals per node after which a transfer is given up. One is not enough, because a
+/// node may not have executed the block that funds the sender yet.
+const MAX_LASTING_REFUSALS: usize = 25;
 
 /// The maximum fee per gas of a transfer, in wei.
 const MAX_FEE: u128 = 100_000_000_000;
@@ -36,8 +41,7 @@ pub struct Summary {
     pub sent: u64,
     /// Number of transfers found in a block.
     pub mined: u64,
-    /// Number of attempts to send a transfer that were refused or got no reply. Each such transfer was
-    /// retried.
+    /// Number of attempts to send a transfer that were refused or got no reply.
     pub refused: u64,
     pub seconds: f64,
     /// Mined transfers per second.
@@ -129,29 +133,37 @@ impl Chain {
 
     /// Sends transfers to the node at index `first`. Transfers that fail are sent to the next node, and so
     /// on, until all are accepted.
-    async fn send(&self, first: usize, mut raw: Vec<Bytes>) {
-        let all = raw.len() as u64;
-        for at in first.. {
-            let answers = match self.send_batch(at, &raw).await {
-                Ok(answers) if answers.len() == raw.len() => answers,
-                Ok(_) | Err(_) => Vec::new(),
-            };
-            let mut taken = answers.iter().map(|answer| match answer {
-                // "already known" counts as success: an earlier attempt succeeded, but its reply was lost.
-                Err(Error::Refused { reason, .. }) => reason.contains("already known"),
-                answer => answer.is_ok(),
+    ///
+    /// Returns the last error if the nodes keep refusing for a lasting reason, or at the `deadline`.
+    async fn send(&self, first: usize, mut raw: Vec<Bytes>, deadline: Instant) -> Result<(), Error> {
+        let (mut at, mut lasting) = (first, 0);
+        loop {
+            let answers = self.send_batch(at, &raw).await.unwrap_or_else(|error| vec![Err(error)]);
+            let verdicts = answers.iter().map(|answer| match answer {
+                Ok(_) => Verdict::Accepted,
+                Err(Error::Refused { reason, .. }) => verdict(reason, at > first),
+                Err(_) => Verdict::Temporary,
             });
-            raw.retain(|_| !taken.next().unwrap_or(false));
-            if raw.is_empty() {
-                break;
+            let verdicts: Vec<_> = verdicts.collect();
+            if verdicts.len() == raw.len() {
+                let mut verdicts = verdicts.iter();
+                raw.retain(|_| verdicts.next() != Some(&Verdict::Accepted));
+                self.sent.fetch_add((answers.len() - raw.len()) as u64, Ordering::Relaxed);
             }
-            if self.stop.load(Ordering::Relaxed) {
-                return;
+            if raw.is_empty() {
+                return Ok(());
             }
             self.refused.fetch_add(raw.len() as u64, Ordering::Relaxed);
+            lasting = if verdicts.contains(&Verdict::Lasting) { lasting + 1 } else { 0 };
+            let is_over = self.stop.load(Ordering::Relaxed) || Instant::now() >= deadline;
+            if is_over || lasting >= MAX_LASTING_REFUSALS * self.urls.len() {
+                let mut waiting = lock(&self.waiting);
+                raw.iter().for_each(|raw| _ = waiting.remove(&keccak256(raw)));
+                return answers.into_iter().rev().find_map(Result::err).map_or(Ok(()), Err);
+            }
+            at += 1;
             sleep(Duration::from_millis(20)).await;
         }
-        self.sent.fetch_add(all, Ordering::Relaxed);
     }
 
     /// Polls for new blocks and records the latency of each pending transfer that they contain.
@@ -200,7 +212,10 @@ impl Chain {
             lock(&self.waiting).extend(raw.iter().map(|raw| (keccak256(raw), now)));
             // Each account always sends to the same node, so that this node knows all of the account's
             // pending nonces.
-            self.send(index % each, raw).await;
+            if let Err(error) = self.send(index % each, raw, until + DRAIN_TIMEOUT).await {
+                eprintln!("account {} stops sending: {error}", key.address());
+                return;
+            }
         }
     }
 }
@@ -237,7 +252,8 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let (first, ether) =
         (chain.nonce(funder.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
     for (nonce, key) in (first..).zip(&keys) {
-        chain.send(0, vec![funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE)]).await;
+        let transfer = funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE);
+        chain.send(0, vec![transfer], Instant::now() + DRAIN_TIMEOUT).await?;
     }
     while chain.nonce(funder.address(), "latest").await? < first + keys.len() as u64 {
         sleep(Duration::from_millis(20)).await;
@@ -282,4 +298,38 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         mined_per_second: times.len() as f64 / seconds,
         mined_after_ms: [times.value_at_quantile(0.5), times.value_at_quantile(0.99), times.max()],
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{Json, Router, routing};
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    #[tokio::test]
+    async fn a_funder_without_ether_ends_the_run_with_the_refusal() {
+        let reply = |Json(request): Json<Value>| async move {
+            Json(match request["method"].as_str() {
+                Some("eth_sendRawTransaction") => json!({ "error": { "message": "insufficient funds" } }),
+                _ => json!({ "result": "0x1" }),
+            })
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(
+            async move { axum::serve(listener, Router::new().route("/", routing::post(reply))).await },
+        );
+        let error = run(&Cli::parse_from(["load", "--eth", &url]).args).await.unwrap_err();
+        assert!(
+            matches!(&error, Error::Refused { reason, .. } if reason.contains("insufficient")),
+            "{error}"
+        );
+    }
 }
