@@ -6,3 +6,5 @@ mod cli;
 mod config;
 mod da;
 mod member;
+#[cfg(feature = "evm")]
+mod recommended;

@@ -9,6 +9,7 @@ mod file;
 pub mod flags;
 pub mod key;
 pub mod old;
+pub mod recommended;
 pub mod reference;
 pub mod rules;
 pub mod settings;

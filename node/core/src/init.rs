@@ -9,6 +9,7 @@
 
 pub mod args;
 pub(crate) mod member;
+mod recommended;
 
 use std::path::Path;
 use std::time::Duration;
@@ -134,6 +135,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
     if config.node.aggregator && !config.raft.witness {
         config.passphrase_file.as_deref().map_or(Ok(()), check_passphrase)?;
     }
+    let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
     files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     Ok(config)

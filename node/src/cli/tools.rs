@@ -16,7 +16,7 @@ use rustix::fs::FlockOperation;
 use crate::app;
 use crate::cli::args::{CleanArgs, ConfigCommand, KeysCommand, NodeArgs, RollbackArgs};
 use crate::cli::place::{StoppedNode, home};
-use crate::config::{Config, Env, Settings, config_file, reference};
+use crate::config::{Config, Env, Settings, config_file, recommended, reference};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::{keys, store_tool};
@@ -45,6 +45,9 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
                 note(&format!("warning: {warning}"));
             }
             let genesis = check::check(&config)?;
+            for recommendation in recommended::unset(&config.settings) {
+                note(&format!("recommended: {recommendation}"));
+            }
             print(&format!("{} is valid for chain {}\n", root.display(), genesis.chain_id))
         }
     }

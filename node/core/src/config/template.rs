@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use serde_yaml_ng::Value as Yaml;
 
+use crate::config::recommended::RECOMMENDED;
 use crate::config::settings::{Setting, Settings, Source};
 use crate::config::value::Value;
 
@@ -28,7 +29,10 @@ pub fn template(settings: &Settings) -> String {
         // Keep secrets from the environment out of the file, because the file gets copied and backed up.
         let stays_out = setting.key.secret && matches!(setting.source, Source::Env(_));
         let value = if stays_out { setting.key.default_value() } else { setting.value.clone() };
-        let _ = writeln!(text, "{indent}{name}: {}", yaml(&value));
+        // An unset setting with a recommendation stays unset, so that `config check` still recommends it.
+        let stays_unset = !setting.is_set() && RECOMMENDED.iter().any(|one| one.key == setting.key.name);
+        let comment = if stays_unset { "# " } else { "" };
+        let _ = writeln!(text, "{indent}{comment}{name}: {}", yaml(&value));
         open = path;
     }
     text
@@ -40,7 +44,8 @@ fn has_effect(setting: &Setting) -> bool {
     setting.key.has_effect() || setting.value != setting.key.default_value()
 }
 
-fn yaml(value: &Value) -> String {
+/// Formats a value as YAML.
+pub(super) fn yaml(value: &Value) -> String {
     let value = match value {
         Value::Bool(value) => Yaml::from(*value),
         Value::Number(value) => Yaml::from(*value),

@@ -2,6 +2,7 @@
 
 use baton_messages::cluster::MemberSettings;
 
+use crate::config::recommended::{RECOMMENDED, Scope};
 use crate::config::{Settings, table};
 
 /// Settings that should be equal on all members. None of them is secret or specific to a machine.
@@ -35,8 +36,11 @@ const WITH_ENGINE: [&str; 15] = [
 /// Returns this node's values of the compared settings, and its version.
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
     let with_engine = WITH_ENGINE.iter().filter(|_| !witness);
-    let shown =
-        EVERYWHERE.iter().chain(with_engine).map(|name| ((*name).to_owned(), settings.get(name).shown()));
+    // Members of earlier versions omit these settings, which does not count as a difference. They are not part of
+    // the settings hash either, because any order and any minimum tip produce valid blocks.
+    let ethereum = RECOMMENDED.iter().filter(|one| one.scope == Scope::Chain && one.applies_to(settings));
+    let names = EVERYWHERE.iter().chain(with_engine).chain(ethereum.map(|one| &one.key));
+    let shown = names.map(|name| ((*name).to_owned(), settings.get(name).shown()));
     shown.chain([("version".to_owned(), crate::version())]).collect()
 }
 
@@ -53,5 +57,16 @@ mod tests {
         assert_eq!(member["version"], crate::version());
         let witness = settings(&all, true);
         assert!(witness.contains_key("raft.heartbeat_timeout") && !witness.contains_key("da.namespace"));
+    }
+
+    #[test]
+    fn only_an_ethereum_member_reports_order_and_minimum_tip() {
+        let reported = |kind: &str| {
+            let flags = Flags([("engine.kind", kind.to_owned())].into());
+            let all = settings(&Settings::gather(None, &flags, &Env::default()).unwrap(), false);
+            all.into_keys().filter(|key| key.starts_with("eth.")).collect::<Vec<_>>()
+        };
+        assert_eq!(reported("evm"), ["eth.min_tip", "eth.order"]);
+        assert_eq!(reported("kv"), [""; 0]);
     }
 }

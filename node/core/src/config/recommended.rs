@@ -1,0 +1,144 @@
+//! The recommended settings of an Ethereum node. `baton init` writes them, and `baton config check` names those that
+//! are unset.
+//!
+//! They are not the defaults, because an upgrade must not change the order, prices or limits of a running chain.
+
+use std::fmt;
+
+use crate::config::template::yaml;
+use crate::config::{Settings, table};
+
+/// The nodes that must agree on a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All nodes of the chain. Otherwise a failover changes the order or the price that users see.
+    Chain,
+    /// Each node may have its own value.
+    Node,
+}
+
+/// The recommended value of one setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recommendation {
+    pub key: &'static str,
+    /// The value, in the syntax of a flag.
+    pub value: &'static str,
+    pub scope: Scope,
+    /// The values of `engine.kind` that use the setting.
+    engines: &'static [&'static str],
+    reason: &'static str,
+}
+
+const ETHEREUM: &[&str] = &["evm", "engine-api"];
+
+/// All recommendations.
+pub const RECOMMENDED: &[Recommendation] = &[
+    Recommendation {
+        key: table::ETH_ORDER.name,
+        value: "tip",
+        scope: Scope::Chain,
+        engines: ETHEREUM,
+        reason: "a higher tip overtakes a flood of cheap transactions",
+    },
+    Recommendation {
+        key: table::ETH_MIN_TIP.name,
+        value: "1",
+        scope: Scope::Chain,
+        engines: ETHEREUM,
+        reason: "transactions without a tip are refused, as in geth",
+    },
+    Recommendation {
+        key: table::ETH_SENDER_TXS.name,
+        value: "4096",
+        scope: Scope::Node,
+        engines: ETHEREUM,
+        reason: "one account cannot fill the queue",
+    },
+    Recommendation {
+        key: table::ETH_CLIENT_FILTERS.name,
+        value: "256",
+        scope: Scope::Node,
+        engines: &["evm"],
+        reason: "one client cannot take all filters",
+    },
+];
+
+impl Recommendation {
+    /// Returns whether the node has an engine that uses this setting.
+    #[must_use]
+    pub fn applies_to(&self, settings: &Settings) -> bool {
+        let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
+        has_engine && self.engines.contains(&settings.value(table::ENGINE_KIND).as_str())
+    }
+
+    /// Returns the line of the configuration file, without its section.
+    #[must_use]
+    pub fn line(&self) -> String {
+        let key = table::find(self.key).expect("the name comes from the table");
+        let value = key.read(self.value).expect("a recommended value is valid");
+        format!("{}: {}", self.key.rsplit('.').next().unwrap_or(self.key), yaml(&value))
+    }
+}
+
+impl fmt::Display for Recommendation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key, reason, .. } = self;
+        let section = key.split('.').next().unwrap_or(key);
+        let nodes = if self.scope == Scope::Chain { " on every node of the chain" } else { "" };
+        write!(f, "{key} is not set: add `{}` under `{section}:`{nodes}, so that {reason}", self.line())
+    }
+}
+
+/// Returns the recommendations for this node whose setting no flag, variable or file sets.
+pub fn unset(settings: &Settings) -> impl Iterator<Item = &'static Recommendation> {
+    RECOMMENDED.iter().filter(|one| one.applies_to(settings) && !settings.get(one.key).is_set())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::template::template;
+    use crate::config::{Env, Flags};
+
+    fn given(flags: &[(&'static str, &str)]) -> Settings {
+        let flags = Flags(flags.iter().map(|(key, value)| (*key, (*value).to_owned())).collect());
+        Settings::gather(None, &flags, &Env::default()).unwrap()
+    }
+
+    fn read(text: &str) -> Settings {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        Settings::gather(Some(file.path()), &Flags::default(), &Env::default()).unwrap()
+    }
+
+    #[test]
+    fn only_nodes_with_an_ethereum_engine_get_recommendations() {
+        let evm = ("engine.kind", "evm");
+        assert_eq!(unset(&given(&[evm])).count(), RECOMMENDED.len());
+        assert!(unset(&given(&[("engine.kind", "engine-api")])).any(|one| one.key == "eth.order"));
+        for other in [&[][..], &[evm, ("raft.witness", "true")], &[evm, ("node.light", "true")]] {
+            assert_eq!(unset(&given(other)).count(), 0, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn an_explicit_default_ends_the_recommendation() {
+        let settings = given(&[("engine.kind", "evm"), ("eth.order", "arrival")]);
+        assert!(unset(&read(&template(&settings))).all(|one| one.key != "eth.order"));
+    }
+
+    #[test]
+    fn a_rewritten_file_leaves_recommended_settings_unset() {
+        let rewritten = read(&template(&given(&[("engine.kind", "evm")])));
+        assert_eq!(unset(&rewritten).count(), RECOMMENDED.len());
+    }
+
+    #[test]
+    fn the_suggested_lines_set_the_recommended_values() {
+        for one in RECOMMENDED {
+            let value = read(&format!("eth:\n  {}\n", one.line())).get(one.key).value.clone();
+            assert_eq!(value, given(&[(one.key, one.value)]).get(one.key).value);
+            assert_ne!(value, given(&[]).get(one.key).value, "{} is the default", one.key);
+        }
+    }
+}

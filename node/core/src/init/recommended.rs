@@ -1,0 +1,51 @@
+//! Chooses the values of the recommended settings for a new home.
+//!
+//! A new chain gets all recommended values. A node of an existing chain gets the recommended limits, but copies the
+//! order and the minimum tip from the home that provides its genesis or key.
+
+use std::path::PathBuf;
+
+use crate::config::recommended::{self, Recommendation, Scope};
+use crate::config::{Config, Env, Flags, Settings};
+use crate::init::args::InitArgs;
+use crate::logging::note;
+
+/// Returns `flags` with values for the recommended settings that `config` leaves unset.
+pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
+    let has_chain = args.member || !config.node.aggregator || config.node.catch_up.is_some();
+    let (copied, written): (Vec<&Recommendation>, Vec<_>) =
+        recommended::unset(&config.settings).partition(|one| has_chain && one.scope == Scope::Chain);
+    flags.0.extend(written.iter().map(|one| (one.key, one.value.to_owned())));
+    if copied.is_empty() {
+        return flags;
+    }
+    let Some((path, chain)) = chain_settings(args) else {
+        for Recommendation { key, value, .. } in copied {
+            note(&format!(
+                "warning: {key} must have the chain's value, but there is no readable evnode.yaml beside the genesis or \
+                 the key: it stays {}, and a new chain has {value}. Compare with `baton config show` on a member",
+                config.settings.get(key).value
+            ));
+        }
+        return flags;
+    };
+    for setting in copied.iter().map(|one| chain.get(one.key)) {
+        note(&format!("{} is {}, as in {}", setting.key.name, setting.value, path.display()));
+        // A setting that the other home leaves unset stays unset, so that `config check` recommends it on both.
+        if setting.is_set() {
+            flags.0.insert(setting.key.name, setting.value.to_string());
+        }
+    }
+    flags
+}
+
+/// Reads the configuration file of the home from which the genesis or the key is copied.
+fn chain_settings(args: &InitArgs) -> Option<(PathBuf, Settings)> {
+    let beside_genesis = args.genesis.iter().map(|genesis| genesis.with_file_name("evnode.yaml"));
+    let beside_key =
+        args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), from.join("config/evnode.yaml")]);
+    beside_genesis.chain(beside_key).find_map(|path| {
+        let settings = Settings::gather(Some(&path), &Flags::default(), &Env::default()).ok()?;
+        Some((path, settings))
+    })
+}

@@ -1,0 +1,128 @@
+//! Tests of the recommended Ethereum settings in `baton init` and `baton config check`.
+
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
+
+use baton::config::recommended::{RECOMMENDED, unset};
+use baton::config::{Env, Flags, Settings, config_file};
+
+const MEMBER: &str = "--member --genesis first/config/genesis.json --signer-from first";
+const FULL_NODE: &str = "--node.aggregator=false --genesis first/config/genesis.json";
+
+/// A working directory with a passphrase file and node homes.
+struct Homes(tempfile::TempDir);
+
+impl Homes {
+    /// Creates the home `first` of a new chain.
+    fn with_first(flags: &str, env: &[(&str, &str)]) -> Self {
+        let homes = Self(tempfile::tempdir().unwrap());
+        let passphrase = homes.0.path().join("passphrase");
+        fs::write(&passphrase, "secret\n").unwrap();
+        fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
+        homes.init("first", &format!("--fund-dev-accounts {flags}"), env);
+        homes
+    }
+
+    /// Runs a command that must succeed, and returns its stdout and stderr.
+    fn run(&self, line: &str, env: &[(&str, &str)]) -> (String, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_baton"));
+        command.args(line.split_whitespace()).current_dir(self.0.path()).stdin(Stdio::null());
+        let output = command.env_clear().envs(env.iter().copied()).output().unwrap();
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert!(output.status.success(), "{line}: {stderr}");
+        (stdout, stderr)
+    }
+
+    fn init(&self, home: &str, flags: &str, env: &[(&str, &str)]) -> String {
+        let common =
+            "--insecure-fast-kdf --engine.kind evm --da.namespace ns --signer.passphrase_file passphrase";
+        self.run(&format!("init --home {home} {common} {flags}"), env).1
+    }
+
+    fn settings(&self, home: &str) -> Settings {
+        let file = config_file(&self.0.path().join(home));
+        Settings::gather(Some(&file), &Flags::default(), &Env::default()).unwrap()
+    }
+
+    /// Returns the order, the minimum tip and the limit per sender in a home's file.
+    fn pool(&self, home: &str) -> [String; 3] {
+        ["eth.order", "eth.min_tip", "eth.sender_txs"].map(|key| self.settings(home).get(key).shown())
+    }
+
+    /// Makes the file of `first` look like that of an earlier version.
+    fn remove_recommended(&self) {
+        let file = config_file(&self.0.path().join("first"));
+        let text = fs::read_to_string(&file).unwrap();
+        let kept = text.lines().filter(|line| RECOMMENDED.iter().all(|one| line.trim() != one.line()));
+        fs::write(&file, kept.collect::<Vec<_>>().join("\n")).unwrap();
+    }
+}
+
+#[test]
+fn a_new_chain_gets_all_recommended_values() {
+    let homes = Homes::with_first("", &[]);
+    assert_eq!(homes.pool("first"), ["tip", "1", "4096"]);
+    assert_eq!(unset(&homes.settings("first")).count(), 0);
+}
+
+#[test]
+fn flags_and_variables_override_recommended_values() {
+    let homes = Homes::with_first("--eth.order arrival", &[("BATON_ETH_SENDER_TXS", "0")]);
+    assert_eq!(homes.pool("first"), ["arrival", "1", "0"]);
+}
+
+#[test]
+fn a_further_node_copies_order_and_tip_but_not_limits() {
+    let homes = Homes::with_first("--eth.min_tip 7 --eth.sender_txs 9", &[]);
+    homes.init("member", MEMBER, &[]);
+    assert_eq!(homes.pool("member"), ["tip", "7", "4096"]);
+    homes.init("full", &format!("{FULL_NODE} --eth.min_tip 8"), &[]);
+    assert_eq!(homes.pool("full"), ["tip", "8", "4096"]);
+}
+
+#[test]
+fn a_member_of_an_older_cluster_keeps_its_order_and_tip() {
+    let homes = Homes::with_first("", &[]);
+    homes.remove_recommended();
+    let stderr = homes.init("member", MEMBER, &[]);
+    assert!(stderr.contains("eth.order is arrival, as in "), "{stderr}");
+    assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
+    let unset: Vec<_> = unset(&homes.settings("member")).map(|one| one.key).collect();
+    assert_eq!(unset, ["eth.order", "eth.min_tip"]);
+}
+
+#[test]
+fn init_warns_if_the_chains_order_and_tip_are_unknown() {
+    let homes = Homes::with_first("", &[]);
+    fs::remove_file(config_file(&homes.0.path().join("first"))).unwrap();
+    let stderr = homes.init("member", MEMBER, &[]);
+    assert!(stderr.contains("warning: eth.order") && stderr.contains("warning: eth.min_tip"), "{stderr}");
+    assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
+}
+
+#[test]
+fn config_check_recommends_unset_values_on_stderr() {
+    let homes = Homes::with_first("", &[]);
+    let check = || homes.run("config check --home first --da.address http://127.0.0.1:1", &[]);
+    let (valid, stderr) = check();
+    assert!(!stderr.contains("recommended"), "{stderr}");
+    homes.remove_recommended();
+    let (stdout, stderr) = check();
+    assert_eq!(stdout, valid);
+    assert_eq!(stderr.matches("recommended: ").count(), RECOMMENDED.len(), "{stderr}");
+    assert!(stderr.contains("add `order: \"tip\"` under `eth:` on every node"), "{stderr}");
+}
+
+#[test]
+fn init_leaves_an_existing_file_unchanged() {
+    let homes = Homes::with_first("", &[]);
+    homes.remove_recommended();
+    fs::create_dir_all(homes.0.path().join("other/config")).unwrap();
+    let [from, to] = ["first", "other"].map(|home| config_file(&homes.0.path().join(home)));
+    fs::copy(&from, &to).unwrap();
+    homes.init("other", "--fund-dev-accounts", &[]);
+    assert_eq!(fs::read(from).unwrap(), fs::read(to).unwrap());
+}
