@@ -185,3 +185,22 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the clock differs from block times"
+  # Do not alert on evnode_queue_oldest_seconds on an Ethereum chain: one abandoned transaction raises it for hours.
+  - name: baton-ethereum
+    rules:
+      - alert: BatonReadyTransactionWaits
+        # On every node, because a follower may fail to forward. Raise the limit if blocks are more than 12 s apart.
+        expr: evnode_eth_pool_oldest_ready_seconds >= 60 unless on (chain_id) evnode_failover_paused == 1
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: a ready transaction has waited {{ $value }} s for a block"
+          description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
+      - alert: BatonSendersStuck
+        # From the leader: a follower lacks the nonces that went to other members. Any user can create a gap, so never page.
+        expr: max by (chain_id) (evnode_eth_pool_stuck_senders and on (chain_id, instance) evnode_node_leader == 1) >= 5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Chain {{ $labels.chain_id }}: {{ $value }} senders are stuck at a nonce gap"
+          description: "txpool_inspect on the leader lists them as queued. Each sender must send its missing nonce."

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use sim::process::{Follower, Footprint, Load, Scrape, Site};
+use sim::process::{Follower, Footprint, Load, Scrape, Site, scrape_ethereum_node};
 
 /// Collects the metric names in the documentation. A name that ends in `_` is a prefix.
 fn documented(directory: &Path, found: &mut BTreeSet<String>) {
@@ -53,7 +53,9 @@ async fn scraped_metrics_are_valid_complete_and_plausible() {
     let following = Scrape::parse(&following).unwrap_or_else(|wrong| panic!("not valid: {wrong}"));
     follower.terminate().await;
 
+    let ethereum = scrape_ethereum_node().await;
     let mut families = scrape.families();
+    families.extend(ethereum.families());
     families.extend(following.families());
     let reference = include_str!("../../docs/metrics.md");
     for family in &families {

@@ -13,7 +13,9 @@ use baton_messages::types::{Hash, Height};
 use reqwest::{Client, Method};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
-use sim::process::{CALM, Devnet, Follower, PATIENCE, Scrape, baton, free_ports, peer_address, pid};
+use sim::process::{
+    CALM, Devnet, Follower, PATIENCE, Scrape, baton, free_ports, peer_address, pid, scrape_ethereum_node,
+};
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
@@ -400,6 +402,7 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
     let following = Scrape::parse(&following).unwrap_or_else(|wrong| panic!("not valid: {wrong}"));
     let mut families: BTreeSet<String> = following.families().into_iter().map(str::to_owned).collect();
     follower.terminate().await;
+    families.extend(scrape_ethereum_node().await.families().into_iter().map(str::to_owned));
     let is_exported = |families: &BTreeSet<String>, name: &str| {
         let suffixes = ["", "_total", "_bucket", "_sum", "_count", "_info"];
         suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix)).any(|family| families.contains(family))

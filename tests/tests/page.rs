@@ -365,6 +365,16 @@ async fn the_explorer_shows_accounts_transfers_and_their_place_on_da() {
     );
     let rows = account["tables"][0]["rows"].as_array().expect("rows");
     assert_eq!((rows.len(), &rows[0][5]["text"]), (1, &json!("transfer")));
+
+    let gapped = rich.transfer(31_337, 5, to, alloy_primitives::U256::ONE, 10_000_000_000);
+    let request =
+        json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransaction", "params": [gapped] });
+    net.http.post(net.url("node1", "eth")).json(&request).send().await.expect("it answers");
+    let found = net.get("node1", &format!("/explorer/find/{}", alloy_primitives::keccak256(&gapped))).await;
+    let sheet = net.get("node1", &format!("/explorer/{}", found["go"].as_str().expect("a sheet"))).await;
+    assert_eq!(field(&sheet, "Status")["text"], "waiting: this node lacks the sender's nonce 1");
+    let mined = net.get("node1", &format!("/explorer/pending/{hash}")).await;
+    assert!(mined["go"].as_str().is_some_and(|go| go.starts_with("tx/")), "{mined}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -417,6 +427,10 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     let is_at = |level: &str| format!("document.getElementById('state')?.className === {}", json!(level));
     until(&mut browser, "it follows", &is_at("good")).await;
     assert_eq!(browser.evaluate("document.getElementById('leads').hidden").await, json!(true));
+    // A sender is stuck only after a minute, so add the warning to the node's real status.
+    let warned = "judge({ ...known.status, reasons: [], pool: { ...known.status.pool, warnings: ['stuck'] } }, 0).level";
+    assert_eq!(browser.evaluate(warned).await, json!("warn"));
+    assert_eq!(browser.evaluate("known.status.pool.stuck_senders").await, json!(0));
     browser.evaluate(&format!("location.hash = '#/find/{hash}'")).await;
     let sheet = |text: &str| format!("document.getElementById('sheet').innerText.includes({})", json!(text));
     let logged = format!("{:#066x}", 42);

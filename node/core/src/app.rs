@@ -27,6 +27,7 @@ use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
+use baton_web::pool::PoolGauges;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 
@@ -153,6 +154,8 @@ pub struct Opened {
     /// An actor that admits transactions to the queue and orders them for blocks. With `None`, the queue accepts
     /// everything that fits, and blocks follow the order of arrival.
     pub pool: Option<Pool>,
+    /// The pool's gauges, which the node's page and `baton cluster status` show.
+    pub pool_gauges: Option<PoolGauges>,
     /// A callback that registers the app's metrics.
     pub register: Option<Register>,
 }
@@ -188,6 +191,7 @@ impl Opened {
             shares_builds: false,
             has_pool: false,
             pool: None,
+            pool_gauges: None,
             register: None,
         }
     }

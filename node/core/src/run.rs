@@ -186,7 +186,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let stop_requested = Arc::new(Notify::new());
     let links = admin_links(&node, board, journal, stop_requested.clone());
-    let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default() };
+    let about = outside.about();
+    let pool = about.pool.clone().map(|gauges| (gauges, about.block_time));
+    let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
     let intake = intake(&node, config.engine.kv_pool, condition.node_status.clone());
@@ -198,7 +200,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             max_da_backlog: config.node.max_pending,
             certificate: certificate_expiry,
             blobs: has_engine.then(|| node.da.get.clone()),
-            ..outside.about()
+            ..about
         },
         intake,
         gather: (!config.engine.kv_pool).then(|| PostBatcher::to(node.post_each.clone())),

@@ -4,6 +4,7 @@ pub mod admin;
 pub mod explorer;
 pub mod kv_http;
 pub mod metrics;
+pub mod pool;
 pub mod reports;
 pub mod rpc;
 pub mod service;

@@ -1,6 +1,7 @@
 //! The Ethereum transaction pool, which both Ethereum apps use.
 
 use baton_evm::pool::{self, Ledger, Mempool, Order, Queue};
+use baton_web::pool::PoolGauges;
 
 use super::Opened;
 use crate::config::{Settings, table};
@@ -37,5 +38,11 @@ pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metric
 pub(super) fn add(app: Opened, pool: pool::Pool, ledger: impl Ledger + Send) -> Opened {
     let metrics = pool::Metrics::default();
     let pool = Some(actor(pool, ledger, metrics.clone()));
-    Opened { pool, register: Some(Box::new(move |registry| metrics.register(registry))), ..app }
+    let pool_gauges = Some(PoolGauges {
+        ready_txs: metrics.ready.clone(),
+        waiting_txs: metrics.waiting.clone(),
+        oldest_ready_seconds: metrics.oldest_ready.clone(),
+        stuck_senders: metrics.stuck_senders.clone(),
+    });
+    Opened { pool, pool_gauges, register: Some(Box::new(move |registry| metrics.register(registry))), ..app }
 }

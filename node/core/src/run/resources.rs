@@ -172,6 +172,7 @@ impl Resources {
             disk_free: self.disk_metrics.free.clone(),
             disk_min_free: config.min_free_disk,
             recent: Some(self.journal.clone().recipient()),
+            pool: self.app.as_ref().and_then(|app| app.pool_gauges.clone()),
             ..rpc::About::default()
         }
     }

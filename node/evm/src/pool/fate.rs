@@ -29,6 +29,10 @@ pub enum Fate {
 }
 
 impl Fate {
+    /// All results of [`cause`](Self::cause).
+    pub(super) const CAUSES: [&str; 7] =
+        ["replaced", "nonce_used", "expired", "evicted", "skipped", "invalid", "upstream"];
+
     /// Returns the name of this kind of fate, for metrics and `baton_getTransactionStatus`.
     #[must_use]
     pub const fn cause(&self) -> &'static str {

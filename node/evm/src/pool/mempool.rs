@@ -91,6 +91,7 @@ impl Mempool {
     /// Creates the actor for a pool that has none yet.
     #[must_use]
     pub fn new(pool: Pool, ledger: impl Ledger, queue: Option<Queue>, metrics: Metrics) -> Self {
+        metrics.export_causes();
         pool.index_mut().scanned = queue.as_ref().map(|_| 0);
         Self {
             pool,

@@ -7,6 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 
+use super::Fate;
 use super::index::Index;
 
 /// Time after which a sender with a nonce gap counts as stuck. Shorter gaps are normal, because a client's
@@ -16,7 +17,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(60);
 /// The label of dropped transactions.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 pub struct Cause {
-    /// See [`Fate::cause`](super::Fate::cause).
+    /// See [`Fate::cause`].
     pub cause: &'static str,
 }
 
@@ -38,6 +39,11 @@ baton_actors::metrics! {
 }
 
 impl Metrics {
+    /// Exports a zero for each cause. Prometheus does not count the first sample of a series as an increase.
+    pub(super) fn export_causes(&self) {
+        Fate::CAUSES.into_iter().for_each(|cause| drop(self.dropped.get_or_create(&Cause { cause })));
+    }
+
     /// Updates the gauges.
     pub(super) fn measure(&self, index: &Index) {
         let (mut ready, mut slots, mut oldest, mut stuck) = (0, 0, Duration::ZERO, 0);

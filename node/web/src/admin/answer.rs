@@ -14,8 +14,9 @@ use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
 use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
-use crate::admin::status::status;
+use crate::admin::status::{Status, status};
 use crate::logging;
+use crate::pool::PoolGauges;
 
 /// Maximum length of a reason, name or address, in bytes.
 const MAX_TEXT_BYTES: usize = 256;
@@ -95,6 +96,8 @@ pub struct AdminService {
     pub links: Links,
     /// Timeouts for the actors' replies.
     pub patience: Timeouts,
+    /// The gauges of the app's pool, if it has one, and the chain's block time.
+    pub pool: Option<(PoolGauges, Duration)>,
 }
 
 #[doc(hidden)]
@@ -148,7 +151,8 @@ impl AdminService {
         match command {
             Command::Status => {
                 let found = ask("the status board", node_status, GetNodeStatus, look).await?;
-                Ok(Answer::Status(Box::new(status(&self.node, &found))))
+                let pool = self.pool.as_ref().map(|(pool, block_time)| pool.read(&found, *block_time));
+                Ok(Answer::Status(Box::new(Status { pool, ..status(&self.node, &found) })))
             }
             Command::Settings => Ok(Answer::Settings(ask("raft", settings, CompareSettings, look).await?)),
             Command::CanStop => {

@@ -6,6 +6,7 @@ use baton_actors::supervisor;
 use baton_messages::types::Role;
 
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
+use crate::pool::PoolStatus;
 
 /// The column headings of the member table.
 pub const HEADINGS: [&str; 9] =
@@ -45,6 +46,11 @@ fn head(status: &Status) -> String {
     };
     let _ = writeln!(head, "leader   {leader}   term {term}");
     let _ = writeln!(head, "da       {}", da(&status.da));
+    if let Some(PoolStatus { ready_txs, waiting_txs, oldest_ready_seconds, stuck_senders, .. }) = &status.pool
+    {
+        let ready = format!("{ready_txs} ready (oldest {oldest_ready_seconds} s)");
+        let _ = writeln!(head, "pool     {ready}, {waiting_txs} waiting, {stuck_senders} stuck senders");
+    }
     let _ = writeln!(head, "asked    {}", status.node);
     head
 }
@@ -116,6 +122,8 @@ enum Note {
     TwoVoters,
     #[error("no spare voters: the loss of one more of the {0} voters stops the chain")]
     BareQuorum(usize),
+    #[error("{node}: {warning}")]
+    Pool { node: String, warning: String },
     #[error("settings differ: {0}")]
     Difference(String),
     #[error("members differ in settings that must be the same: compare `baton config show`")]
@@ -147,6 +155,8 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
+    notes.extend(warnings.map(|warning| Note::Pool { node: node(), warning: warning.clone() }));
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));
         return notes;

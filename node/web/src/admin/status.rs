@@ -8,6 +8,8 @@ use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
 use serde::{Deserialize, Serialize};
 
+use crate::pool::PoolStatus;
+
 /// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
@@ -50,6 +52,9 @@ pub struct Status {
     /// Settings that differ between members. Filled in by `baton cluster status`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
+    /// This node's pool, if its app has one. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pool: Option<PoolStatus>,
 }
 
 /// Progress of DA inclusion.
@@ -187,6 +192,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
             trouble: supervisor.and_then(|supervisor| supervisor.da_trouble.clone()),
         },
         differences: vec![],
+        pool: None,
         spare_voters: spare_voters(&members),
         members,
         leader: leader.as_ref().map(Leader::from),

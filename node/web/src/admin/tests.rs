@@ -185,7 +185,7 @@ impl TestSocket {
             snapshot: None,
             journal: Some(address.recipient()),
         };
-        let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default() };
+        let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default(), pool: None };
         let (close, closed) = oneshot::channel();
         let admin = Admin::bind(config, Metrics::default()).unwrap();
         let served = tokio::spawn(admin.serve(desk, async {

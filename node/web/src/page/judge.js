@@ -37,12 +37,15 @@ function cause(s) {
   return '';
 }
 
+/** The pool's warnings, as sentences. They never affect readiness. */
+const poolConcern = (s) => (s.pool?.warnings ?? []).map((text) => text[0].toUpperCase() + text.slice(1)).join('. ');
+
 /** What an operator should look at although blocks are made. */
 function concern(s) {
   if (s.da.trouble) return 'DA takes no blocks';
   if (s.da.max_backlog && s.da.backlog > s.da.max_backlog / 2) return `${count(s.da.backlog)} blocks wait for DA`;
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
-  return '';
+  return poolConcern(s);
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */
@@ -54,14 +57,17 @@ function following(s, waited) {
     return { level: 'warn', before: 'Catching up: ', height: tip.height, after: ` of ${follow.highest}${time}` };
   }
   if (s.reasons.length) return { level: 'bad', before: `Not ready: ${s.reasons.join('; ')}` };
-  return { level: 'good', before: 'Following: ', height: tip.height, after: `, ${span(waited)} ago` };
+  const worry = poolConcern(s);
+  const after = `, ${span(waited)} ago${worry && `. ${worry}`}`;
+  const spoken = `Following${worry && `. ${worry}`}`;
+  return { level: worry ? 'warn' : 'good', before: 'Following: ', height: tip.height, after, spoken };
 }
 
 /** The sentence, its level, and what a screen reader says when it changes. */
 function judge(s, waited) {
   if (s.follow) {
     const sentence = following(s, waited);
-    return { ...sentence, spoken: sentence.before.replace(/: $/, '') };
+    return { spoken: sentence.before.replace(/: $/, ''), ...sentence };
   }
   const paused = s.supervisor?.paused;
   const late = waited - patience(s);

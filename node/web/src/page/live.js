@@ -197,13 +197,19 @@ function da({ da: { backlog, max_backlog, trouble, headers, data, included }, ti
   }));
 }
 
-function own({ reasons, queue, signer, certificate, disk }) {
+function own({ reasons, queue, pool, signer, certificate, disk }) {
   fill($('node-ready'), reasons.length ? { text: reasons.join('; '), state: 'failed' } : { text: 'yes', state: 'done' });
   const full = queue && (queue.txs > queue.max_txs / 2 || queue.bytes > queue.max_bytes / 2);
   fill($('node-queue'), {
     text: queue ? `${count(queue.txs)} of ${count(queue.max_txs)} transactions, ${bytes(queue.bytes)} of ${bytes(queue.max_bytes)}` : 'none',
     name: full ? 'odd' : '',
   });
+  $('node-pool').parentElement.hidden = !pool;
+  if (pool) {
+    const oldest = pool.ready_txs ? ` (oldest ${span(pool.oldest_ready_seconds * 1000)})` : '';
+    const text = `${count(pool.ready_txs)} ready${oldest}, ${count(pool.waiting_txs)} waiting, ${count(pool.stuck_senders)} stuck senders`;
+    fill($('node-pool'), { text, name: pool.warnings.length ? 'odd' : '' });
+  }
   fill($('node-signer'), { text: signer?.guarded ? `signed up to block ${signer.guarded.height}` : signer ? 'signed nothing yet' : 'none' });
   const days = certificate && Math.floor(certificate.seconds_left / 86400);
   fill($('node-certificate'), { text: certificate ? `expires in ${days} days` : 'none', name: certificate && days < 30 ? 'odd' : '' });

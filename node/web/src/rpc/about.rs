@@ -15,6 +15,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
 use crate::explorer::{Explorer, Queue};
+use crate::pool::PoolGauges;
 
 /// Timeout for the journal's reply. It is needed because the journal may be blocked on disk I/O.
 const JOURNAL_REPLIES_WITHIN: Duration = Duration::from_millis(250);
@@ -46,6 +47,8 @@ pub struct About {
     pub queue: Option<Queue>,
     /// The app's extension of the explorer.
     pub explorer: Option<Arc<dyn Explorer>>,
+    /// The gauges of the app's pool, if it has one.
+    pub pool: Option<PoolGauges>,
 }
 
 impl fmt::Debug for About {
@@ -80,6 +83,7 @@ impl About {
             0 => Value::Null,
             left => json!({ "seconds_left": left }),
         };
+        body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
         // Prefer the supervisor's DA error. On the leader it is more current than the journal's copy.
         let own = status.supervisor.as_ref().and_then(|supervisor| supervisor.da_trouble.clone());
         let da = &mut body["da"];

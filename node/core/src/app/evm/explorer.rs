@@ -2,6 +2,8 @@
 //!
 //! The data comes from in-process calls to the node's own JSON-RPC API.
 
+mod pending;
+
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -52,13 +54,16 @@ impl Accounts {
     /// Returns the explorer path of the transaction with this Ethereum hash.
     async fn tx_path(&self, hash: &str) -> Option<String> {
         let tx = self.query("eth_getTransactionByHash", json!([hash])).await;
-        let Some(height) = tx["blockNumber"].as_str().map(|_| number(&tx["blockNumber"])) else {
-            // The transaction is still pending. The queue identifies it by the SHA-256 of its bytes, not by
-            // its Ethereum hash. Fetch the raw bytes and compute that SHA-256.
-            let raw = self.query("eth_getRawTransactionByHash", json!([hash])).await;
-            let raw = hex::decode(raw.as_str()?.strip_prefix("0x")?).ok()?;
-            return Some(format!("tx/{}", Tx(raw.into()).hash()));
-        };
+        match self.mined_path(&tx).await {
+            Some(mined) => Some(mined),
+            None => self.pending_path(hash).await,
+        }
+    }
+
+    /// Returns the explorer path of a result of `eth_getTransactionByHash`, if that transaction is mined.
+    async fn mined_path(&self, tx: &Value) -> Option<String> {
+        let (hash, height) =
+            (text(tx, "hash"), tx["blockNumber"].as_str().map(|_| number(&tx["blockNumber"]))?);
         let height = Height(height.try_into().ok()?);
         let reader = self.reader.clone();
         let block = reading(move || reader.block(height)).await.ok()??;
@@ -267,6 +272,7 @@ impl Explorer for Accounts {
                     Some(self.account(address, before.parse().ok().map(Height)).await)
                 }
                 ["calls", hash] => self.calls(hash).await,
+                ["pending", hash] => self.pending(hash).await,
                 _ => None,
             }
         }
