@@ -55,6 +55,27 @@ pub const RECOMMENDED: &[Recommendation] = &[
         reason: "one account cannot fill the queue",
     },
     Recommendation {
+        key: table::ETH_CLIENT_RATE.name,
+        value: "500",
+        scope: Scope::Node,
+        engines: ETHEREUM,
+        reason: "one client cannot use up the server; behind a proxy, also set eth.proxies",
+    },
+    Recommendation {
+        key: table::ETH_CLIENT_CONCURRENCY.name,
+        value: "64",
+        scope: Scope::Node,
+        engines: ETHEREUM,
+        reason: "one client's slow requests cannot delay the others",
+    },
+    Recommendation {
+        key: table::ETH_EXEMPT_CLIENTS.name,
+        value: "127.0.0.1,::1",
+        scope: Scope::Node,
+        engines: ETHEREUM,
+        reason: "local tools are not limited; also list the full nodes that forward to this node",
+    },
+    Recommendation {
         key: table::ETH_CLIENT_FILTERS.name,
         value: "256",
         scope: Scope::Node,
