@@ -56,14 +56,14 @@ pub const RECOMMENDED: &[Recommendation] = &[
     },
     Recommendation {
         key: table::ETH_CLIENT_RATE.name,
-        value: "500",
+        value: "1000",
         scope: Scope::Node,
         engines: ETHEREUM,
         reason: "one client cannot use up the server; behind a proxy, also set eth.proxies",
     },
     Recommendation {
         key: table::ETH_CLIENT_CONCURRENCY.name,
-        value: "64",
+        value: "256",
         scope: Scope::Node,
         engines: ETHEREUM,
         reason: "one client's slow requests cannot delay the others",
