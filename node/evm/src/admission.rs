@@ -12,6 +12,9 @@ use crate::execution::{self, EvmHandle};
 use crate::pool::{Ledger, PendingTx, StoreLedger};
 use crate::tx::{self, MAX_TX_BYTES, Refusal, Rules, Senders};
 
+/// The lowest EIP-2718 type that Ethereum does not define.
+const UNKNOWN_TYPES_FROM: u8 = 5;
+
 /// Decodes a client's transaction and recovers its sender.
 ///
 /// A transaction of type `0x76` is returned in its canonical encoding. The queue identifies transactions by their
@@ -26,7 +29,10 @@ pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
         let signed = SignedEvTx::decode(&raw.0)?;
         return PendingTx::of_ev_tx(Tx(signed.encoded().0), &signed);
     }
-    Ok(PendingTx::new(raw.clone(), senders.read(&raw.0)?))
+    match raw.0.first() {
+        Some(&kind @ UNKNOWN_TYPES_FROM..=0x7f) => Err(Refusal::Type(kind)),
+        Some(_) | None => Ok(PendingTx::new(raw.clone(), senders.read(&raw.0)?)),
+    }
 }
 
 /// Decodes transactions of any size and recovers their senders, in parallel.
@@ -83,5 +89,17 @@ pub fn precheck(
         Ok(()) | Err(Refusal::Known | Refusal::Full | Refusal::SenderLimit(_)) => Ok(()),
         Err(_) if execution::place(store, &tx.hash).is_ok_and(|place| place.is_some()) => Ok(()),
         Err(refusal) => Err(refusal),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_type_is_refused_as_such() {
+        let read = |raw: &'static [u8]| read(&Senders::default(), &Tx(raw.into())).unwrap_err();
+        assert_eq!(read(&[0x76, 0xc0]), Refusal::Type(0x76));
+        assert!(matches!(read(&[0x02, 0xc0]), Refusal::Malformed(_)));
     }
 }

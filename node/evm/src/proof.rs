@@ -161,20 +161,22 @@ pub(crate) fn slot_key(slot: U256) -> B256 {
 ///
 /// # Errors
 ///
-/// Returns an error if the block is too old or the store cannot be read.
+/// Returns an error if the block is too old. The inner error means that the store cannot be read, or that `allow`
+/// has refused the memory for rebuilding the tries.
 pub fn prove(
     backend: &dyn Backend,
     header: &Header,
     address: Address,
     slots: &[U256],
-) -> Result<Proof, RpcError> {
+    allow: &dyn Fn(usize) -> bool,
+) -> Result<Result<Proof, StoreError>, RpcError> {
     if !has_trees(backend, header)? {
         return Err(RpcError::server(format!(
             "proofs reach {MAX_AGE_BLOCKS} blocks back, and block {} is older",
             header.number
         )));
     }
-    Ok(retry_read(|| attempt(backend, header, address, slots))?)
+    Ok(retry_read(|| attempt(backend, header, address, slots, allow)))
 }
 
 fn attempt(
@@ -182,9 +184,10 @@ fn attempt(
     header: &Header,
     address: Address,
     slots: &[U256],
+    allow: Allow<'_>,
 ) -> Result<Proof, StoreError> {
-    let mut trees = Trees::after(backend, header, &|_| true)?;
-    let (account, mut storage) = trees.storage(address, &|_| true)?;
+    let mut trees = Trees::after(backend, header, allow)?;
+    let (account, mut storage) = trees.storage(address, allow)?;
     let stored = StoredNodes { backend, owner: Some(address) };
     let proofs = slots.iter().map(|slot| {
         let value = state::slot_at(backend, address, *slot, header.number)?;

@@ -66,12 +66,12 @@ impl Api {
         let keys: Vec<U256> = slots.iter().map(|slot| slot.as_b256().into()).collect();
         let proof = match id.is_some_and(|id| id.is_pending()) {
             true => self.pending_proof(address, &keys)?,
-            false => crate::proof::prove(
-                self.backend.as_ref(),
-                &self.block_with_state(id)?.header,
-                address,
-                &keys,
-            )?,
+            false => {
+                let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Call));
+                let proof = crate::proof::prove(self.backend.as_ref(), &header, address, &keys, &|bytes| budget.allow(bytes))?;
+                budget.result()?;
+                proof?
+            }
         };
         let bytes = |proof: Vec<bytes::Bytes>| proof.into_iter().map(Bytes::from).collect();
         let storage = slots.into_iter().zip(proof.slots);
