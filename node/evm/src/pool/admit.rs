@@ -113,8 +113,12 @@ impl Index {
                 over: tx.cost - account.balance,
             });
         }
+        // The member would drop its transaction, so only a rival that is on disk can refuse it.
+        let counts = |rival: &&Entry| origin == Origin::Client || rival.stage != Stage::Storing;
         match sender.slots().get(&tx.nonce) {
-            Some(slot) if !tx.replaces(&slot.current().tx) => Err(Refusal::ReplacementUnderpriced),
+            Some(slot) if slot.entries.iter().rfind(counts).is_some_and(|rival| !tx.replaces(&rival.tx)) => {
+                Err(Refusal::ReplacementUnderpriced)
+            }
             Some(slot) if slot.is_committed() => {
                 Err(Refusal::NonceTooLow { next: tx.nonce + 1, nonce: tx.nonce })
             }

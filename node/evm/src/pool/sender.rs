@@ -215,10 +215,8 @@ impl Sender {
         self.sponsored += usize::from(entry.tx.sponsorship.is_some());
         let slot =
             self.slots.entry(nonce).or_insert(Slot { entries: Vec::with_capacity(1), totals: Totals::NONE });
-        match slot.entries.last().is_none_or(|current| entry.tx.replaces(&current.tx)) {
-            true => slot.entries.push(entry),
-            false => slot.entries.insert(0, entry),
-        }
+        let replaced = slot.entries.iter().rposition(|other| entry.tx.replaces(&other.tx));
+        slot.entries.insert(replaced.map_or(0, |index| index + 1), entry);
         self.recount_from(nonce);
     }
 

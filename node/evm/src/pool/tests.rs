@@ -24,6 +24,8 @@ pub(crate) struct FakeQueue {
     writes: Vec<usize>,
     /// Whether writes fail.
     is_broken: bool,
+    /// A transaction that is refused for its size.
+    too_large: Option<Tx>,
     pool: Option<Recipient<QueueChanged>>,
 }
 
@@ -57,6 +59,9 @@ impl FakeQueue {
     fn store(&mut self, txs: Vec<Tx>) -> Result<Vec<Receipt>, SubmitError> {
         if self.is_broken {
             return Err(SubmitError::NotReady("the disk is broken".to_owned()));
+        }
+        if let Some(tx) = self.too_large.as_ref().filter(|tx| txs.contains(tx)) {
+            return Err(SubmitError::TooLarge { bytes: tx.0.len(), limit: 0 });
         }
         let receipts = txs.iter().map(|tx| Receipt::Queued(tx.hash())).collect();
         let new: Vec<(Hash, Tx)> =

@@ -243,6 +243,17 @@ async fn a_replaced_tx_stays_until_its_replacement_is_stored() {
 }
 
 #[actix::test]
+async fn a_forwarded_tx_outlives_a_rival_that_is_not_stored() {
+    let mut rig = Rig::new(by_tip(100)).await;
+    let (old, new) = (signed(0, transfer(0, 1)), signed(0, transfer(0, 2 * GWEI)));
+    FakeQueue::visit(&rig.queue, |queue| queue.too_large = Some(signed(0, transfer(0, 2 * GWEI)))).await;
+    let (sent, forwarded) = tokio::join!(rig.send(&new), rig.forward(std::slice::from_ref(&old)));
+    assert!(matches!(sent, Err(Refusal::Oversized { .. })), "{sent:?}");
+    assert_eq!(forwarded, Ok(vec![Receipt::Queued(old.hash())]));
+    assert_eq!(rig.mine().await, [old]);
+}
+
+#[actix::test]
 async fn a_refused_post_evicts_nothing() {
     let rig = Rig::new(by_tip(2)).await;
     let cheap = [rig.accepted(0, transfer(0, 1)).await, rig.accepted(1, transfer(0, 1)).await];
