@@ -1,7 +1,7 @@
 //! Admission and eviction. The rules and their messages are geth's, because wallets rely on them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
@@ -48,6 +48,8 @@ impl Rank {
 #[derive(Debug, Default)]
 pub(super) struct Ranking {
     lowest_first: BTreeMap<(Rank, Reverse<u64>), Address>,
+    /// The last transactions that cannot be evicted yet, because they are being stored or their account is unread.
+    pinned: BTreeSet<(Rank, Reverse<u64>)>,
     keys: HashMap<Address, (Rank, Reverse<u64>)>,
 }
 
@@ -55,11 +57,17 @@ impl Ranking {
     pub(super) fn update(&mut self, address: Address, sender: &Sender, config: &Config, base_fee: u64) {
         if let Some(old) = self.keys.remove(&address) {
             self.lowest_first.remove(&old);
+            self.pinned.remove(&old);
         }
-        if let Some(last) = evictable(sender) {
+        if let Some((_, slot)) = sender.slots().last_key_value().filter(|(_, slot)| !slot.is_committed()) {
+            let last = slot.current();
             let key = (Rank::of(&last.tx, sender, config, base_fee), Reverse(last.arrival));
             self.keys.insert(address, key);
-            self.lowest_first.insert(key, address);
+            if evictable(sender).is_some() {
+                self.lowest_first.insert(key, address);
+            } else {
+                self.pinned.insert(key);
+            }
         }
     }
 }
@@ -225,9 +233,11 @@ impl Index {
             let Some(victim) = self.evict_below(rank) else {
                 self.take(&tx.id);
                 // A member retries after `Full`, and its later transactions wait meanwhile. That is right only
-                // if they must not overtake this one.
-                let is_retried =
-                    origin == Origin::Client || (self.config.order == Order::Arrival && rank.is_ready);
+                // if they must not overtake this one, or if a lower one is about to become evictable.
+                let lowest_pinned = self.ranking.as_ref().and_then(|ranking| ranking.pinned.first());
+                let is_retried = origin == Origin::Client
+                    || (self.config.order == Order::Arrival && rank.is_ready)
+                    || lowest_pinned.is_some_and(|(lowest, _)| *lowest < rank);
                 return Err(if is_retried {
                     Refusal::Full
                 } else {

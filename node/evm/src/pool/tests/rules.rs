@@ -254,6 +254,15 @@ async fn a_forwarded_tx_outlives_a_rival_that_is_not_stored() {
 }
 
 #[actix::test]
+async fn cheap_txs_being_stored_do_not_cost_a_dear_one_its_place() {
+    let rig = Rig::new(by_tip(1)).await;
+    let txs = [signed(0, transfer(0, 1)), signed(1, transfer(0, 9))];
+    assert_eq!(rig.forward(&txs).await, Err(ForwardError::Full));
+    rig.forward(&txs).await.unwrap();
+    assert_eq!(txs.map(|tx| rig.status(&tx)), [Status::Dropped(Fate::Evicted), Status::Ready]);
+}
+
+#[actix::test]
 async fn a_refused_post_evicts_nothing() {
     let rig = Rig::new(by_tip(2)).await;
     let cheap = [rig.accepted(0, transfer(0, 1)).await, rig.accepted(1, transfer(0, 1)).await];
