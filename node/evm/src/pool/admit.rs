@@ -233,9 +233,10 @@ impl Index {
             let Some(victim) = self.evict_below(rank) else {
                 self.take(&tx.id);
                 // A member retries after `Full`, and its later transactions wait meanwhile. That is right only
-                // if they must not overtake this one, or if a lower one is about to become evictable.
+                // if they must not overtake this one, or if the verdict is about to change.
                 let lowest_pinned = self.ranking.as_ref().and_then(|ranking| ranking.pinned.first());
                 let is_retried = origin == Origin::Client
+                    || self.is_behind()
                     || (self.config.order == Order::Arrival && rank.is_ready)
                     || lowest_pinned.is_some_and(|(lowest, _)| *lowest < rank);
                 return Err(if is_retried {
@@ -256,6 +257,7 @@ impl Index {
 
     /// Removes the transaction with the lowest rank, if that is below `rank`. Returns it with its sender's account.
     fn evict_below(&mut self, rank: Rank) -> Option<(Entry, AccountState)> {
+        let from = (Rank { is_ready: self.is_behind(), tip: 0 }, Reverse(u64::MAX));
         let ranking = self.ranking.get_or_insert_with(|| {
             let mut ranking = Ranking::default();
             for (address, sender) in &self.senders {
@@ -264,7 +266,7 @@ impl Index {
             ranking
         });
         let (_, address) =
-            ranking.lowest_first.first_key_value().filter(|((lowest, _), _)| *lowest < rank)?;
+            ranking.lowest_first.range(from..).next().filter(|((lowest, _), _)| *lowest < rank)?;
         let sender = &self.senders[address];
         let (id, account) = (evictable(sender)?.tx.id, *sender.account()?);
         Some((self.take(&id)?, account))

@@ -60,6 +60,11 @@ pub(super) struct Index {
     /// The height up to which the sequencer has reported committed transactions. `None` on a node without a
     /// queue.
     pub(super) scanned: Option<u64>,
+    /// The height up to which blocks may hold senders' earlier nonces that this pool lacks. Until that block is
+    /// executed, a transaction can seem to wait although it is ready.
+    complete_at: u64,
+    /// Whether the sequencer's first scan after loading its queue is still being reported.
+    pub(super) is_loading: bool,
     /// Senders with a used nonce, who wait for the sequencer to report whether their own transaction used it.
     unsettled: BTreeSet<Address>,
     /// The order of eviction. Built when the pool is full, and discarded with each block.
@@ -84,6 +89,8 @@ impl Index {
             pledges: Pledges::default(),
             head: Head::default(),
             scanned: None,
+            complete_at: 0,
+            is_loading: false,
             unsettled: BTreeSet::new(),
             ranking: None,
             fates: Fates::new(),
@@ -232,9 +239,23 @@ impl Index {
             self.committed.insert((height, index), tx.id);
         }
         self.scanned = Some(height);
+        if self.is_loading {
+            self.expect_block(height);
+            self.is_loading = !committed.is_empty();
+        }
         for sender in std::mem::take(&mut self.unsettled) {
             self.settle(sender);
         }
+    }
+
+    /// Records that blocks up to `height` may hold transactions that this pool lacks.
+    pub(super) fn expect_block(&mut self, height: u64) {
+        self.complete_at = self.complete_at.max(height);
+    }
+
+    /// Returns whether the engine is too far behind to tell which transactions wait. None is dropped for waiting then.
+    pub(super) const fn is_behind(&self) -> bool {
+        self.head.number < self.complete_at
     }
 
     /// Returns the senders of the committed transactions in blocks up to `height`.
@@ -268,6 +289,7 @@ impl Index {
 
     /// Forgets all accounts and the head, after the engine has gone back to an earlier block.
     pub(super) fn unlearn(&mut self) {
+        self.expect_block(self.head.number);
         (self.head, self.ranking) = (Head::default(), None);
         for address in self.senders.keys().copied().collect::<Vec<_>>() {
             self.change(address, Sender::unlearn);
@@ -293,7 +315,10 @@ impl Index {
 
     /// Drops the transactions that arrived more than a lifetime ago and are not ready.
     pub(super) fn expire(&mut self) {
-        let Some(cutoff) = Instant::now().checked_sub(self.config.lifetime) else { return };
+        let Some(cutoff) = Instant::now().checked_sub(self.config.lifetime).filter(|_| !self.is_behind())
+        else {
+            return;
+        };
         let waits = |tx: &PendingTx| {
             let sender = &self.senders[&tx.sender];
             sender.account().is_some() && sender.obstacle(tx.nonce, self.head.base_fee).is_some()

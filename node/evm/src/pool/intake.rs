@@ -257,6 +257,8 @@ impl Handler<ForwardedTxs> for Mempool {
     type Result = ResponseFuture<Result<Vec<Receipt>, ForwardError>>;
 
     fn handle(&mut self, message: ForwardedTxs, ctx: &mut Context<Self>) -> Self::Result {
+        // The member leaves out the transactions of the blocks that it has scanned.
+        self.update(|index| index.expect_block(message.checked.0));
         let mut intake = self.intake(ctx);
         Box::pin(async move {
             let (txs, refused) = intake.admit_each(message.txs, Origin::Member).await;

@@ -183,7 +183,7 @@ impl Mempool {
         let queued: BTreeSet<&Hash> = txs.iter().map(|(id, _)| id).collect();
         self.update(|index| {
             // The sequencer scans the chain again, and reports which of these transactions are committed.
-            index.scanned = Some(0);
+            (index.scanned, index.is_loading) = (Some(0), true);
             let gone: Vec<Hash> =
                 index.entries().map(|entry| entry.tx.id).filter(|id| !queued.contains(id)).collect();
             gone.iter().rev().for_each(|id| index.remove(id, Stage::Stored, None));

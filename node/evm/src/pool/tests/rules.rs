@@ -5,9 +5,9 @@ use std::time::Duration;
 use alloy_consensus::{TxEip1559, TxEip7702};
 use alloy_eips::eip7702::Authorization;
 use alloy_primitives::{Address, TxKind, U256};
-use baton_messages::cluster::ForwardError;
+use baton_messages::cluster::{ForwardError, ForwardedTxs};
 use baton_messages::sequencer::{PostTxs, QueueChanged, Receipt, SubmitError, SubmitTxs};
-use baton_messages::types::Tx;
+use baton_messages::types::{Height, MemberId, Tx};
 use serde_json::json;
 
 use super::FakeQueue;
@@ -260,6 +260,39 @@ async fn cheap_txs_being_stored_do_not_cost_a_dear_one_its_place() {
     assert_eq!(rig.forward(&txs).await, Err(ForwardError::Full));
     rig.forward(&txs).await.unwrap();
     assert_eq!(txs.map(|tx| rig.status(&tx)), [Status::Dropped(Fate::Evicted), Status::Ready]);
+}
+
+#[actix::test]
+async fn a_leader_behind_its_member_drops_nothing_for_a_gap() {
+    let mut rig = Rig::new(Config { max_txs: 1, ..Config::default() }).await;
+    // The member has seen both senders' first nonces in block 1, which the leader has not executed.
+    let txs = [signed(0, transfer(1, 1)), signed(1, transfer(1, 1))];
+    let message = ForwardedTxs { from: MemberId(2), txs: txs.to_vec(), checked: Height(1) };
+    assert_eq!(rig.mempool.send(message).await.unwrap(), Err(ForwardError::Full));
+    assert_eq!(rig.send(&signed(2, transfer(0, 1))).await, Err(Refusal::Full));
+    rig.mine_with(vec![signed(0, transfer(0, 1))]).await;
+    assert_eq!(rig.mine().await, txs[..1]);
+}
+
+#[actix::test]
+async fn nothing_expires_until_a_restarted_engine_has_caught_up() {
+    let mut rig = Rig::new(Config { lifetime: Duration::from_secs(1), ..by_tip(100) }).await;
+    let (next, gapped) = (signed(0, transfer(1, 1)), signed(1, transfer(1, 1)));
+    let loaded = vec![next.clone(), gapped.clone()];
+    let load = move |queue: &mut FakeQueue| {
+        queue.txs = loaded.iter().map(Tx::hash).collect();
+        queue.notify(QueueChanged::Loaded(loaded));
+    };
+    FakeQueue::visit(&rig.queue, load).await;
+    // Block 1 is committed, and the engine takes longer than a lifetime to execute it. The second report only lets
+    // the rig build that block.
+    for height in [1, 0] {
+        rig.mempool.do_send(QueueChanged::Scanned { height: Height(height), committed: vec![] });
+    }
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    rig.mine_with(vec![signed(0, transfer(0, 1))]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!((rig.status(&next), rig.status(&gapped)), (Status::Ready, Status::Dropped(Fate::Expired)));
 }
 
 #[actix::test]
