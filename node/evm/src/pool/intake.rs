@@ -16,7 +16,7 @@ use baton_messages::types::{Hash, Height, Tx};
 
 use super::index::Origin;
 use super::sender::Stage;
-use super::{Fate, Ledger, Mempool, PendingTx, Pool, Queue, Reading};
+use super::{Fate, Ledger, Mempool, PendingTx, Pool, Queue, Reading, Status};
 use crate::tx::Refusal;
 
 /// Number of signatures that are verified before other work on the thread gets a turn.
@@ -99,9 +99,19 @@ impl Intake {
 
     /// Admits each transaction on its own. Returns those that the sequencer must see, and the refusal of each other one.
     async fn admit_each(&mut self, txs: Vec<Tx>, origin: Origin) -> (Vec<Tx>, Vec<Option<(Hash, Refusal)>>) {
-        let groups = self.decode(&txs).await.into_iter().map(|tx| tx.map(|tx| vec![tx])).collect();
+        let decoded = self.decode(&txs).await;
+        let groups = decoded.iter().map(|tx| tx.clone().map(|tx| vec![tx])).collect();
         let (mut passed, mut refused) = (Vec::with_capacity(txs.len()), Vec::with_capacity(txs.len()));
-        for (tx, verdict) in txs.into_iter().zip(self.admit(groups, origin).await) {
+        let is_evicted =
+            |pool: &Pool, tx: &PendingTx| pool.status(&tx.hash) == Status::Dropped(Fate::Evicted);
+        for ((tx, decoded), mut verdict) in txs.into_iter().zip(decoded).zip(self.admit(groups, origin).await)
+        {
+            // A later transaction may have evicted a repeated one, which the sequencer would then store again.
+            if verdict.as_deref() == Ok(&[Err(Refusal::Known)])
+                && decoded.is_ok_and(|tx| is_evicted(&self.pool, &tx))
+            {
+                verdict = Err(Refusal::Other(Fate::Evicted.to_string()));
+            }
             refused.push(verdict.err().map(|refusal| (tx.hash(), refusal)));
             passed.extend(refused.last().is_some_and(Option::is_none).then_some(tx));
         }

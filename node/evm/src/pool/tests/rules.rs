@@ -258,7 +258,8 @@ async fn cheap_txs_being_stored_do_not_cost_a_dear_one_its_place() {
     let rig = Rig::new(by_tip(1)).await;
     let txs = [signed(0, transfer(0, 1)), signed(1, transfer(0, 9))];
     assert_eq!(rig.forward(&txs).await, Err(ForwardError::Full));
-    rig.forward(&txs).await.unwrap();
+    let evicted = Receipt::Dropped(txs[0].hash(), Fate::Evicted.to_string());
+    assert_eq!(rig.forward(&txs).await, Ok(vec![evicted, Receipt::Queued(txs[1].hash())]));
     assert_eq!(txs.map(|tx| rig.status(&tx)), [Status::Dropped(Fate::Evicted), Status::Ready]);
 }
 
