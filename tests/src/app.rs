@@ -1,14 +1,20 @@
 //! The app that executes a simulated chain: the built-in key-value app, or a custom one.
 
 use std::fmt;
+use std::rc::Rc;
 use std::sync::Arc;
 
+use baton::wiring;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 use bytes::Bytes;
+
+use crate::cluster::Cluster;
+use crate::history::{Coverage, History};
+use crate::node::Machine;
 
 /// The origin of a transaction. Each sender submits its next transaction only after the previous one was
 /// accepted.
@@ -50,6 +56,35 @@ pub trait SimApp: Send + Sync + 'static {
     fn check(&self, state: Arc<dyn Backend>, chain: &Reader) {
         let _ = (state, chain);
     }
+
+    /// Creates the members' pools for one run of `history`. `None` if the app has no pool.
+    fn pools(&self, history: &History) -> Option<Rc<dyn SimPools>> {
+        let _ = history;
+        None
+    }
+}
+
+/// The pools that stand in front of the members' queues in one history, and the clients that test them.
+pub trait SimPools {
+    /// Creates the pool for a new boot of member `node`, and the app that opens the engine of that boot. Called in
+    /// the node's runtime.
+    fn start(&self, node: usize, machine: &Machine) -> (ChainApp, wiring::Pool);
+
+    /// Calls `Oracle::dropped_by` for the transactions that the pool of `node` has rightly dropped so far. Called
+    /// before the node's queue is checked, and when the node stops.
+    fn report_drops(&self, node: usize);
+
+    /// Returns the next time at which a client acts.
+    fn next_ms(&self) -> u64;
+
+    /// Lets the clients act that are due.
+    fn step(&self, now_ms: u64, cluster: &mut Cluster);
+
+    /// Checks the pools of `members` after all faults and clients have stopped. May advance time.
+    fn settle(&self, cluster: &mut Cluster, members: &[usize]);
+
+    /// Returns the situations that the pools have reached.
+    fn coverage(&self) -> Coverage;
 }
 
 /// A shared handle to a chain's app.

@@ -25,6 +25,8 @@ struct Attempt {
     ack: Ack,
     /// The nodes that acknowledged the transaction as accepted.
     accepted_by: BTreeSet<usize>,
+    /// The nodes whose pools have dropped the transaction for a permitted reason.
+    dropped_by: BTreeSet<usize>,
     /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
     /// the submissions may be the committed one.
     repeated: bool,
@@ -52,6 +54,7 @@ impl Records {
             tx: tx.clone(),
             ack: Ack::Unknown,
             accepted_by: BTreeSet::new(),
+            dropped_by: BTreeSet::new(),
             repeated: false,
             also_forced: false,
         };
@@ -128,6 +131,32 @@ impl Oracle {
         records.sittings.retain(|_, (at, _)| *at != node);
     }
 
+    /// Records that the pool of `node` has dropped a transaction for a permitted reason. That node's
+    /// acknowledgement no longer requires the transaction to be in the chain.
+    pub fn dropped_by(&self, node: usize, hash: &Hash) {
+        if let Some(attempt) = self.lock().attempts.get_mut(hash) {
+            attempt.dropped_by.insert(node);
+        }
+    }
+
+    /// Records that `node` has queued a transaction, which cancels an earlier `dropped_by`.
+    pub fn queued_again(&self, node: usize, hash: &Hash) {
+        if let Some(attempt) = self.lock().attempts.get_mut(hash) {
+            attempt.dropped_by.remove(&node);
+        }
+    }
+
+    /// Returns whether a transaction belongs to a sitting with `node`, and that node has dropped no earlier
+    /// transaction of the sitting.
+    #[must_use]
+    pub fn is_in_unbroken_sitting(&self, node: usize, hash: &Hash) -> bool {
+        let records = self.lock();
+        let is_kept = |earlier: &Hash| !records.attempts[earlier].dropped_by.contains(&node);
+        records.sittings.values().filter(|(at, _)| *at == node).any(|(_, txs)| {
+            txs.iter().position(|tx| tx == hash).is_some_and(|place| txs[..place].iter().all(is_kept))
+        })
+    }
+
     /// Records the results of a block.
     ///
     /// # Panics
@@ -144,9 +173,13 @@ impl Oracle {
         self.lock().attempt(tx).also_forced = true;
     }
 
-    /// Returns the transactions that `node` has accepted and that no client has seen committed yet.
+    /// Returns the transactions that `node` has accepted and not dropped, and that no client has seen committed.
     pub(crate) fn accepted_by(&self, node: usize) -> Vec<Hash> {
-        let is_open = |attempt: &Attempt| attempt.ack == Ack::Accepted && attempt.accepted_by.contains(&node);
+        let is_open = |attempt: &Attempt| {
+            attempt.ack == Ack::Accepted
+                && attempt.accepted_by.contains(&node)
+                && !attempt.dropped_by.contains(&node)
+        };
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()
     }
 
@@ -172,7 +205,7 @@ impl Oracle {
         for hash in places.keys() {
             assert!(records.attempts.contains_key(hash), "P3: the chain holds {hash}, nobody sent it");
         }
-        for (hash, Attempt { tx, ack, also_forced, .. }) in &records.attempts {
+        for (hash, Attempt { tx, ack, also_forced, accepted_by, dropped_by, .. }) in &records.attempts {
             let found = places.get(hash).map_or(&[][..], Vec::as_slice);
             let is_in_two_blocks = matches!(found, [first, second] if first.height != second.height);
             assert!(
@@ -182,6 +215,7 @@ impl Oracle {
             );
             match ack {
                 Ack::Unknown => {}
+                Ack::Accepted if accepted_by.is_subset(dropped_by) => {}
                 Ack::Accepted => assert_eq!(found.len(), 1, "P3: {tx:?} was accepted and is lost"),
                 Ack::Committed(place) => {
                     assert_eq!(found, [*place], "P3: {tx:?} was said to be committed elsewhere");

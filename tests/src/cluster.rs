@@ -54,7 +54,7 @@ use baton_storage::memory::Keep;
 use baton_storage::runtime::{keep_to_task_sets, seed_rng};
 use bytes::Bytes;
 
-use crate::app::ChainApp;
+use crate::app::{ChainApp, SimPools};
 use crate::history::Tuning;
 use crate::net::{Net, Weather};
 use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
@@ -143,6 +143,8 @@ pub struct ClusterPlan {
     pub rates_ppm: Vec<i64>,
     /// The app that executes the chain.
     pub app: ChainApp,
+    /// The app's pools, if it has any.
+    pub pools: Option<Rc<dyn SimPools>>,
     /// The peer-to-peer network on which members gossip blocks, if any. A witness does not gossip.
     pub p2p: Option<P2pNet>,
     /// Whether a partition also cuts the isolated members off from full nodes.
@@ -175,6 +177,7 @@ impl Default for ClusterPlan {
             queue_txs: QUEUE_TXS,
             rates_ppm: vec![],
             app: ChainApp::default(),
+            pools: None,
             p2p: None,
             partitions_cut_peers: false,
             snapshots_every: None,

@@ -1,7 +1,16 @@
 //! An Ethereum app for simulated histories. Clients send transfers, and the final check verifies that no coin
 //! is lost and no nonce is skipped.
+//!
+//! Every member runs the real pool (`pools.rs`). Further clients misuse it (`careless.rs`), and each transaction that
+//! a pool drops is checked (`fates.rs`).
+
+mod careless;
+mod fates;
+mod pools;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 use alloy_primitives::{Address, U256};
@@ -15,7 +24,8 @@ use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
-use crate::app::{Sender, SimApp};
+use crate::app::{Sender, SimApp, SimPools};
+use crate::history::History;
 
 const CHAIN_ID: u64 = 31_337;
 
@@ -28,12 +38,28 @@ const BALANCE: u128 = 1_000_000_000_000_000_000;
 /// First account reserved for senders other than `Sender::Sitting`.
 const FIRST_RESERVED: u64 = ACCOUNTS - 64;
 
+/// The accounts of the clients that misbehave.
+const CARELESS: Range<usize> = 1_000..1_016;
+
+/// Queue limit that a flood reaches.
+const SMALL_QUEUE_TXS: u64 = 40;
+
 /// A nonce that no account ever reaches. Transactions at or above it cannot execute.
 const UNREACHABLE_NONCE: u64 = 1 << 40;
 
 /// An app in which every node runs the EVM and every client sends transfers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvmChain;
+
+/// Generates the history of a seed for this app. Two in three have queues so small that floods fill them.
+#[must_use]
+pub fn history(seed: u64) -> History {
+    let mut history = History::of(seed);
+    if !seed.is_multiple_of(3) {
+        history.shape.limits.queue_txs = history.shape.limits.queue_txs.min(SMALL_QUEUE_TXS);
+    }
+    history
+}
 
 fn keys() -> &'static [(Key, Address)] {
     static KEYS: OnceLock<Vec<(Key, Address)>> = OnceLock::new();
@@ -68,15 +94,23 @@ fn account(sender: Sender) -> usize {
     usize::try_from(number).expect("it is small")
 }
 
+fn open_with(state: Arc<dyn Backend>, shared: EvmHandle) -> Result<Box<dyn Execution>, EngineError> {
+    match Evm::open(state, shared, Config::default()) {
+        Ok(evm) => Ok(Box::new(evm)),
+        Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
+            Err(EngineError::Unavailable(reason))
+        }
+        Err(error) => Err(EngineError::Corrupt(error.to_string())),
+    }
+}
+
 impl SimApp for EvmChain {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        match Evm::open(state, EvmHandle::new(chain()), Config::default()) {
-            Ok(evm) => Ok(Box::new(evm)),
-            Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
-                Err(EngineError::Unavailable(reason))
-            }
-            Err(error) => Err(EngineError::Corrupt(error.to_string())),
-        }
+        open_with(state, EvmHandle::new(chain()))
+    }
+
+    fn pools(&self, history: &History) -> Option<Rc<dyn SimPools>> {
+        Some(Rc::new(pools::Pools::new(history)))
     }
 
     fn tx(&self, sender: Sender, number: u64, _: String) -> Tx {
@@ -108,12 +142,11 @@ impl SimApp for EvmChain {
             }
             // A node that started from a snapshot lacks older block bodies.
             if let Ok(Some(agreed)) = chain.block(Height(number)) {
-                let runs = |raw: &&Tx| {
-                    tx::decode(&raw.0)
-                        .is_ok_and(|tx| alloy_consensus::Transaction::nonce(&tx) < UNREACHABLE_NONCE)
-                };
-                let (ran, sent) = (block.txs.len(), agreed.txs().iter().filter(runs).count());
-                assert_eq!(ran, sent, "P3: block {number} has {sent} transactions and {ran} were executed");
+                // Only forced transactions have an unreachable nonce, so no queued one may be skipped.
+                let listed = agreed.txs().iter().filter_map(|raw| tx::decode(&raw.0).ok());
+                let runs = listed.filter(|tx| alloy_consensus::Transaction::nonce(tx) < UNREACHABLE_NONCE);
+                let runs: Vec<_> = runs.map(|tx| *tx.tx_hash()).collect();
+                assert_eq!(block.txs, runs, "P3: block {number} lists other transactions than were executed");
             }
         }
         let mut sum = burnt;

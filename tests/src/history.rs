@@ -49,6 +49,8 @@ use drive::Adjust;
 
 pub use crate::cluster::Sources;
 pub use coverage::{Coverage, Situation};
+#[cfg(feature = "evm")]
+pub(crate) use draw::SeededRng;
 pub use event::{Event, EventKind};
 pub use forgeries::Lie;
 pub use form::{Form, NoForm};

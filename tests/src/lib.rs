@@ -72,7 +72,7 @@ pub mod threads;
 
 pub use ahead::sign_ahead;
 pub use alone::is_alone;
-pub use app::{ChainApp, Sender, SimApp};
+pub use app::{ChainApp, Sender, SimApp, SimPools};
 pub use client::{Ack, Oracle};
 pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Sources, Way, address, cluster_run, member, name,

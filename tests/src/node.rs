@@ -234,6 +234,8 @@ pub const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(5);
 pub(crate) const REPLAY_WINDOW: usize = 500;
 /// Default capacity of the queue, in transactions.
 pub(crate) const QUEUE_TXS: usize = 1_000;
+/// Capacity of the queue, in bytes.
+pub(crate) const QUEUE_BYTES: usize = 1 << 20;
 
 /// The genesis time of simulated chains.
 pub(crate) const START: Timestamp = Timestamp(1_700_000_000_000_000_000);
@@ -645,7 +647,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
         },
         sequencer: sequencer::Config {
             max_txs: plan.queue_txs,
-            max_bytes: 1 << 20,
+            max_bytes: QUEUE_BYTES,
             max_tx_bytes: 9_900,
             replay_window: plan.replay_window,
             max_waiting: 1_000,

@@ -32,7 +32,7 @@ enum Task {
     /// Run a range of seeds. Repeat the command to resume an interrupted run.
     Run(Run),
     /// Run one seed, print its event log and draw its timeline.
-    Replay(One),
+    Replay(Replay),
     /// Reduce a failing seed to the shortest history that breaks the same promise.
     Shrink(One),
     /// Print the digest of each seed's run, to check that runs are deterministic.
@@ -79,6 +79,16 @@ struct One {
 }
 
 #[derive(Args)]
+struct Replay {
+    #[command(flatten)]
+    one: One,
+    /// Run the seed's history of an Ethereum chain.
+    #[cfg(feature = "evm")]
+    #[arg(long, conflicts_with = "shape")]
+    evm: bool,
+}
+
+#[derive(Args)]
 struct Traces {
     /// Range of seeds, such as 0..20.
     #[arg(long, default_value = "0..20", value_parser = range)]
@@ -118,7 +128,7 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let ended = match cli.command {
         Task::Run(run) => run_many(&run, &cli.out),
-        Task::Replay(one) => replay(&one, &cli.out),
+        Task::Replay(options) => replay(&options, &cli.out),
         Task::Shrink(one) => shrink_one(&one, &cli.out),
         Task::Traces(traces) => {
             for seed in traces.seeds {
@@ -220,11 +230,22 @@ fn chosen(one: &One) -> anyhow::Result<History> {
     }
 }
 
-fn replay(one: &One, out: &Path) -> anyhow::Result<bool> {
+fn replay(options: &Replay, out: &Path) -> anyhow::Result<bool> {
+    let one = &options.one;
     let history = chosen(one)?;
     if let Some(filter) = &one.log {
         let filter = tracing_subscriber::EnvFilter::try_new(filter)?;
         tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+    }
+    #[cfg(feature = "evm")]
+    if options.evm {
+        let history = if one.history.is_some() { history } else { sim::evm::history(one.seed) };
+        let outcome = history.run_app(sim::evm::EvmChain);
+        print!("{}", story::story(&history, &outcome));
+        for situation in sim::history::Situation::OF_POOLS {
+            println!("{situation}: {}", outcome.coverage.count(situation));
+        }
+        return Ok(outcome.broken.is_none());
     }
     let outcome = history.run();
     print!("{}", story::story(&history, &outcome));

@@ -228,12 +228,20 @@ impl Host {
     /// can no longer write or sign anything.
     pub(super) fn ended(&self) {
         let _ = self.tip();
+        self.report_drops();
         self.power.borrow().cut();
         self.up.set(false);
         *self.node.borrow_mut() = None;
         *self.jobs.borrow_mut() = None;
         *self.metrics.borrow_mut() = None;
         self.open_waits.take();
+    }
+
+    /// Brings the oracle up to date with the transactions that the node's pool has dropped.
+    pub(super) fn report_drops(&self) {
+        if let Some(pools) = &self.plan.pools {
+            pools.report_drops(self.index);
+        }
     }
 
     pub(super) fn storage(&self) -> uuid::Uuid {
@@ -470,7 +478,7 @@ fn announce_damage(node: &Node) {
 pub(super) async fn run_node(host: Rc<Host>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *host.jobs.borrow_mut() = Some(jobs);
-    let machine = host.machine();
+    let mut machine = host.machine();
     host.starts.set(host.starts.get() + 1);
     host.audited_before.set(machine.audit.lines().len());
     host.damage_before.set(machine.disk.damage_seen());
@@ -504,8 +512,17 @@ pub(super) async fn run_node(host: Rc<Host>) {
     let counted = host.wall_rate().counted(host.elapsed());
     let elapsed = i64::try_from(counted.as_nanos()).unwrap_or(i64::MAX);
     let clock_offset = elapsed.saturating_add(host.skew.get());
+    let pool = Cell::new(None);
+    if let Some(pools) = host.plan.pools.as_ref().filter(|_| !host.is_witness()) {
+        let (app, started) = pools.start(host.index, &machine);
+        machine.app = app;
+        pool.set(Some(started));
+    }
     let wired_host = host.clone();
-    let adjust = move |wiring: &mut Wiring| wired_host.wire(wiring);
+    let adjust = move |wiring: &mut Wiring| {
+        wiring.pool = pool.take();
+        wired_host.wire(wiring);
+    };
     if host.standalone.get() {
         (member.name, member.address) = ("baton".to_owned(), String::new());
     }

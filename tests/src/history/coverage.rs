@@ -103,10 +103,24 @@ pub enum Situation {
     ForcedAcrossFailover,
     /// A leader that could not write its guard was replaced.
     GuardFailed,
+    /// A pool replaced a transaction.
+    TxReplaced,
+    /// A transaction expired in a pool.
+    TxExpired,
+    /// A full pool evicted a transaction.
+    TxEvicted,
+    /// A pool dropped a transaction because another one had used its nonce.
+    TxNonceUsed,
+    /// A member dropped a transaction because the leader's pool refused it.
+    TxDroppedByLeader,
 }
 
 impl Situation {
-    /// All situations.
+    /// The situations that only an app with a pool reaches.
+    pub const OF_POOLS: [Self; 5] =
+        [Self::TxReplaced, Self::TxExpired, Self::TxEvicted, Self::TxNonceUsed, Self::TxDroppedByLeader];
+
+    /// All situations that the key-value app reaches.
     pub const ALL: [Self; 46] = [
         Self::CrashBetweenCommitAndSign,
         Self::CrashBetweenSignAndDa,
@@ -206,6 +220,11 @@ impl fmt::Display for Situation {
             Self::P2pFenced => "older term refused by the peer-to-peer actor",
             Self::ForcedAcrossFailover => "forced transactions left to the next leader",
             Self::GuardFailed => "leader without a guard succeeded",
+            Self::TxReplaced => "transaction replaced",
+            Self::TxExpired => "transaction expired",
+            Self::TxEvicted => "transaction evicted",
+            Self::TxNonceUsed => "nonce used by another transaction",
+            Self::TxDroppedByLeader => "transaction refused by the leader's pool",
         })
     }
 }

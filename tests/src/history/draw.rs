@@ -74,19 +74,19 @@ const KINDS: [Kind; 20] = [
 ];
 
 /// A seeded random generator.
-pub(super) struct SeededRng(StdRng);
+pub(crate) struct SeededRng(StdRng);
 
 impl SeededRng {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(StdRng::seed_from_u64(seed))
     }
 
     /// Returns a number in `0..end`, or zero if `end` is zero.
-    pub(super) fn below(&mut self, end: u64) -> u64 {
+    pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }
 
-    pub(super) fn index(&mut self, end: usize) -> usize {
+    pub(crate) fn index(&mut self, end: usize) -> usize {
         usize::try_from(self.below(end as u64)).unwrap_or_default()
     }
 
@@ -95,7 +95,7 @@ impl SeededRng {
     }
 
     /// Returns true with a probability of `percentage` percent.
-    pub(super) fn percent(&mut self, percentage: u64) -> bool {
+    pub(crate) fn percent(&mut self, percentage: u64) -> bool {
         self.below(100) < percentage
     }
 

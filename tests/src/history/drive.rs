@@ -22,7 +22,7 @@ use super::invalid_requests::{PendingVerdicts, Refusals};
 use super::operator::Operator;
 use super::triggers::Triggers;
 use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
-use crate::app::ChainApp;
+use crate::app::{ChainApp, SimPools};
 use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan};
 use crate::net::Weather;
 use crate::p2p_net::P2pNet;
@@ -70,6 +70,7 @@ fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let broken = ended.err().map(|_| broken(at));
     let (events, mut coverage) = drive.cluster.notes().take();
     coverage.merge(&drive.coverage);
+    drive.pools.iter().for_each(|pools| coverage.merge(&pools.coverage()));
     let net = drive.cluster.net().clone();
     net.note(format!("{events:?} {broken:?}").as_bytes());
     // Destructors may panic again after a failure. Only the first panic matters.
@@ -113,6 +114,7 @@ pub(super) struct Driver {
     pub(super) rng: SeededRng,
     pub(super) clients: Clients,
     pub(super) users: forced::Users,
+    pub(super) pools: Option<Rc<dyn SimPools>>,
     pub(super) operator: Operator,
     pub(super) triggers: Triggers,
     pub(super) usual: Weather,
@@ -150,6 +152,7 @@ impl Driver {
             net.lose(shape.weather.lost as f64 / 1_000.0);
             net
         });
+        let pools = app.pools(history);
         let plan = ClusterPlan {
             block_time: Duration::from_millis(shape.block_time_ms),
             weather: usual,
@@ -162,6 +165,7 @@ impl Driver {
             command_versions: command_versions.clone(),
             rates_ppm: shape.rates_ppm.clone(),
             app,
+            pools: pools.clone(),
             p2p: p2p.clone(),
             // In half of the histories, the full node can still reach members that a partition has isolated.
             partitions_cut_peers: SeededRng::new(history.seed ^ 0x7061_7274_6564).percent(50),
@@ -187,6 +191,7 @@ impl Driver {
             rng: SeededRng::new(history.seed ^ 0x6472_6976_6500),
             clients: Clients::new(shape.clients, shape.client_ms),
             users: forced::Users::new(shape.forced_ms),
+            pools,
             operator: Operator::default(),
             triggers: Triggers::default(),
             usual,
@@ -263,7 +268,8 @@ impl Driver {
     fn next_background_work(&self) -> u64 {
         let later = self.scheduled.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
         let operator = if self.operator.is_busy() { self.operator.next_ms() } else { u64::MAX };
-        later.min(operator).min(self.clients.next_ms()).min(self.users.next_ms())
+        let pools = self.pools.as_ref().map_or(u64::MAX, |pools| pools.next_ms());
+        later.min(operator).min(pools).min(self.clients.next_ms()).min(self.users.next_ms())
     }
 
     /// Runs the background work that is due. It crashes nodes whose power has failed, applies faults that
@@ -284,11 +290,12 @@ impl Driver {
         }
         self.answers();
         self.refusals.check(&self.cluster);
-        let Self { cluster, clients, users, operator, rng, .. } = self;
+        let Self { cluster, clients, users, pools, operator, rng, .. } = self;
         if users.step(now, cluster) {
             self.coverage.reached(Situation::ForcedAcrossFailover);
         }
         clients.step(now, cluster, rng);
+        pools.iter().for_each(|pools| pools.step(now, cluster));
         operator.step(now, cluster);
     }
 }

@@ -118,6 +118,10 @@ impl Driver {
         self.wait("P3: clients are still waiting for outcomes", OUTCOMES_MS, |drive| {
             drive.all_outcomes_known()
         });
+        if let Some(pools) = self.pools.clone() {
+            let members = self.serving_members();
+            pools.settle(&mut self.cluster, &members);
+        }
         let retired = self.operator.retired.clone();
         self.cluster.leave_out(retired);
         self.cluster.settle();

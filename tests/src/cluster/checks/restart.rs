@@ -167,6 +167,7 @@ impl Restarted<'_> {
                 format!("has {hash} of block {height:?} in a queue that is checked up to {checked}")
             });
         }
+        self.host.report_drops();
         for hash in self.host.with_machine(|machine| machine.oracle.accepted_by(self.host.index())) {
             let is_safe = hashes.contains(&hash) || txs.heights.contains_key(&hash);
             self.require(is_safe, "P3", || format!("has lost {hash}, which it accepted"));
