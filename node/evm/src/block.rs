@@ -86,7 +86,7 @@ pub fn run(
 ) -> Result<ExecutionOutput, StoreError> {
     let context = Context { tx_count_hint: Some(txs.len()), ..context };
     run_with(chain, backend, env, context, |block| {
-        let mut execute = |tx: &Sent| Ok(block.execute(tx, u64::MAX)?.err());
+        let mut execute = |tx: &Sent| Ok(block.execute(tx)?.err());
         txs.iter()
             .map(|tx| tx.as_ref().map_or_else(|refusal| Ok(Some(refusal.clone())), |tx| execute(tx.borrow())))
             .collect()
@@ -95,23 +95,22 @@ pub fn run(
 
 /// A block whose transactions are being executed.
 pub(crate) trait OpenBlock {
-    /// Executes a transaction, unless the block's gas used would then exceed `max_gas_used`. A refused transaction
-    /// changes nothing.
-    fn execute(&mut self, tx: &Sent, max_gas_used: u64) -> Result<Result<(), Refusal>, StoreError>;
+    /// Executes a transaction. A refused transaction changes nothing.
+    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError>;
 
     fn gas_used(&self) -> u64;
 }
 
 /// An `OpenBlock` around a closure, which hides the type of the EVM.
 struct Steps<F> {
-    /// Executes a transaction that may use the given gas, and returns the gas that it used.
+    /// Executes a transaction and returns the gas that it used.
     execute: F,
     gas_used: u64,
 }
 
-impl<F: FnMut(&Sent, u64) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
-    fn execute(&mut self, tx: &Sent, max_gas_used: u64) -> Result<Result<(), Refusal>, StoreError> {
-        Ok((self.execute)(tx, max_gas_used.saturating_sub(self.gas_used))?.map(|used| self.gas_used += used))
+impl<F: FnMut(&Sent) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
+    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
+        Ok((self.execute)(tx)?.map(|used| self.gas_used += used))
     }
 
     fn gas_used(&self) -> u64 {
@@ -142,14 +141,13 @@ pub(crate) fn run_with(
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let execute = |tx: &Sent, max_gas: u64| {
+    let execute = |tx: &Sent| {
         let mut outcome = Ok(0);
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
             let result = &ran.result.result;
-            outcome = match result.gas().tx_gas_used() {
-                _ if prague && !deposit::are_valid(chain, result.logs()) => Err(Refusal::Deposit),
-                used if used > max_gas => Err(Refusal::BlockGas),
-                used => Ok(used),
+            outcome = match prague && !deposit::are_valid(chain, result.logs()) {
+                true => Err(Refusal::Deposit),
+                false => Ok(result.gas().tx_gas_used()),
             };
             if outcome.is_ok() { CommitChanges::Yes } else { CommitChanges::No }
         });

@@ -89,7 +89,7 @@ impl<'a> Filling<'a> {
                 Some(_) => {
                     let tx = read.and_then(|tx| listed(&tx));
                     skipped.push(match &tx {
-                        Ok(tx) => block.execute(tx, u64::MAX)?.err(),
+                        Ok(tx) => block.execute(tx)?.err(),
                         Err(refusal) => Some(refusal.clone()),
                     });
                     self.list(raw, tx);
@@ -109,41 +109,36 @@ impl<'a> Filling<'a> {
     ) -> Result<(), StoreError> {
         let (request, limit) = (&self.request.candidates, self.filter.head.gas_limit);
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
-        let (deadline, forced) = (Instant::now() + self.request.budget, self.filled.txs.len());
+        let deadline = Instant::now() + self.request.budget;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
         // transactions could then never run again.
         let target = if self.filter.base_fee == 0 { limit / DEFAULT_ELASTICITY_MULTIPLIER } else { limit };
         let is_strict = self.filter.pool.config().order == Order::Arrival;
         let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
         for (place, Candidate { index, tx }) in runnable {
-            let mut status = FilterStatus::Later;
-            if !is_closed && !stopped_senders.contains(&tx.sender) {
-                let is_first = self.filled.txs.len() == forced;
-                let fits = tx.gas_limit <= limit - block.gas_used()
-                    && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
-                let max_gas_used = if is_first && block.gas_used() == 0 { limit } else { target };
-                match listed(&tx) {
-                    Ok(sent) if fits => {
-                        match block.execute(&sent, max_gas_used)? {
-                            Ok(()) => {
-                                self.list(&tx.raw, Ok(sent));
-                                status = filter::at(place);
-                            }
-                            Err(Refusal::BlockGas) => is_closed = true,
-                            Err(Refusal::Deposit) => status = FilterStatus::Remove,
-                            // An earlier transaction of this block has used the nonce or the funds. The block may not
-                            // be committed, so the transaction stays.
-                            Err(_) => status = FilterStatus::Hold,
-                        }
-                        is_closed |= Instant::now() >= deadline;
-                    }
-                    Ok(_) | Err(_) => is_closed = is_strict,
-                }
-                if !matches!(status, FilterStatus::At(_)) {
-                    stopped_senders.insert(tx.sender);
-                }
+            self.filled.statuses[index] = FilterStatus::Later;
+            if is_closed || stopped_senders.contains(&tx.sender) {
+                continue;
             }
-            self.filled.statuses[index] = status;
+            let gas_left =
+                if block.gas_used() == 0 { limit } else { target.saturating_sub(block.gas_used()) };
+            let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
+            let Some(sent) = listed(&tx).ok().filter(|_| fits) else {
+                stopped_senders.insert(tx.sender);
+                is_closed = is_strict;
+                continue;
+            };
+            self.filled.statuses[index] = match block.execute(&sent)? {
+                Ok(()) => {
+                    self.list(&tx.raw, Ok(sent));
+                    filter::at(place)
+                }
+                Err(Refusal::Deposit) => FilterStatus::Remove,
+                // An earlier transaction of this block has used the nonce or the funds. The block may not be
+                // committed, so the transaction stays.
+                Err(_) => FilterStatus::Hold,
+            };
+            is_closed = Instant::now() >= deadline;
         }
         Ok(())
     }

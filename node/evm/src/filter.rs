@@ -84,6 +84,7 @@ impl Filter<'_> {
         let forced = &request.txs[..request.forced.min(request.txs.len())];
         let mut gas = self.head.gas_limit;
         let mut statuses: Vec<FilterStatus> = forced.iter().map(|tx| self.forced(tx, &mut gas)).collect();
+        let mut bytes: usize = forced.iter().map(Tx::encoded_len).sum();
         // A forced transaction may use the same nonce as a queued transaction from the same sender. So if a
         // sender has a forced transaction in this block, all its queued transactions wait for the next block.
         let forced: Vec<Address> = forced
@@ -102,7 +103,8 @@ impl Filter<'_> {
             }
             // Once a transaction does not fit, defer all later ones too. Otherwise small transactions could
             // starve a large one.
-            is_full |= tx.gas_limit > gas;
+            bytes += tx.raw.encoded_len();
+            is_full |= tx.gas_limit > gas || bytes > request.max_bytes;
             statuses[index] = if is_full { FilterStatus::Later } else { at(place) };
             gas = gas.saturating_sub(tx.gas_limit);
         }

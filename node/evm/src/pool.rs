@@ -15,6 +15,7 @@ mod intake;
 mod ledger;
 mod mempool;
 mod metrics;
+mod run;
 mod select;
 mod sender;
 mod sponsors;

@@ -252,7 +252,9 @@ fn replay_after_a_rollback_or_crash_gives_the_same_blocks() {
     for number in [0, 3, 12, 30] {
         let block = roots[number].as_ref().unwrap();
         let address = Key::of(3).address();
-        let proof = crate::proof::prove(&rig.disk.attach(), &block.header, address, &[U256::ZERO], &|_| true).unwrap().unwrap();
+        let proof = crate::proof::prove(&rig.disk.attach(), &block.header, address, &[U256::ZERO], &|_| true)
+            .unwrap()
+            .unwrap();
         let nodes: Vec<alloy_primitives::Bytes> = proof.nodes.into_iter().map(Into::into).collect();
         let key = Nibbles::unpack(keccak256(address));
         verify_proof(block.header.state_root, key, Some(proof.account.leaf()), &nodes).unwrap();

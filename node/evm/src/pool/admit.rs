@@ -21,24 +21,45 @@ const REPLACEMENT_RESERVE: usize = 64;
 /// A transaction's claim to a place in a full pool. The lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// Whether the transaction is ready and within its sender's limit.
-    is_ready: bool,
+    prospect: Prospect,
     /// The lowest effective tip of the transaction and its earlier nonces. Zero in arrival order.
     tip: u128,
 }
 
+/// How soon a transaction is likely to run, from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Prospect {
+    /// It lacks funds, or its fee cap is below the base fee.
+    Unpaid,
+    /// It could pay, but is behind a nonce gap or beyond its sender's limit. Holds the logarithm of the distance.
+    ///
+    /// Small gaps are normal, because a client's transactions can arrive through different members.
+    Distant(Reverse<u32>),
+    Ready,
+}
+
 impl Rank {
     fn of(tx: &PendingTx, sender: &Sender, config: &Config, base_fee: u64) -> Self {
-        let is_ready = sender.obstacle(tx.nonce, base_fee).is_none();
-        let earlier = sender.totals_before(tx.nonce);
-        let earlier_tip = earlier.min_tip.min(earlier.min_fee.saturating_sub(u128::from(base_fee)));
-        match config.order {
-            Order::Arrival => Self { is_ready, tip: 0 },
-            Order::Tip => {
-                let position = tx.nonce.saturating_sub(sender.account().map_or(0, |account| account.nonce));
-                let is_in_limit = config.sender_txs == 0 || position < config.sender_txs as u64;
-                Self { is_ready: is_ready && is_in_limit, tip: tx.effective_tip(base_fee).min(earlier_tip) }
+        let totals = sender.totals_before(tx.nonce.saturating_add(1));
+        let can_pay = |account: &&AccountState| {
+            totals.obstacle(account.balance, base_fee).is_none()
+                && tx.cost <= account.balance
+                && tx.max_fee >= base_fee.into()
+        };
+        let prospect = sender.account().filter(can_pay).map_or(Prospect::Unpaid, |account| {
+            let limit = match (config.order, config.sender_txs as u64) {
+                (Order::Arrival, _) | (Order::Tip, 0) => u64::MAX,
+                (Order::Tip, limit) => account.nonce.saturating_add(limit),
+            };
+            match tx.nonce.checked_sub(sender.first_missing().min(limit)) {
+                Some(distance) => Prospect::Distant(Reverse(distance.max(1).ilog2())),
+                None => Prospect::Ready,
             }
+        });
+        let earlier_tip = totals.min_tip.min(totals.min_fee.saturating_sub(u128::from(base_fee)));
+        match config.order {
+            Order::Arrival => Self { prospect, tip: 0 },
+            Order::Tip => Self { prospect, tip: tx.effective_tip(base_fee).min(earlier_tip) },
         }
     }
 }
@@ -51,6 +72,9 @@ pub(super) struct Ranking {
     /// The last transactions that cannot be evicted yet, because they are being stored or their account is unread.
     pinned: BTreeSet<(Rank, Reverse<u64>)>,
     keys: HashMap<Address, (Rank, Reverse<u64>)>,
+    /// Whether the base fee has changed since some ranks were computed. Ranking a full pool anew after each block
+    /// would take too long.
+    pub(super) is_outdated: bool,
 }
 
 impl Ranking {
@@ -113,7 +137,7 @@ impl Index {
         if tx.tip < self.config.min_tip && base_fee.is_some_and(|base_fee| base_fee > 0) {
             return Err(Refusal::TipTooLow { tip: tx.tip, min: self.config.min_tip });
         }
-        if let Some(account) = account.filter(|account| origin == Origin::Client && tx.cost > account.balance)
+        if let Some(account) = account.filter(|account| origin != Origin::Member && tx.cost > account.balance)
         {
             return Err(Refusal::Funds {
                 balance: account.balance,
@@ -122,7 +146,7 @@ impl Index {
             });
         }
         // The member would drop its transaction, so only a rival that is on disk can refuse it.
-        let counts = |rival: &&Entry| origin == Origin::Client || rival.stage != Stage::Storing;
+        let counts = |rival: &&Entry| origin != Origin::Member || rival.stage != Stage::Storing;
         match sender.slots().get(&tx.nonce) {
             Some(slot) if slot.entries.iter().rfind(counts).is_some_and(|rival| !tx.replaces(&rival.tx)) => {
                 Err(Refusal::ReplacementUnderpriced)
@@ -154,12 +178,11 @@ impl Index {
                 return Err(Refusal::QueuedFunds { balance, queued, cost: tx.cost, over: need - balance });
             }
         }
-        // A replacement takes no further room, and the first missing nonce must always be admitted.
-        let fills_gap = tx.nonce == next && sender.slots().range(next..).next().is_some();
-        if replaced.is_some() || fills_gap {
+        // A replacement takes no further room, and transactions behind a gap must not keep out the missing nonce.
+        let (limit, earlier) = (self.config.sender_txs, sender.counts().gapless);
+        if replaced.is_some() || (tx.nonce == next && earlier < limit) {
             return Ok(());
         }
-        let limit = self.config.sender_txs;
         if limit > 0 && sender.slots().len() >= limit {
             return Err(Refusal::SenderLimit(limit));
         }
@@ -217,27 +240,30 @@ impl Index {
     ) -> Result<(), Refusal> {
         let account = accounts.get(&tx.sender);
         self.judge(tx, account, account.map(|_| self.head.base_fee), origin)?;
-        if origin == Origin::Client {
+        if origin != Origin::Member {
             let slot = self.senders.get(&tx.sender).and_then(|sender| sender.slots().get(&tx.nonce));
             self.pledges.check(tx, slot.map(|slot| slot.current().tx.as_ref()), accounts)?;
         }
-        let entry = self.new_entry(Arc::clone(tx), Stage::Storing);
+        let is_sponsor_short = tx.is_sponsor_short(accounts).unwrap_or(false);
+        let entry = Entry { is_sponsor_short, ..self.new_entry(Arc::clone(tx), Stage::Storing) };
         self.insert_with(entry, account);
-        if tx.sponsorship.is_some() {
-            self.change(tx.sender, |sender| sender.learn_sponsors(accounts));
-        }
         let sender = &self.senders[&tx.sender];
         let is_replacement = sender.slots()[&tx.nonce].entries.len() > 1;
-        let rank = Rank::of(tx, sender, &self.config, self.head.base_fee);
+        if !self.is_overfull(is_replacement) {
+            return Ok(());
+        }
+        let (rank, is_unread) =
+            (Rank::of(tx, sender, &self.config, self.head.base_fee), sender.account().is_none());
         while self.is_overfull(is_replacement) {
-            let Some(victim) = self.evict_below(rank) else {
+            let Some(victim) = (origin != Origin::Repeat).then(|| self.evict_below(rank)).flatten() else {
                 self.take(&tx.id);
                 // A member retries after `Full`, and its later transactions wait meanwhile. That is right only
                 // if they must not overtake this one, or if the verdict is about to change.
                 let lowest_pinned = self.ranking.as_ref().and_then(|ranking| ranking.pinned.first());
-                let is_retried = origin == Origin::Client
+                let is_retried = origin != Origin::Member
+                    || is_unread
                     || self.is_behind()
-                    || (self.config.order == Order::Arrival && rank.is_ready)
+                    || (self.config.order == Order::Arrival && rank.prospect == Prospect::Ready)
                     || lowest_pinned.is_some_and(|(lowest, _)| *lowest < rank);
                 return Err(if is_retried {
                     Refusal::Full
@@ -257,7 +283,8 @@ impl Index {
 
     /// Removes the transaction with the lowest rank, if that is below `rank`. Returns it with its sender's account.
     fn evict_below(&mut self, rank: Rank) -> Option<(Entry, AccountState)> {
-        let from = (Rank { is_ready: self.is_behind(), tip: 0 }, Reverse(u64::MAX));
+        let prospect = if self.is_behind() { Prospect::Ready } else { Prospect::Unpaid };
+        let from = (Rank { prospect, tip: 0 }, Reverse(u64::MAX));
         let ranking = self.ranking.get_or_insert_with(|| {
             let mut ranking = Ranking::default();
             for (address, sender) in &self.senders {
@@ -265,9 +292,14 @@ impl Index {
             }
             ranking
         });
-        let (_, address) =
-            ranking.lowest_first.range(from..).next().filter(|((lowest, _), _)| *lowest < rank)?;
-        let sender = &self.senders[address];
+        let sender = loop {
+            let (&key, &address) = ranking.lowest_first.range(from..).next()?;
+            let sender = &self.senders[&address];
+            ranking.update(address, sender, &self.config, self.head.base_fee);
+            if ranking.keys[&address] == key {
+                break (key.0 < rank).then_some(sender)?;
+            }
+        };
         let (id, account) = (evictable(sender)?.tx.id, *sender.account()?);
         Some((self.take(&id)?, account))
     }

@@ -21,6 +21,8 @@ use super::{Config, Counts, Fate, PendingTx, Reading, Status};
 pub(super) enum Origin {
     /// A client, which has no acknowledgement yet.
     Client,
+    /// A client that repeats an earlier post. The sequencer may refuse that as too old, so it evicts nothing.
+    Repeat,
     /// A member that has already acknowledged the transaction.
     Member,
 }
@@ -67,7 +69,7 @@ pub(super) struct Index {
     pub(super) is_loading: bool,
     /// Senders with a used nonce, who wait for the sequencer to report whether their own transaction used it.
     unsettled: BTreeSet<Address>,
-    /// The order of eviction. Built when the pool is full, and discarded with each block.
+    /// The order of eviction. Built when the pool is full, and discarded at the next tick once it is outdated.
     pub(super) ranking: Option<Ranking>,
     pub(super) fates: Fates,
     pub(super) departures: Vec<Departure>,
@@ -267,15 +269,14 @@ impl Index {
     pub(super) fn learn(&mut self, reading: &Reading) {
         let number = reading.header.number;
         if number > self.head.number || self.head.gas_limit == 0 {
+            if let Some(ranking) = &mut self.ranking {
+                ranking.is_outdated |= self.head.base_fee != reading.base_fee;
+            }
             self.head = Head { number, gas_limit: reading.header.gas_limit, base_fee: reading.base_fee };
-            self.ranking = None;
         }
         for (address, account) in &reading.accounts {
             if self.senders.contains_key(address) {
-                self.change(*address, |sender| {
-                    sender.learn(*account);
-                    sender.learn_sponsors(&reading.accounts);
-                });
+                self.change(*address, |sender| sender.learn(*account));
                 self.settle(*address);
             }
         }
@@ -284,6 +285,15 @@ impl Index {
         let skipped = executed.filter(|(_, id)| reading.accounts.contains_key(&self.places[*id].0));
         for ((height, index), id) in skipped.map(|(place, id)| (*place, *id)).collect::<Vec<_>>() {
             self.remove(&id, Stage::Committed(height, index), Some(Fate::Skipped(height)));
+        }
+    }
+
+    /// Compares the sponsored transactions of the reading's senders with their sponsors' balances.
+    pub(super) fn learn_sponsors(&mut self, reading: &Reading) {
+        for address in reading.accounts.keys() {
+            if self.senders.get(address).is_some_and(|sender| sender.sponsors().next().is_some()) {
+                self.change(*address, |sender| sender.learn_sponsors(&reading.accounts));
+            }
         }
     }
 
@@ -319,11 +329,8 @@ impl Index {
         else {
             return;
         };
-        let waits = |tx: &PendingTx| {
-            let sender = &self.senders[&tx.sender];
-            sender.account().is_some() && sender.obstacle(tx.nonce, self.head.base_fee).is_some()
-        };
-        let old = self.entries().filter(|entry| entry.since <= cutoff && waits(&entry.tx));
+        let waiting = self.senders.values().flat_map(|sender| sender.waiting(self.head.base_fee));
+        let old = waiting.filter(|entry| entry.since <= cutoff);
         for id in old.map(|entry| entry.tx.id).collect::<Vec<_>>().iter().rev() {
             self.remove(id, Stage::Stored, Some(Fate::Expired));
         }

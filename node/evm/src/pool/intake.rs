@@ -4,6 +4,7 @@
 //! queue, and remove from the index what was not stored. Only the third and the last step change the index. The
 //! others run outside the actor, so that a slow disk or client delays no block.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,6 +38,7 @@ struct Intake {
     pool: Pool,
     ledger: Rc<dyn Ledger>,
     queue: Option<Queue>,
+    is_queue_down: Rc<Cell<bool>>,
     /// The transactions that this request has added to the index.
     admitted: Vec<Arc<PendingTx>>,
 }
@@ -44,7 +46,8 @@ struct Intake {
 impl Mempool {
     fn intake(&self, ctx: &Context<Self>) -> Intake {
         let (pool, ledger, queue) = (self.pool.clone(), Rc::clone(&self.ledger), self.queue.clone());
-        Intake { mempool: ctx.address(), pool, ledger, queue, admitted: Vec::new() }
+        let is_queue_down = Rc::clone(&self.is_queue_down);
+        Intake { mempool: ctx.address(), pool, ledger, queue, is_queue_down, admitted: Vec::new() }
     }
 }
 
@@ -54,6 +57,14 @@ fn no_reply(error: MailboxError) -> String {
         MailboxError::Timeout => {
             "the queue did not reply in time: sending the transaction again is safe".to_owned()
         }
+    }
+}
+
+/// Returns the reason why the queue is not ready, without the prefix that the error adds when it is displayed.
+fn not_ready(error: SubmitError) -> String {
+    match error {
+        SubmitError::NotReady(reason) => reason,
+        other => other.to_string(),
     }
 }
 
@@ -72,6 +83,12 @@ impl Intake {
 
     async fn admit(&mut self, mut groups: Vec<Group>, origin: Origin) -> Vec<Verdict> {
         let count = groups.len();
+        // Admission can evict. While the queue cannot store the newcomers, that would only lose transactions.
+        if self.is_queue_down.get()
+            && let Some(Err(error)) = self.store(vec![PostTxs { txs: vec![], since: None }]).await.pop()
+        {
+            return vec![Err(Refusal::Unavailable(not_ready(error))); count];
+        }
         let costs = groups.iter().flatten().flatten().flat_map(|tx| tx.costs());
         let payers: BTreeSet<_> = costs.map(|(payer, _)| payer).collect();
         let reading = match self.ledger.read(&payers).await {
@@ -124,7 +141,9 @@ impl Intake {
             return vec![Err(SubmitError::NotReady("this node has no queue".to_owned())); count];
         };
         let stored = queue.post_each.send(PostEach(posts)).timeout(STORE_WITHIN).await;
-        stored.unwrap_or_else(|error| vec![Err(SubmitError::NotReady(no_reply(error))); count])
+        let stored = stored.unwrap_or_else(|error| vec![Err(SubmitError::NotReady(no_reply(error))); count]);
+        self.is_queue_down.set(stored.iter().any(|stored| matches!(stored, Err(SubmitError::NotReady(_)))));
+        stored
     }
 
     /// Ends the request. The sequencer reports stored transactions before it replies, so afterwards the index is
@@ -142,7 +161,9 @@ impl Intake {
         // Take a post's transactions whole before collecting stops at an error.
         let group =
             |post: &PostTxs| decoded.by_ref().take(post.txs.len()).collect::<Vec<_>>().into_iter().collect();
-        let verdicts = self.admit(posts.iter().map(group).collect(), Origin::Client).await;
+        let origin =
+            if posts.iter().any(|post| post.since.is_some()) { Origin::Repeat } else { Origin::Client };
+        let verdicts = self.admit(posts.iter().map(group).collect(), origin).await;
         let passed = posts.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok());
         let mut stored = self.store(passed.map(|(post, _)| post.clone()).collect()).await.into_iter();
         let result = |(post, verdict): (&PostTxs, Verdict)| match verdict {
@@ -278,6 +299,9 @@ impl Handler<ForwardedTxs> for Mempool {
                 }
                 None => Err(MailboxError::Closed),
             };
+            if matches!(stored, Ok(Err(ForwardError::NoLeader(_)))) {
+                intake.is_queue_down.set(true);
+            }
             intake.finish().await;
             let receipts = stored.map_err(|error| ForwardError::NoLeader(no_reply(error)))??;
             // The member keeps the batch and sends it again. The transactions that were stored are then duplicates.

@@ -28,6 +28,8 @@ pub struct AccountState {
     pub balance: U256,
     /// The code hash, if the account is a contract. An EIP-7702 delegation does not make it one.
     pub contract: Option<B256>,
+    /// Whether the account has such a delegation, so that other senders' transactions can spend its balance.
+    pub is_delegated: bool,
 }
 
 /// The last executed block, and some accounts after it.
@@ -121,7 +123,8 @@ impl StoreLedger {
         let is_contract = code_hash != Account::EMPTY.code_hash
             && !state::code(backend, code_hash)?
                 .is_some_and(|code| code.starts_with(&EIP7702_DELEGATION_DESIGNATOR));
-        Ok(AccountState { block, nonce, balance, contract: is_contract.then_some(code_hash) })
+        let is_delegated = code_hash != Account::EMPTY.code_hash && !is_contract;
+        Ok(AccountState { block, nonce, balance, contract: is_contract.then_some(code_hash), is_delegated })
     }
 }
 

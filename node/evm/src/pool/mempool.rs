@@ -1,6 +1,7 @@
 //! The actor that owns the pool. It applies queue and block events to the index, provides the candidates for blocks,
 //! and replies to clients that wait for a transaction. `intake.rs` handles new transactions.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::rc::Rc;
@@ -58,6 +59,8 @@ pub struct Mempool {
     pub(super) ledger: Rc<dyn Ledger>,
     /// `None` on a full node, whose pool only shows the transactions that it has forwarded.
     pub(super) queue: Option<Queue>,
+    /// Whether the sequencer refused the last write, because it was not ready.
+    pub(super) is_queue_down: Rc<Cell<bool>>,
     metrics: Metrics,
     /// Senders whose accounts must be read again.
     pub(super) stale: BTreeSet<Address>,
@@ -97,6 +100,7 @@ impl Mempool {
             pool,
             ledger: Rc::new(ledger),
             queue,
+            is_queue_down: Rc::default(),
             metrics,
             stale: BTreeSet::new(),
             reread_after: None,
@@ -243,7 +247,10 @@ impl Mempool {
             false => self.ledger.changed(self.changes_known_to, number),
         };
         self.changes_known_to = number;
-        self.update(|index| index.learn(reading));
+        self.update(|index| {
+            index.learn(reading);
+            index.learn_sponsors(reading);
+        });
         let index = self.pool.index();
         let changed = changed.unwrap_or_else(|| index.senders.keys().copied().collect());
         let is_stale = |address: &Address| {
@@ -253,7 +260,10 @@ impl Mempool {
     }
 
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        self.update(Index::expire);
+        self.update(|index| {
+            index.ranking.take_if(|ranking| ranking.is_outdated);
+            index.expire();
+        });
         self.waiters.retain(|_, waiters| {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()

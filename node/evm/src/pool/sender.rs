@@ -7,6 +7,7 @@ use alloy_primitives::{Address, U256};
 use baton_messages::types::Hash;
 use tokio::time::Instant;
 
+use super::run::{Run, Totals};
 use super::{AccountState, Counts, Obstacle, PendingTx};
 
 /// A transaction's progress in the sequencer's queue.
@@ -31,37 +32,12 @@ pub(super) struct Entry {
     pub(super) is_sponsor_short: bool,
 }
 
-/// Sums and minima over a gapless sequence of transactions.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Totals {
-    pub(super) cost: U256,
-    pub(super) min_fee: u128,
-    pub(super) min_tip: u128,
-    is_sponsor_short: bool,
-}
-
-impl Totals {
-    const NONE: Self =
-        Self { cost: U256::ZERO, min_fee: u128::MAX, min_tip: u128::MAX, is_sponsor_short: false };
-
-    fn with(self, Entry { tx, is_sponsor_short, .. }: &Entry) -> Self {
-        Self {
-            cost: self.cost.saturating_add(tx.cost),
-            min_fee: self.min_fee.min(tx.max_fee),
-            min_tip: self.min_tip.min(tx.tip),
-            is_sponsor_short: self.is_sponsor_short || *is_sponsor_short,
-        }
-    }
-}
-
 /// The transactions with one nonce.
 #[derive(Debug)]
 pub(super) struct Slot {
     /// Never empty; each entry replaces the earlier ones. A replaced entry stays until its replacement is on
     /// disk, so that a failed write loses nothing.
     pub(super) entries: Vec<Entry>,
-    /// The totals from the account's nonce up to this one. Valid only before the first missing nonce.
-    totals: Totals,
 }
 
 impl Slot {
@@ -81,6 +57,8 @@ pub(super) struct Sender {
     slots: BTreeMap<u64, Slot>,
     /// The lowest nonce, from the account's nonce on, that has no transaction.
     first_missing: u64,
+    /// The totals of the current entries from the account's nonce up to `first_missing`.
+    run: Run,
     /// Number of slots below the account's nonce.
     used: usize,
     /// The number of sponsored entries. If it is zero, nothing searches for sponsors.
@@ -131,13 +109,20 @@ impl Sender {
         self.totals_before(self.first_missing).cost.saturating_sub(self.totals_before(nonce).cost)
     }
 
-    /// Returns the totals of the gapless transactions with a nonce below `nonce`.
+    /// Iterates over the slots from the account's nonce up to the first gap.
+    fn gapless(&self) -> impl Iterator<Item = &Slot> {
+        let from = self.account.map_or(0, |account| account.nonce);
+        self.slots.range(from..self.first_missing).map(|(_, slot)| slot)
+    }
+
+    /// Returns the totals of the gapless transactions with a nonce below `nonce`. This takes linear time unless it
+    /// covers all of them.
     pub(super) fn totals_before(&self, nonce: u64) -> Totals {
-        let end = nonce.min(self.first_missing);
-        match self.account {
-            Some(account) if end > account.nonce => self.slots[&(end - 1)].totals,
-            Some(_) | None => Totals::NONE,
+        if nonce >= self.first_missing {
+            return self.run.totals();
         }
+        let entries = self.gapless().map(Slot::current).take_while(|entry| entry.tx.nonce < nonce);
+        entries.fold(Totals::NONE, Totals::with)
     }
 
     /// Returns why the transaction with this nonce is not ready, or `None` if it is. The nonce must be pending.
@@ -146,39 +131,44 @@ impl Sender {
         if nonce >= self.first_missing {
             return Some(Obstacle::NonceGap(self.first_missing));
         }
-        let totals = self.totals_before(nonce + 1);
-        if totals.min_fee < u128::from(base_fee) {
-            return Some(Obstacle::BaseFee(base_fee));
-        }
-        if totals.is_sponsor_short {
-            return Some(Obstacle::SponsorFunds);
-        }
-        (totals.cost > account.balance).then_some(Obstacle::Funds)
+        self.run.totals().obstacle(account.balance, base_fee)?;
+        self.totals_before(nonce + 1).obstacle(account.balance, base_fee)
     }
 
     /// Iterates over the slots whose transactions are ready, in nonce order.
     pub(super) fn ready(&self, base_fee: u64) -> impl Iterator<Item = &Slot> {
-        let (from, balance) =
-            self.account.map_or((0, U256::ZERO), |account| (account.nonce, account.balance));
-        let slots = self.slots.range(from..self.first_missing).map(|(_, slot)| slot);
-        slots.take_while(move |slot| {
-            slot.totals.min_fee >= u128::from(base_fee)
-                && slot.totals.cost <= balance
-                && !slot.totals.is_sponsor_short
+        let (mut totals, balance) =
+            (Totals::NONE, self.account.map_or(U256::ZERO, |account| account.balance));
+        self.gapless().take_while(move |slot| {
+            totals = totals.with(slot.current());
+            totals.obstacle(balance, base_fee).is_none()
         })
+    }
+
+    /// Iterates over the entries that are not ready. Yields nothing while the account is unknown.
+    pub(super) fn waiting(&self, base_fee: u64) -> impl Iterator<Item = &Entry> {
+        let from = self.account.map(|account| account.nonce + self.ready(base_fee).count() as u64);
+        from.into_iter().flat_map(|from| self.slots.range(from..)).flat_map(|(_, slot)| &slot.entries)
     }
 
     /// Sets the account, unless a later state of it is known.
     pub(super) fn learn(&mut self, account: AccountState) {
-        let known = self.account;
-        if known.is_some_and(|known| known.block > account.block) {
-            return;
+        match self.account {
+            Some(known) if known.block > account.block => return,
+            Some(known) if known.nonce == account.nonce => {}
+            Some(known) if (known.nonce..=self.first_missing).contains(&account.nonce) => {
+                for (_, slot) in self.slots.range(known.nonce..account.nonce) {
+                    self.run.remove(slot.current());
+                    self.used += 1;
+                }
+            }
+            Some(_) | None => {
+                self.used = self.slots.range(..account.nonce).count();
+                (self.first_missing, self.run) = (account.nonce, Run::default());
+            }
         }
         self.account = Some(account);
-        if known.is_none_or(|known| known.nonce != account.nonce) {
-            (self.first_missing, self.used) = (account.nonce, self.slots.range(..account.nonce).count());
-            self.recount_from(account.nonce);
-        }
+        self.extend_run();
     }
 
     /// Iterates over the sponsors of the sender's transactions.
@@ -190,45 +180,38 @@ impl Sender {
 
     /// Compares each sponsored transaction's gas with its sponsor's balance, if `accounts` has that.
     pub(super) fn learn_sponsors(&mut self, accounts: &BTreeMap<Address, AccountState>) {
-        let entries = self.slots.values_mut().flat_map(|slot| &mut slot.entries);
-        let sponsored = entries.filter_map(|entry| Some((entry.tx.sponsorship?, entry))).take(self.sponsored);
-        let mut is_changed = false;
-        for (paid, entry) in sponsored {
-            let Some(account) = accounts.get(&paid.sponsor) else { continue };
-            let is_short = paid.cost > account.balance;
-            is_changed |= std::mem::replace(&mut entry.is_sponsor_short, is_short) != is_short;
-        }
-        if let Some(account) = self.account.filter(|_| is_changed) {
-            self.recount_from(account.nonce);
+        let entries = self.slots.values().flat_map(|slot| &slot.entries);
+        let sponsored = entries.filter(|entry| entry.tx.sponsorship.is_some()).take(self.sponsored);
+        let changed =
+            sponsored.filter(|entry| entry.tx.is_sponsor_short(accounts) == Some(!entry.is_sponsor_short));
+        for (nonce, id) in changed.map(|entry| (entry.tx.nonce, entry.tx.id)).collect::<Vec<_>>() {
+            self.edit(nonce, |entries| {
+                entries
+                    .iter_mut()
+                    .filter(|entry| entry.tx.id == id)
+                    .for_each(|entry| entry.is_sponsor_short ^= true);
+            });
         }
     }
 
     /// Forgets the account, because the state from which it was read was rolled back.
     pub(super) fn unlearn(&mut self) {
-        (self.account, self.first_missing, self.used) = (None, 0, 0);
+        (self.account, self.first_missing, self.used, self.run) = (None, 0, 0, Run::default());
     }
 
     /// Adds an entry. It becomes the current one of its nonce if it pays enough to replace that.
     pub(super) fn insert(&mut self, entry: Entry) {
-        let nonce = entry.tx.nonce;
-        self.used += usize::from(self.is_used(nonce) && !self.slots.contains_key(&nonce));
         self.sponsored += usize::from(entry.tx.sponsorship.is_some());
-        let slot =
-            self.slots.entry(nonce).or_insert(Slot { entries: Vec::with_capacity(1), totals: Totals::NONE });
-        let replaced = slot.entries.iter().rposition(|other| entry.tx.replaces(&other.tx));
-        slot.entries.insert(replaced.map_or(0, |index| index + 1), entry);
-        self.recount_from(nonce);
+        self.edit(entry.tx.nonce, |entries| {
+            let replaced = entries.iter().rposition(|other| entry.tx.replaces(&other.tx));
+            entries.insert(replaced.map_or(0, |index| index + 1), entry);
+        });
     }
 
     pub(super) fn remove(&mut self, nonce: u64, id: &Hash) -> Option<Entry> {
-        let entries = &mut self.slots.get_mut(&nonce)?.entries;
-        let entry = entries.remove(entries.iter().position(|entry| entry.tx.id == *id)?);
+        let index = self.slots.get(&nonce)?.entries.iter().position(|entry| entry.tx.id == *id)?;
+        let entry = self.edit(nonce, |entries| entries.remove(index));
         self.sponsored -= usize::from(entry.tx.sponsorship.is_some());
-        if entries.is_empty() {
-            self.slots.remove(&nonce);
-            self.used -= usize::from(self.is_used(nonce));
-        }
-        self.recount_from(nonce);
         Some(entry)
     }
 
@@ -236,21 +219,43 @@ impl Sender {
         self.slots.get_mut(&nonce)?.entries.iter_mut().find(|entry| entry.tx.id == *id)
     }
 
-    /// Updates the totals and the first missing nonce after a change at `nonce`. Appending and removing the last
-    /// transaction take constant time.
-    fn recount_from(&mut self, nonce: u64) {
-        if self.account.is_none_or(|account| nonce < account.nonce) || nonce > self.first_missing {
-            return;
+    /// Changes the entries of one nonce, and updates the totals and the first missing nonce.
+    fn edit<T>(&mut self, nonce: u64, change: impl FnOnce(&mut Vec<Entry>) -> T) -> T {
+        let is_used = self.is_used(nonce);
+        let is_in_run = !is_used && nonce < self.first_missing;
+        let slot = self.slots.entry(nonce).or_insert_with(|| {
+            self.used += usize::from(is_used);
+            Slot { entries: Vec::with_capacity(1) }
+        });
+        if is_in_run {
+            self.run.remove(slot.current());
         }
-        let mut totals = self.totals_before(nonce);
-        self.first_missing = nonce;
-        for (nonce, slot) in self.slots.range_mut(nonce..) {
-            // No transaction with the highest nonce can run, and the count would overflow behind it.
-            if *nonce != self.first_missing || *nonce == u64::MAX {
-                break;
+        let result = change(&mut slot.entries);
+        match slot.entries.last() {
+            Some(current) if is_in_run => self.run.add(current),
+            Some(_) => self.extend_run(),
+            None => {
+                self.slots.remove(&nonce);
+                self.used -= usize::from(is_used);
+                if is_in_run {
+                    self.slots
+                        .range(nonce..self.first_missing)
+                        .for_each(|(_, slot)| self.run.remove(slot.current()));
+                    self.first_missing = nonce;
+                }
             }
-            totals = totals.with(slot.current());
-            slot.totals = totals;
+        }
+        result
+    }
+
+    /// Moves `first_missing` past the transactions that follow without a gap.
+    fn extend_run(&mut self) {
+        // No transaction with the highest nonce can run, and the count would overflow behind it.
+        while self.account.is_some()
+            && self.first_missing < u64::MAX
+            && let Some(slot) = self.slots.get(&self.first_missing)
+        {
+            self.run.add(slot.current());
             self.first_missing += 1;
         }
     }

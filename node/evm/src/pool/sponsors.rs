@@ -15,6 +15,14 @@ pub struct Sponsorship {
     pub cost: U256,
 }
 
+impl PendingTx {
+    /// Returns whether the sponsor's balance is too low. Returns `None` if `accounts` lacks the sponsor, or there is none.
+    pub(super) fn is_sponsor_short(&self, accounts: &BTreeMap<Address, AccountState>) -> Option<bool> {
+        let Sponsorship { sponsor, cost } = self.sponsorship?;
+        Some(cost > accounts.get(&sponsor)?.balance)
+    }
+}
+
 /// The total cost of the pending transactions of each sponsor.
 #[derive(Debug, Default)]
 pub(super) struct Pledges(HashMap<Address, U256>);

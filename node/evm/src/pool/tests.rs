@@ -1,5 +1,6 @@
 //! Tests of the pool's actor, between a fake sequencer and the real engine.
 
+mod abuse;
 mod rig;
 mod rules;
 mod seeded;

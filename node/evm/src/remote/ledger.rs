@@ -58,8 +58,13 @@ impl ClientLedger {
         let missing =
             addresses.iter().filter(|address| !reading.accounts.contains_key(*address)).copied().collect();
         for (address, account) in accounts::read(&self.eth, &missing, block).await? {
-            let state =
-                AccountState { block, nonce: account.nonce, balance: account.balance, contract: None };
+            let state = AccountState {
+                block,
+                nonce: account.nonce,
+                balance: account.balance,
+                contract: None,
+                is_delegated: false,
+            };
             reading.accounts.insert(address, state);
         }
         match &mut *self.cache.borrow_mut() {

@@ -68,7 +68,9 @@ impl Api {
             true => self.pending_proof(address, &keys)?,
             false => {
                 let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Call));
-                let proof = crate::proof::prove(self.backend.as_ref(), &header, address, &keys, &|bytes| budget.allow(bytes))?;
+                let proof = crate::proof::prove(self.backend.as_ref(), &header, address, &keys, &|bytes| {
+                    budget.allow(bytes)
+                })?;
                 budget.result()?;
                 proof?
             }

@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use super::FakeQueue;
 use super::rig::{ETHER, FUNDED, GWEI, Rig, by_tip, signed, transfer};
 use crate::dev::Key;
+use crate::pool::run::Totals;
 use crate::pool::{Config, Counts, Order, Status};
 
 #[derive(Clone, Debug)]
@@ -107,6 +108,17 @@ async fn run(order: Order, steps: Vec<Step>) {
             rig.pool.counts(),
             Counts { gapless, gapped: content.values().map(|txs| txs.gapped.len()).sum() }
         );
+        for sender in rig.pool.index().senders.values() {
+            let (from, kept) =
+                (sender.account().map_or(0, |account| account.nonce), sender.totals_before(u64::MAX));
+            let gapless = sender.slots().range(from..sender.first_missing());
+            let counted = gapless.map(|(_, slot)| slot.current()).fold(Totals::NONE, Totals::with);
+            assert_eq!(
+                (kept.cost, kept.min_fee, kept.min_tip),
+                (counted.cost, counted.min_fee, counted.min_tip)
+            );
+            assert!(!sender.slots().contains_key(&sender.first_missing()));
+        }
         for tx in &accepted {
             assert!(
                 rig.is_mined(tx) || rig.status(tx) != Status::Unknown,

@@ -141,7 +141,7 @@ async fn admission_checks_signatures_gas_and_both_balances() {
 fn ethereums_rules_refuse_type_0x76() {
     let tx = Tx(sponsored(1, transfer(CHAIN_ID, 0, 0)).encoded().0);
     let refusal = crate::tx::decode(&tx.0).unwrap_err();
-    assert_eq!(admission::read(&Senders::default(), &tx).unwrap_err(), refusal);
+    assert_eq!(admission::read(&Senders::default(), &tx).unwrap_err(), crate::tx::Refusal::Type(0x76));
     assert_eq!(admission::read_all(&Senders::default(), &[&tx]).remove(0).unwrap_err(), refusal);
 }
 
