@@ -221,14 +221,6 @@ impl Api {
         self.capacity.run(cost, move || this.consistently(work)).await
     }
 
-    /// Runs blocking work that serves a subscription.
-    pub(crate) async fn blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> Result<T, RpcError> + Send + 'static,
-    ) -> Result<T, RpcError> {
-        self.capacity.run(Cost::Notify, work).await
-    }
-
     /// Handles one request of the node itself, to which namespaces and rate limits do not apply.
     ///
     /// # Errors

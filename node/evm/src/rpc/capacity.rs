@@ -22,6 +22,9 @@ const NICENESS: i32 = 10;
 /// Number of WebSocket connections that a client may have once three quarters of all are taken.
 const SOCKETS_WHEN_SCARCE: usize = 8;
 
+/// Maximum number of subscriptions of a client that is not exempt, over all its connections.
+const SUBSCRIPTIONS_PER_CLIENT: usize = 10_000;
+
 /// The cost class of a method. Each class has its own slots, so a backlog in one does not delay another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cost {
@@ -105,6 +108,7 @@ struct Resources {
     rates: Rates,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
+    subscriptions: Arc<Counts>,
 }
 
 /// A handle to the server's resources. Whatever is taken through it is charged to one client.
@@ -131,6 +135,7 @@ impl Capacity {
             rates: Rates::default(),
             requests: Arc::default(),
             sockets: Arc::default(),
+            subscriptions: Arc::default(),
         };
         Self { resources: Arc::new(resources), client: Client::LOCAL }
     }
@@ -231,6 +236,18 @@ impl Capacity {
         let limit = self.resources.config.sockets;
         let admits = |all, own| all < limit - limit / 4 || (all < limit && own < SOCKETS_WHEN_SCARCE);
         self.resources.sockets.add(self.client(), admits)
+    }
+
+    /// Counts a subscription.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the client has too many.
+    pub(super) fn begin_subscription(&self) -> Result<Counted, RpcError> {
+        let admits = |_, own| self.client.is_exempt || own < SUBSCRIPTIONS_PER_CLIENT;
+        self.resources.subscriptions.add(self.client(), admits).ok_or_else(|| {
+            RpcError::limit(format!("too many subscriptions: at most {SUBSCRIPTIONS_PER_CLIENT} per client"))
+        })
     }
 
     /// Returns an empty reservation for a request.

@@ -1,7 +1,8 @@
 //! Bounds the memory that requests and unsent answers hold, in total and per client.
 //!
 //! Small and large buffers are accounted separately, so that large transfers cannot crowd out ordinary
-//! requests. One client gets at most half of either account.
+//! requests. One client gets at most half of either account, and the last quarter is kept for clients that
+//! hold little.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,6 +16,9 @@ use super::error::RpcError;
 
 /// Maximum size of a buffer that counts as small.
 const SMALL_BYTES: usize = 64 << 10;
+
+/// A client holds little if it has one buffer, or at most this fraction of an account.
+const LITTLE_DIVISOR: usize = 128;
 
 /// Initial capacity of a buffer.
 const FIRST_BYTES: usize = 512;
@@ -37,8 +41,10 @@ impl Account {
     /// A client's only buffer may exceed its share, and the only buffer of all may exceed the limit. A valid
     /// block therefore stays readable, whatever its size.
     fn admits(&self, client: IpAddr, bytes: usize) -> bool {
-        let is_within_share = self.clients.get(&client).is_none_or(|held| held + bytes <= self.limit / 2);
-        self.total == 0 || (self.total + bytes <= self.limit && is_within_share)
+        let holds_at_most = |share| self.clients.get(&client).is_none_or(|held| held + bytes <= share);
+        let is_scarce = self.total + bytes > self.limit - self.limit / 4;
+        let share = self.limit / if is_scarce { LITTLE_DIVISOR } else { 2 };
+        self.total == 0 || (self.total + bytes <= self.limit && holds_at_most(share))
     }
 
     fn add(&mut self, client: IpAddr, bytes: usize) {
@@ -94,10 +100,14 @@ impl Reservation {
     }
 
     fn resize(&mut self, bytes: usize) -> bool {
+        self.resize_if(bytes, Account::admits)
+    }
+
+    fn resize_if(&mut self, bytes: usize, admits: fn(&Account, IpAddr, usize) -> bool) -> bool {
         let mut accounts = self.budget.0.lock().unwrap_or_else(PoisonError::into_inner);
         let index = |bytes: usize| usize::from(bytes > SMALL_BYTES);
         accounts[index(self.bytes)].remove(self.client, self.bytes);
-        let is_granted = bytes == 0 || accounts[index(bytes)].admits(self.client, bytes);
+        let is_granted = bytes == 0 || admits(&accounts[index(bytes)], self.client, bytes);
         if is_granted {
             self.bytes = bytes;
         }
@@ -145,6 +155,15 @@ impl Buffer {
         }
         self.bytes.extend_from_slice(more);
         Ok(())
+    }
+
+    /// Appends a few bytes, and charges them even if the budget is exhausted.
+    pub(super) fn push_anyway(&mut self, more: &[u8]) {
+        if self.push(more).is_err() {
+            self.bytes.reserve_exact(more.len());
+            self.bytes.extend_from_slice(more);
+            self.reservation.resize_if(self.bytes.capacity(), |_, _, _| true);
+        }
     }
 
     /// Appends `value` as JSON. After an error, the buffer ends with a part of the value.
@@ -224,12 +243,20 @@ mod tests {
         let budget = Budget::new(MIB, 8 * MIB);
         let fill = |client| (0..10).filter_map(|_| take(&budget, client, MIB)).collect::<Vec<_>>();
         let held = [fill(1), fill(2), fill(3)];
-        assert_eq!(held.each_ref().map(Vec::len), [4, 4, 0]);
+        assert_eq!(held.each_ref().map(Vec::len), [4, 2, 1]);
         assert!(take(&budget, 1, SMALL_BYTES).is_some());
         drop(held);
         assert!(
             budget.0.lock().unwrap().iter().all(|account| account.total == 0 && account.clients.is_empty())
         );
+    }
+
+    #[test]
+    fn two_clients_cannot_fill_an_account() {
+        let budget = Budget::new(32 * MIB, MIB);
+        let fill = |client| std::iter::from_fn(|| take(&budget, client, SMALL_BYTES)).collect::<Vec<_>>();
+        let held = [fill(1), fill(2), fill(3), fill(4)];
+        assert_eq!(held.each_ref().map(Vec::len), [256, 128, 4, 4]);
     }
 
     #[test]

@@ -14,6 +14,9 @@ use super::memory::{Buffer, Reservation};
 /// The memory that a request is charged in addition to its text, for its task.
 pub(super) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 
+/// Maximum size of an id, and of an error message, that is written although the memory budget is exhausted.
+const SHORT_BYTES: usize = 256;
+
 /// Deserialises any present field as `Some`, even if its value is `null`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(deserializer).map(Some)
@@ -123,19 +126,19 @@ impl<'de> Visitor<'de> for First {
 }
 
 /// The serialised response to a request or batch, built incrementally.
+///
+/// Closing brackets and short errors may exceed the memory budget, so a written result is never discarded.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     buffer: Buffer,
     is_batch: bool,
     /// Maximum size of one result.
     result_bytes: usize,
-    /// Whether a response is missing, because not even its error fitted into the memory budget.
-    is_incomplete: bool,
 }
 
 impl Outgoing {
     pub(super) const fn new(buffer: Buffer, is_batch: bool, result_bytes: usize) -> Self {
-        Self { buffer, is_batch, result_bytes, is_incomplete: false }
+        Self { buffer, is_batch, result_bytes }
     }
 
     /// Returns the size of the responses so far.
@@ -153,11 +156,25 @@ impl Outgoing {
         let written = self.append(id.unwrap_or(RawValue::NULL), "result", |out| write(out, limit));
         let Some(id) = id else { return self.buffer.truncate(start) };
         let Err(error) = written else { return };
-        let mut fail = |error: RpcError| self.append(id, "error", |out| out.push_json(&error, limit));
+        let Err(refusal) = self.append(id, "error", |out| out.push_json(&error, limit)) else { return };
         // The error can be too large as well, because it may hold a call's output.
-        if fail(error).or_else(&mut fail).is_err() {
-            self.is_incomplete = true;
+        let error = if error.data.is_none() && error.message.len() <= SHORT_BYTES { error } else { refusal };
+        let text = serde_json::json!(error).to_string();
+        if self.append(id, "error", |out| out.push(text.as_bytes())).is_err() {
+            let id = if id.get().len() <= SHORT_BYTES { id } else { RawValue::NULL };
+            let response = [&self.head(id, "error").concat(), text.as_str(), "}"].concat();
+            self.buffer.push_anyway(response.as_bytes());
         }
+    }
+
+    /// Returns the parts of the next response that precede the value of `field`.
+    fn head<'a>(&self, id: &'a RawValue, field: &'a str) -> [&'a str; 6] {
+        let separator = match (self.is_batch, self.len()) {
+            (false, _) => "",
+            (true, 0) => "[",
+            (true, _) => ",",
+        };
+        [separator, r#"{"jsonrpc":"2.0","id":"#, id.get(), ",\"", field, "\":"]
     }
 
     /// Adds a response.
@@ -177,22 +194,16 @@ impl Outgoing {
         field: &str,
         write: impl FnOnce(&mut Buffer) -> Result<(), RpcError>,
     ) -> Result<(), RpcError> {
-        let (start, out) = (self.buffer.len(), &mut self.buffer);
-        let separator = match (self.is_batch, start) {
-            (false, _) => "",
-            (true, 0) => "[",
-            (true, _) => ",",
-        };
-        let head = [separator, r#"{"jsonrpc":"2.0","id":"#, id.get(), ",\"", field, "\":"];
+        let (head, start, out) = (self.head(id, field), self.buffer.len(), &mut self.buffer);
         let written = head.iter().try_for_each(|part| out.push(part.as_bytes()));
-        written.and_then(|()| write(out)).and_then(|()| out.push(b"}")).inspect_err(|_| out.truncate(start))
+        written.and_then(|()| write(out)).map(|()| out.push_anyway(b"}")).inspect_err(|_| out.truncate(start))
     }
 
     /// Returns the complete response, or `None` if no request expects one.
     pub(super) fn finish(mut self) -> Option<Bytes> {
         let is_empty = self.len() == 0;
-        if self.is_incomplete || (self.is_batch && !is_empty && self.buffer.push(b"]").is_err()) {
-            return Some(failure(&RpcError::no_memory()));
+        if self.is_batch && !is_empty {
+            self.buffer.push_anyway(b"]");
         }
         (!is_empty).then(|| self.buffer.freeze())
     }

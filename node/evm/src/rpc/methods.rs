@@ -181,11 +181,11 @@ methods! {
 
     // txpool
     Memory txpool_status() -> Value = shared(server) { server.pool_status()? }
-    Scan txpool_content() -> Value = shared(server) { server.run(Cost::Scan, Server::pool_content).await? }
-    Scan txpool_contentFrom(sender: Address) -> Value = shared(server) {
+    Scan txpool_content() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_content).await? }
+    Scan txpool_contentFrom(sender: Address) -> Box<RawValue> = shared(server) {
         server.run(Cost::Scan, move |server| server.pool_of(sender)).await?
     }
-    Scan txpool_inspect() -> Value = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
+    Scan txpool_inspect() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
 
     // baton
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::time::Duration;
 
 use alloy_primitives::{B128, hex};
 use bytes::Bytes;
@@ -32,6 +33,9 @@ const MAX_PARAMS_BYTES: usize = 512 << 10;
 
 /// The memory that a subscription is charged in addition to its parameters.
 const SUBSCRIPTION_BYTES: usize = 512;
+
+/// Time between two attempts to reserve memory for notifications.
+const MEMORY_RETRY: Duration = Duration::from_millis(50);
 
 /// Serves one connection until it closes.
 pub(super) async fn serve(server: Server, stream: impl AsyncRead + AsyncWrite + Unpin) {
@@ -94,10 +98,33 @@ enum Feed {
 }
 
 impl Feed {
-    async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
+    /// Passes the next notifications, if there are any, to the connection.
+    async fn forward(
+        &mut self,
+        capacity: &Capacity,
+        head: &str,
+        sender: &mpsc::Sender<Vec<Bytes>>,
+    ) -> Result<(), RpcError> {
         match self {
-            Self::Embedded(feed) => feed.next().await,
-            Self::External(feed) => feed.next().await,
+            Self::Embedded(feed) => {
+                feed.ready().await?;
+                // Only the subscription that holds the channel's slot has a chunk in memory.
+                let permit = sender.reserve().await.map_err(|error| RpcError::internal(&error))?;
+                let results = feed.read().await?;
+                while !results.is_empty() {
+                    if let Ok(notifications) = notifications(capacity, head, &results) {
+                        permit.send(notifications);
+                        break;
+                    }
+                    tokio::time::sleep(MEMORY_RETRY).await;
+                }
+                Ok(())
+            }
+            // These results arrive unasked, so they must be charged before they wait for the channel.
+            Self::External(feed) => {
+                let notifications = notifications(capacity, head, &feed.next().await?)?;
+                sender.send(notifications).await.map_err(|error| RpcError::internal(&error))
+            }
         }
     }
 }
@@ -129,6 +156,7 @@ impl Subscriptions {
             return Err(RpcError::params(format!("the parameters exceed {MAX_PARAMS_BYTES} bytes")));
         }
         let capacity = server.capacity().clone();
+        let counted = capacity.begin_subscription()?;
         let mut reservation = capacity.socket_memory();
         reservation.grow_to(SUBSCRIPTION_BYTES + params_bytes)?;
         let mut feed = match server {
@@ -143,10 +171,9 @@ impl Subscriptions {
         );
         let sender = self.sender.clone();
         let task = self.tasks.spawn(async move {
-            let _reservation = reservation;
+            let _held = (reservation, counted);
             loop {
-                let notifications = notifications(&capacity, &head, feed.next().await?)?;
-                sender.send(notifications).await.map_err(|error| RpcError::internal(&error))?;
+                feed.forward(&capacity, &head, &sender).await?;
             }
         });
         self.by_id.insert(id.clone(), task);
@@ -181,11 +208,7 @@ impl Subscriptions {
 }
 
 /// Wraps each result in a notification that begins with `head`. All of them share one budgeted buffer.
-fn notifications(
-    capacity: &Capacity,
-    head: &str,
-    results: Vec<Box<RawValue>>,
-) -> Result<Vec<Bytes>, RpcError> {
+fn notifications(capacity: &Capacity, head: &str, results: &[Box<RawValue>]) -> Result<Vec<Bytes>, RpcError> {
     let (mut buffer, mut ranges) = (capacity.answer_buffer(), Vec::with_capacity(results.len()));
     for result in results {
         let start = buffer.len();

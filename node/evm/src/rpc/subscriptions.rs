@@ -14,8 +14,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Api;
+use super::capacity::{Capacity, Cost};
 use super::cursor::{Budget, Cursor, HEADER_BYTES, Stop};
 use super::error::RpcError;
+use super::lanes::Slot;
 use super::logs::LogQuery;
 use super::params::Params;
 use super::watch::{LogWatch, PendingWatch};
@@ -43,6 +45,8 @@ enum Source {
     Chain {
         logs: Option<Arc<LogWatch>>,
         next: Cursor,
+        /// Whether the last read found nothing up to the head.
+        is_idle: bool,
     },
     Pending(PendingWatch),
     /// Changes of the sync status. Holds the last reported status.
@@ -53,12 +57,12 @@ impl Api {
     /// Creates the feed for the parameters of `eth_subscribe`. It reports all events after this call.
     pub(super) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
         let source = match params.next::<String>()?.as_str() {
-            "newHeads" => Source::Chain { logs: None, next: self.cursor_after_head() },
+            "newHeads" => Source::Chain { logs: None, next: self.cursor_after_head(), is_idle: false },
             "logs" => {
                 // Expired filters still hold a share of the budget for criteria.
                 self.filters.expire();
                 let (watch, next) = self.watch_logs(params.optional::<LogQuery>()?.unwrap_or_default())?;
-                Source::Chain { logs: Some(watch), next }
+                Source::Chain { logs: Some(watch), next, is_idle: false }
             }
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
@@ -84,46 +88,25 @@ impl Api {
 }
 
 impl Feed {
-    /// Waits for the next notifications, and returns at least one. Cancel safe.
+    /// Waits until `read` may have something to report. Cancel safe.
     ///
     /// # Errors
     ///
-    /// Returns an error if the next notification is unavailable, for example because its block was pruned.
-    /// The subscription must then end, so that the client notices the gap.
-    pub(super) async fn next(&mut self) -> Result<Chunk, RpcError> {
+    /// Returns an error if the node is stopping.
+    pub(super) async fn ready(&mut self) -> Result<(), RpcError> {
         let Self { api, heads, source } = self;
         match source {
-            Source::Chain { logs, next } => loop {
+            Source::Chain { next, is_idle, .. } => {
                 // After a rollback, this waits until the chain has passed the reported blocks again.
-                if *heads.borrow_and_update() >= next.block {
-                    let (reader, logs, from) = (api.clone(), logs.clone(), *next);
-                    let (chunk, to, stop) =
-                        api.blocking(move || reader.read_chunk(logs.as_deref(), from)).await?;
-                    *next = to;
-                    if !chunk.is_empty() {
-                        return Ok(chunk);
-                    }
-                    if stop != Stop::End {
-                        continue;
-                    }
-                }
-                heads.changed().await.map_err(|_| RpcError::stopping())?;
-            },
-            Source::Pending(watch) => {
-                watch.ready().await?;
-                match watch.take(CHUNK_BYTES)? {
-                    FilterChanges::Transactions(txs) => encode(&txs),
-                    hashes => encode(hashes.as_hashes().unwrap_or_default()),
+                while *is_idle || *heads.borrow_and_update() < next.block {
+                    heads.changed().await.map_err(|_| RpcError::stopping())?;
+                    *is_idle = false;
                 }
             }
+            Source::Pending(watch) => watch.ready().await?,
             Source::Syncing(reported) => {
                 let mut horizons = api.horizon.subscribe();
-                loop {
-                    let progress = api.sync_progress();
-                    if std::mem::replace(reported, progress.is_some()) != progress.is_some() {
-                        let started = |status| json!({ "syncing": true, "status": status });
-                        return encode(&[progress.map_or(json!(false), started)]);
-                    }
+                while api.sync_progress().is_some() == *reported {
                     let changed = tokio::select! {
                         biased;
                         changed = heads.changed() => changed,
@@ -132,6 +115,68 @@ impl Feed {
                     changed.map_err(|_| RpcError::stopping())?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Returns the next notifications, which may be none. Cancelling it can lose pending transactions.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the next notification is unavailable, for example because its block was pruned.
+    /// The subscription must then end, so that the client notices the gap.
+    pub(super) async fn read(&mut self) -> Result<Chunk, RpcError> {
+        let Self { api, source, .. } = self;
+        match source {
+            Source::Chain { logs, next, is_idle } => {
+                let (reader, logs, from) = (api.clone(), logs.clone(), *next);
+                let read = move || reader.read_chunk(logs.as_deref(), from);
+                let (chunk, to, stop) =
+                    Capacity::run_in(slot(&api.capacity).await, Cost::Notify, read).await??;
+                (*next, *is_idle) = (to, chunk.is_empty() && stop == Stop::End);
+                Ok(chunk)
+            }
+            Source::Pending(watch) => {
+                let changes = watch.take_lazily(CHUNK_BYTES)?;
+                let encoded = move || match changes() {
+                    FilterChanges::Transactions(txs) => encode(&txs),
+                    hashes => encode(hashes.as_hashes().unwrap_or_default()),
+                };
+                match watch.is_full() {
+                    true => Capacity::run_in(slot(&api.capacity).await, Cost::Notify, encoded).await?,
+                    false => encoded(),
+                }
+            }
+            Source::Syncing(reported) => {
+                let progress = api.sync_progress();
+                if std::mem::replace(reported, progress.is_some()) == progress.is_some() {
+                    return Ok(vec![]);
+                }
+                encode(
+                    &[progress.map_or(json!(false), |status| json!({ "syncing": true, "status": status }))],
+                )
+            }
+        }
+    }
+
+    /// Waits for the next notifications, and returns at least one.
+    #[cfg(test)]
+    pub(super) async fn next(&mut self) -> Result<Chunk, RpcError> {
+        loop {
+            self.ready().await?;
+            let chunk = self.read().await?;
+            if !chunk.is_empty() {
+                return Ok(chunk);
+            }
+        }
+    }
+}
+
+/// Waits for a slot without a time limit, because a busy server is no reason to end a subscription.
+async fn slot(capacity: &Capacity) -> Slot {
+    loop {
+        if let Ok(slot) = capacity.enter(Cost::Notify).await {
+            return slot;
         }
     }
 }

@@ -9,6 +9,8 @@ mod fuzz;
 mod history;
 mod limits;
 mod next_block;
+mod overload;
+mod overrides;
 mod sockets;
 
 use std::sync::Arc;

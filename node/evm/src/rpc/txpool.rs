@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use alloy_consensus::Transaction;
 use alloy_primitives::{Address, U64, U256};
-use serde_json::{Map, Value, json};
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 use super::error::RpcError;
+use super::table::to_raw;
 use super::{Server, blocks, to_json};
 use crate::pool::{Content, Counts, PendingTx};
 
@@ -15,7 +19,32 @@ const MAX_LISTED_TXS: usize = 10_000;
 const MAX_LISTED_BYTES: usize = 8 << 20;
 
 /// Transactions by sender and nonce.
-type Pooled = BTreeMap<Address, Map<String, Value>>;
+type Pooled = BTreeMap<Address, BTreeMap<u64, Listed>>;
+
+/// The result of a listing.
+#[derive(Serialize)]
+struct Listing<T> {
+    pending: T,
+    queued: T,
+}
+
+/// A transaction that is converted only while it is written. A `Value` takes many times the memory of its text.
+struct Listed(Arc<PendingTx>);
+
+impl Serialize for Listed {
+    /// Of a type that is not Ethereum's, only the common fields are shown.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(tx) = self;
+        match &tx.decoded {
+            Some(sent) => blocks::pending((**sent).clone()).serialize(serializer),
+            None => {
+                let (nonce, gas) = (U64::from(tx.nonce), U64::from(tx.gas_limit));
+                json!({ "hash": tx.hash, "from": tx.sender, "nonce": nonce, "gas": gas })
+                    .serialize(serializer)
+            }
+        }
+    }
+}
 
 impl Server {
     /// Splits the transactions of all senders, or of one, into executable ones and those behind a nonce gap. geth
@@ -35,7 +64,7 @@ impl Server {
         for (sender, Content { gapless, gapped }) in content {
             for (pool, txs) in [(&mut pending, gapless), (&mut queued, gapped)] {
                 for tx in txs {
-                    pool.entry(sender).or_default().insert(tx.nonce.to_string(), listed(&tx)?);
+                    pool.entry(sender).or_default().insert(tx.nonce, Listed(tx));
                 }
             }
         }
@@ -47,47 +76,41 @@ impl Server {
         Ok(json!({ "pending": U64::from(gapless), "queued": U64::from(gapped) }))
     }
 
-    pub(super) fn pool_content(&self) -> Result<Value, RpcError> {
+    pub(super) fn pool_content(&self) -> Result<Box<RawValue>, RpcError> {
         let (pending, queued) = self.pooled(None)?;
-        Ok(json!({ "pending": pending, "queued": queued }))
+        to_raw(&Listing { pending, queued })
     }
 
     /// Handles `txpool_inspect`, which returns a one-line summary per transaction.
-    pub(super) fn pool_summary(&self) -> Result<Value, RpcError> {
+    pub(super) fn pool_summary(&self) -> Result<Box<RawValue>, RpcError> {
         let (pending, queued) = self.pooled(None)?;
-        let brief = |pool: Pooled| -> Map<String, Value> {
-            let lines = |txs: Map<String, Value>| -> Map<String, Value> {
-                txs.into_iter().map(|(nonce, tx)| (nonce, summary(&tx).into())).collect()
+        let brief = |pool: Pooled| -> BTreeMap<String, BTreeMap<u64, String>> {
+            let lines = |txs: BTreeMap<u64, Listed>| {
+                txs.into_iter().map(|(nonce, tx)| (nonce, summary(&tx.0))).collect()
             };
-            pool.into_iter().map(|(sender, txs)| (sender.to_string(), lines(txs).into())).collect()
+            pool.into_iter().map(|(sender, txs)| (sender.to_string(), lines(txs))).collect()
         };
-        Ok(json!({ "pending": brief(pending), "queued": brief(queued) }))
+        to_raw(&Listing { pending: brief(pending), queued: brief(queued) })
     }
 
     /// Handles `txpool_contentFrom`, which returns the transactions of one sender.
-    pub(super) fn pool_of(&self, sender: Address) -> Result<Value, RpcError> {
+    pub(super) fn pool_of(&self, sender: Address) -> Result<Box<RawValue>, RpcError> {
         let (mut pending, mut queued) = self.pooled(Some(sender))?;
         let own = |pool: &mut Pooled| pool.remove(&sender).unwrap_or_default();
-        Ok(json!({ "pending": own(&mut pending), "queued": own(&mut queued) }))
+        to_raw(&Listing { pending: own(&mut pending), queued: own(&mut queued) })
     }
 }
 
-/// Converts a pending transaction to JSON. Of a type that is not Ethereum's, only the common fields are shown.
+/// Converts a pending transaction to JSON.
 pub(super) fn listed(tx: &Arc<PendingTx>) -> Result<Value, RpcError> {
-    match &tx.decoded {
-        Some(sent) => to_json(blocks::pending((**sent).clone())),
-        None => Ok(
-            json!({ "hash": tx.hash, "from": tx.sender, "nonce": U64::from(tx.nonce), "gas": U64::from(tx.gas_limit) }),
-        ),
-    }
+    to_json(Listed(Arc::clone(tx)))
 }
 
 /// Formats a transaction's recipient, value, gas limit and gas price on one line.
-fn summary(tx: &Value) -> String {
-    let number =
-        |field: &str| tx[field].as_str().and_then(|text| text.parse::<U256>().ok()).unwrap_or_default();
-    let to = tx["to"].as_str().map_or("contract creation".to_owned(), |to| {
-        to.parse::<Address>().map_or_else(|_| to.to_owned(), |to| to.to_string())
-    });
-    format!("{to}: {} wei + {} gas × {} wei", number("value"), number("gas"), number("gasPrice"))
+fn summary(tx: &PendingTx) -> String {
+    let sent = tx.decoded.as_ref();
+    let (to, value, price) =
+        sent.map_or((None, U256::ZERO, 0), |sent| (sent.to(), sent.value(), sent.max_fee_per_gas()));
+    let to = to.map_or_else(|| "contract creation".to_owned(), |to| to.to_string());
+    format!("{to}: {value} wei + {} gas × {price} wei", tx.gas_limit)
 }

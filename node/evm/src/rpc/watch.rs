@@ -112,6 +112,19 @@ impl PendingWatch {
     /// Returns the next transactions, up to about `max_bytes` of JSON. Fails once for each gap, and then
     /// continues after the gap.
     pub(super) fn take(&mut self, max_bytes: usize) -> Result<FilterChanges, RpcError> {
+        self.take_lazily(max_bytes).map(|convert| convert())
+    }
+
+    /// Returns whether full transactions are reported.
+    pub(super) const fn is_full(&self) -> bool {
+        self.full
+    }
+
+    /// Like `take`, but leaves the copying of the transactions to the returned function.
+    pub(super) fn take_lazily(
+        &mut self,
+        max_bytes: usize,
+    ) -> Result<impl FnOnce() -> FilterChanges + use<>, RpcError> {
         let (mut txs, mut bytes) = (Vec::new(), 0);
         while let Some(next) = self.try_next() {
             match next {
@@ -130,7 +143,8 @@ impl PendingWatch {
                 }
             }
         }
-        Ok(match self.full {
+        let full = self.full;
+        Ok(move || match full {
             true => {
                 FilterChanges::Transactions(txs.iter().map(|tx| blocks::pending((**tx).clone())).collect())
             }

@@ -7,6 +7,7 @@ use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::proofs::{calculate_receipt_root, calculate_withdrawals_root};
 use alloy_consensus::transaction::{Recovered, Transaction as _};
 use alloy_consensus::{Header, ReceiptEnvelope};
+use alloy_eips::eip1559::BaseFeeParams;
 use alloy_eips::eip4895::Withdrawals;
 use alloy_evm::block::{BlockExecutionResult, BlockExecutor};
 use alloy_evm::eth::receipt_builder::AlloyReceiptBuilder;
@@ -22,8 +23,9 @@ use alloy_trie::root::ordered_trie_root_encoded;
 use revm::Database;
 use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
+use revm::database::AccountStatus;
 use revm::database::bal::EvmDatabaseError;
-use revm::database::states::bundle_state::BundleRetention;
+use revm::database::states::bundle_state::{BundleRetention, BundleState};
 
 use super::Simulation;
 use super::inspected::Inspected;
@@ -134,14 +136,26 @@ impl Simulation<'_> {
             done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
-        self.state.merge_transitions(BundleRetention::PlainState);
-        change.accounts = crate::block::changes(self.state.take_bundle()).0;
+        change.accounts = crate::block::changes(self.take_bundle()).0;
         let state_root = self.roots.next(change)?;
         let header = self.header(&env, state_root, beacon_root, &withdrawals, &ended, &done);
         let (hash, number) = (header.hash_slow(), header.number);
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
         Ok(rpc_block(header, hash, withdrawals, done, self.full_txs))
+    }
+
+    /// Returns the state changes since the previous block.
+    fn take_bundle(&mut self) -> BundleState {
+        // An override can clear an account, which can then be created. `revm` panics on that transition unless
+        // the account counts as unchanged at the start of the bundle.
+        for account in self.state.transition_state.iter_mut().flat_map(|all| all.transitions.values_mut()) {
+            if account.previous_status == AccountStatus::Changed {
+                account.previous_status = AccountStatus::Loaded;
+            }
+        }
+        self.state.merge_transitions(BundleRetention::PlainState);
+        self.state.take_bundle()
     }
 
     /// Returns the EVM environment of a block. If validation is disabled, the base fee defaults to zero, so
@@ -157,7 +171,7 @@ impl Simulation<'_> {
         };
         let base_fee = match overrides.base_fee {
             Some(fee) => fee.saturating_to(),
-            None if self.validates => crate::Chain::next_base_fee(parent),
+            None if self.validates => next_base_fee(parent),
             None => 0,
         };
         let blobs = Some(chain.blob_params(planned.time));
@@ -213,6 +227,20 @@ impl Simulation<'_> {
             requests_hash: has_requests.then(|| ended.requests.requests_hash()),
             ..Header::default()
         }
+    }
+}
+
+/// Returns the base fee after `parent`. A rise saturates, because an override can set any fee.
+fn next_base_fee(parent: &Header) -> u64 {
+    let params = BaseFeeParams::ethereum();
+    let (used, target) =
+        (u128::from(parent.gas_used), u128::from(parent.gas_limit) / params.elasticity_multiplier);
+    match parent.base_fee_per_gas.map(u128::from) {
+        Some(fee) if used > target => {
+            let rise = fee * (used - target) / target.max(1) / params.max_change_denominator;
+            u64::try_from(fee + rise.max(1)).unwrap_or(u64::MAX)
+        }
+        _ => crate::Chain::next_base_fee(parent),
     }
 }
 

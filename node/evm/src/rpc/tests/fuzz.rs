@@ -118,7 +118,15 @@ impl<'a> Fuzzer<'a> {
 fn samples() -> Vec<Value> {
     let mut all: Vec<Value> = serde_json::from_str(include_str!("geth-1.17.11.json")).unwrap();
     let raw = |nonce| Key::of(0).transfer(CHAIN_ID, nonce, Address::ZERO, U256::ONE, 2_000_000_000);
+    let of_stored = |account| json!({ "stateOverrides": { Key::of(0).address().to_string(): account } });
+    let slots = json!({ B256::ZERO.to_string(): B256::with_last_byte(1) });
+    let overrides = [
+        json!({ "balance": "0x1" }),
+        json!({ "balance": "0x0", "nonce": "0x0", "code": "0x", "stateDiff": slots }),
+        json!({ "code": "0x00", "state": slots }),
+    ];
     let more = [
+        ("eth_simulateV1", json!([{ "blockStateCalls": overrides.map(of_stored) }])),
         ("eth_sendRawTransaction", json!([raw(0)])),
         ("eth_sendRawTransaction", json!([raw(500)])),
         ("eth_sendRawTransactionSync", json!([raw(501), 1])),

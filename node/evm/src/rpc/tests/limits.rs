@@ -28,7 +28,7 @@ fn address(client: u8) -> IpAddr {
     [192, 0, 2, client].into()
 }
 
-fn as_client(server: &Server, client: u8) -> Server {
+pub(super) fn as_client(server: &Server, client: u8) -> Server {
     server.clone().for_client(Client { address: address(client), is_exempt: false })
 }
 
