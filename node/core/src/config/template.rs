@@ -6,6 +6,7 @@ use serde_yaml_ng::Value as Yaml;
 
 use crate::config::recommended::RECOMMENDED;
 use crate::config::settings::{Setting, Settings, Source};
+use crate::config::table;
 use crate::config::value::Value;
 
 /// Renders the configuration file. Loading it yields the same values, except for secrets that came from the
@@ -31,7 +32,11 @@ pub fn template(settings: &Settings) -> String {
         let value = if stays_out { setting.key.default_value() } else { setting.value.clone() };
         // An unset setting with a recommendation stays unset, so that `config check` still recommends it.
         let stays_unset = !setting.is_set() && RECOMMENDED.iter().any(|one| one.key == setting.key.name);
-        let comment = if stays_unset { "# " } else { "" };
+        // With an external client, an unset address has another default, because the client uses this one.
+        let is_taken = !setting.is_set()
+            && setting.key.name == table::ETH_ADDRESS.name
+            && settings.value(table::ENGINE_KIND) == "engine-api";
+        let comment = if stays_unset || is_taken { "# " } else { "" };
         let _ = writeln!(text, "{indent}{comment}{name}: {}", yaml(&value));
         open = path;
     }
@@ -78,6 +83,15 @@ mod tests {
         let settings = Settings::gather(None, &Flags::default(), &env).unwrap();
         assert!(settings.iter().any(|setting| setting.value.to_string() == "token-1"), "it counts");
         assert!(!template(&settings).contains("token-1"));
+    }
+
+    #[test]
+    fn an_external_clients_port_is_not_written_as_the_nodes() {
+        for (kind, is_written) in [("evm", true), ("engine-api", false)] {
+            let flags = Flags([("engine.kind", kind.to_owned())].into_iter().collect());
+            let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
+            assert_eq!(template(&settings).contains("\n  address: \"127.0.0.1:8545\""), is_written, "{kind}");
+        }
     }
 
     #[test]
