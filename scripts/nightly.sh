@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
-# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc.
+# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
+# geth abuse.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -26,6 +27,14 @@ your_app() { BATON_YOUR_APP=$(scripts/your-app.sh) run processes your_app::; }
 night app your_app
 full_blocks() { BATON_GETH=$(scripts/geth.sh) BATON_BATCHES=6 run processes followers_execute_full_blocks_once --ignored; }
 night blocks full_blocks
+beside_geth() { BATON_GETH=$(scripts/geth.sh) BATON_GETH_SEEDS=${SEEDS:-200} run processes evm_differential::; }
+night geth beside_geth
+# The trial measures latency, so it runs a release build unless BATON_BIN names another binary.
+abuse() {
+    [ -n "${BATON_BIN:-}" ] || scripts/cargo.sh build --release --locked --package baton || return
+    BATON_BIN=$(realpath "${BATON_BIN:-${CARGO_TARGET_DIR:-target}/release/baton}") run processes evm_abuse:: --ignored
+}
+night abuse abuse
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \

@@ -14,6 +14,10 @@ mod da_scan;
 mod devnet;
 mod ethereum_metrics;
 #[cfg(feature = "evm")]
+mod eth;
+#[cfg(feature = "evm")]
+mod eth_cluster;
+#[cfg(feature = "evm")]
 mod ev_reth;
 mod evnode;
 mod follower;
@@ -35,6 +39,10 @@ pub use child::{Child, baton, free_ports};
 pub use counter::Counter;
 pub use devnet::{Devnet, pid};
 pub use ethereum_metrics::scrape_ethereum_node;
+#[cfg(feature = "evm")]
+pub use eth::{Eth, EthError, EthSocket, quantity};
+#[cfg(feature = "evm")]
+pub use eth_cluster::EthCluster;
 #[cfg(feature = "evm")]
 pub use ev_reth::EvReth;
 pub use evnode::{EvNode, peer_address};

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::PATIENCE;
-use super::child::{Child, free_ports};
+use super::child::{Child, baton, free_ports};
 use super::da_scan::NAMESPACES;
 use super::footprint::Footprint;
 use super::scrape::Scrape;
@@ -26,6 +26,7 @@ pub struct Follower {
     directory: Option<TempDir>,
     pub home: Home,
     child: Option<Child>,
+    program: PathBuf,
     port: u16,
     flags: Vec<String>,
     http: reqwest::Client,
@@ -39,7 +40,13 @@ impl Follower {
     ///
     /// Panics on any failure, as do the other methods of this type.
     pub async fn new(genesis: &Path, da_url: &str, flags: &[&str]) -> Self {
-        Self::of(
+        Self::run_by(&baton(), genesis, da_url, flags).await
+    }
+
+    /// Like [`Follower::new`], but `program` initialises and runs the node instead of the binary under test.
+    pub async fn run_by(program: &Path, genesis: &Path, da_url: &str, flags: &[&str]) -> Self {
+        Self::init(
+            program,
             genesis,
             &[
                 ("--da.address", da_url),
@@ -54,11 +61,16 @@ impl Follower {
     /// Like [`Follower::new`], but `place` supplies the flags that locate the chain, such as DA namespaces or
     /// peers.
     pub async fn of(genesis: &Path, place: &[(&str, &str)], flags: &[&str]) -> Self {
+        Self::init(&baton(), genesis, place, flags).await
+    }
+
+    async fn init(program: &Path, genesis: &Path, place: &[(&str, &str)], flags: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let place = place.iter().flat_map(|(name, value)| [(*name).to_owned(), (*value).to_owned()]);
         let follower = Self {
             home: Home::new(directory.path().join("node")),
             child: None,
+            program: program.to_owned(),
             port: free_ports(3),
             flags: place.chain(flags.iter().map(|flag| (*flag).to_owned())).collect(),
             http: reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client"),
@@ -66,7 +78,7 @@ impl Follower {
         };
         let mut init = follower.args("init");
         init.extend(["--genesis".to_owned(), genesis.display().to_string()]);
-        let init = Child::start("init", &init, &[], &follower.log()).ended(PATIENCE).await;
+        let init = Child::of(program, "init", &init, &[], &follower.log()).ended(PATIENCE).await;
         assert!(init.is_some_and(|status| status.success()), "{}", follower.tail());
         assert!(!follower.home.signer().exists(), "a node that follows has no key");
         follower
@@ -119,7 +131,7 @@ impl Follower {
     /// Like [`Follower::start`], with additional environment variables.
     pub fn start_with(&mut self, env: &[(&str, String)]) {
         assert!(self.child.is_none(), "it runs");
-        self.child = Some(Child::start("follower", &self.args("start"), env, &self.log()));
+        self.child = Some(Child::of(&self.program, "follower", &self.args("start"), env, &self.log()));
     }
 
     /// Starts the node, and expects it to refuse its configuration with exit code 78. `flags` override the
@@ -132,7 +144,7 @@ impl Follower {
         let mut args = self.args("start");
         args.retain(|arg| !flags.iter().any(|flag| name(flag) == name(arg)));
         args.extend(flags.iter().map(|flag| (*flag).to_owned()));
-        let ended = Child::start("follower", &args, &[], &self.log()).ended(PATIENCE).await;
+        let ended = Child::of(&self.program, "follower", &args, &[], &self.log()).ended(PATIENCE).await;
         assert_eq!(ended.and_then(|status| status.code()), Some(78), "{}", self.tail());
         self.tail()
     }

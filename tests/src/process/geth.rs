@@ -102,17 +102,24 @@ impl Geth {
 
     /// Starts geth and waits until it responds.
     pub async fn start(&mut self) {
+        self.start_with(&[]).await;
+    }
+
+    /// Like [`Geth::start`], with additional flags.
+    pub async fn start_with(&mut self, more: &[&str]) {
         assert!(self.child.is_none(), "it runs");
         let mut args = self.data().to_vec();
         let flags = format!(
             "--gcmode archive --syncmode full --networkid 31337 --nodiscover --maxpeers 0 --nat none --port 0 --ipcdisable \
-             --miner.gaslimit 60000000 --rpc.http-body-limit 16 --http --http.addr 127.0.0.1 --http.port {} \
-             --http.api eth,net,web3,txpool,testing,debug --authrpc.addr 127.0.0.1 --authrpc.port {} --authrpc.jwtsecret",
+             --miner.gaslimit 60000000 --rpc.http-body-limit 16 --http --http.addr 127.0.0.1 --http.port {0} \
+             --http.api eth,net,web3,txpool,testing,debug --ws --ws.addr 127.0.0.1 --ws.port {0} --ws.api eth \
+             --authrpc.addr 127.0.0.1 --authrpc.port {1} --authrpc.jwtsecret",
             self.port,
             self.port + 1
         );
         args.extend(flags.split_whitespace().map(str::to_owned));
         args.push(self.secret());
+        args.extend(more.iter().map(|flag| (*flag).to_owned()));
         self.child = Some(Child::of(&self.program, "geth", &args, &[], &self.log()));
         let deadline = Instant::now() + PATIENCE;
         while self.ask("eth_chainId", json!([])).await.is_err() {

@@ -47,6 +47,8 @@ pub struct Wish {
     pub program: Option<PathBuf>,
     /// Flags for every member, appended to the generated flags.
     pub flags: Vec<String>,
+    /// Flags for the `baton init` that creates the genesis.
+    pub genesis_flags: Vec<String>,
 }
 
 impl Wish {
@@ -63,6 +65,7 @@ impl Wish {
             apart: None,
             program: None,
             flags,
+            genesis_flags: vec![],
         }
     }
 }
@@ -197,6 +200,7 @@ impl Members {
         args.push("--insecure-fast-kdf".to_owned());
         if number == 0 {
             args.extend(["--chain_id", "chaos"].map(str::to_owned));
+            args.extend(self.wish.genesis_flags.iter().cloned());
         } else {
             args.extend(["--member".to_owned(), "--genesis".to_owned(), show(&first.genesis())]);
             if !self.is_witness(number) {
@@ -452,6 +456,12 @@ impl Members {
     #[must_use]
     pub fn is_up(&self, number: usize) -> bool {
         self.members[number].child.is_some()
+    }
+
+    /// Returns the process ID of a running member.
+    #[must_use]
+    pub fn pid(&self, number: usize) -> u32 {
+        self.members[number].child.as_ref().expect("it runs").pid()
     }
 
     /// Sends a signal to a member.

@@ -1,0 +1,183 @@
+//! Abuses an Ethereum cluster of three while honest users send 200 transfers per second (P11).
+//!
+//! After a baseline, each abuse runs alone, and then all run together. No member may exit or exceed 2 GiB, the leader
+//! must stay, every honest transfer must be mined, and the p99 of the time to a receipt must stay within twice the
+//! baseline's. The members have the settings that `baton init` writes, except for a smaller queue.
+//!
+//! The trial measures time, so it needs an optimised binary and an idle machine: `make nightly STEPS=abuse`.
+//! `docs/testing.md` lists its environment variables.
+
+mod abuses;
+mod accounts;
+mod afterwards;
+mod honest;
+mod tally;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde_json::json;
+use sim::process::{EthCluster, PATIENCE, Wish, quantity};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use self::abuses::{Abuse, FORCED_NAMESPACE};
+use self::accounts::Tips;
+use self::honest::{Honest, Receipts};
+use self::tally::Tally;
+
+const DEFAULT_PHASE: Duration = Duration::from_secs(60);
+
+/// The limit of each member's peak resident memory. The trial watches the peak instead of using a cgroup, which
+/// would need privileges.
+const MEMORY_CAP_MIB: u64 = 2_048;
+
+/// The queue holds more than one block of transfers, and the abusers can fill it within seconds.
+const SETTINGS: [&str; 2] = ["--queue.max_txs=5000", "--eth.order=tip"];
+
+/// The pause between phases, in which abandoned requests end.
+const REST: Duration = Duration::from_secs(2);
+
+/// A name and its abuses.
+type Phase = (&'static str, Vec<(&'static str, Abuse)>);
+
+/// Returns the phases that `BATON_ABUSES` selects. `together` combines the selected abuses, or all if none is named.
+fn phases() -> Vec<Phase> {
+    let all = Abuse::ALL.map(|(name, _)| name).join(",") + ",together";
+    let selection = std::env::var("BATON_ABUSES").unwrap_or_else(|_| all.clone());
+    let names: Vec<&str> = selection.split(',').collect();
+    assert!(
+        names.iter().all(|name| all.split(',').any(|known| known == *name)),
+        "BATON_ABUSES is a part of {all}"
+    );
+    let selected: Vec<_> = Abuse::ALL.into_iter().filter(|(name, _)| names.contains(name)).collect();
+    let mut phases: Vec<Phase> = selected.iter().map(|abuse| (abuse.0, vec![*abuse])).collect();
+    if names.contains(&"together") {
+        phases.push(("together", if selected.is_empty() { Abuse::ALL.to_vec() } else { selected }));
+    }
+    phases
+}
+
+/// Returns the highest peak of resident memory among the members, in MiB. Panics if a member has exited or has
+/// exceeded the cap.
+fn peak_memory_mib(cluster: &EthCluster) -> u64 {
+    let peak = |number| {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.members.pid(number))).ok();
+        // A process that has exited has no memory statistics.
+        let line =
+            status.as_deref().and_then(|status| status.lines().find_map(|line| line.strip_prefix("VmHWM:")));
+        let line = line.unwrap_or_else(|| panic!("n{number} has exited:\n{}", cluster.members.tail(number)));
+        let mib = line.trim_end_matches("kB").trim().parse::<u64>().expect("a number") / 1024;
+        assert!(mib <= MEMORY_CAP_MIB, "n{number} has used {mib} MiB");
+        mib
+    };
+    (0..3).map(peak).max().expect("there are members")
+}
+
+/// Runs `work`, and ends the trial as soon as a member exits or exceeds the memory cap.
+async fn watched<T>(cluster: &EthCluster, work: impl Future<Output = T>) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tokio::select! {
+            biased;
+            result = &mut work => return result,
+            () = sleep(Duration::from_millis(100)) => peak_memory_mib(cluster),
+        };
+    }
+}
+
+struct Trial<'a> {
+    cluster: &'a EthCluster,
+    honest: Honest,
+    tips: Tips,
+    length: Duration,
+    /// The broken promises. The trial continues after one, so that the table is complete.
+    failures: Vec<String>,
+}
+
+impl Trial<'_> {
+    /// Runs one phase, and prints its row. Returns the p99 of the time to a receipt.
+    async fn phase(&mut self, (name, abuses): Phase, baseline: Option<Duration>) -> Duration {
+        let (cluster, mut tasks) = (self.cluster, JoinSet::new());
+        let leader = cluster.leader().await;
+        let tallies: Vec<(&str, Tally)> =
+            abuses.iter().map(|(name, abuse)| (*name, abuse.start(cluster, self.tips, &mut tasks))).collect();
+        // A short phase lasts until each abuse has had an effect. Forced transactions take an epoch.
+        let (began, length) = (Instant::now(), self.length);
+        let has_effect = || tallies.iter().all(|(_, tally)| !tally.is_empty());
+        let is_over = || began.elapsed() >= length && (has_effect() || began.elapsed() >= length + PATIENCE);
+        let receipts = watched(cluster, self.honest.run(is_over)).await;
+        assert!(tasks.try_join_next().is_none(), "an abuser of `{name}` has ended");
+        tasks.shutdown().await;
+
+        let (p99, elections) = (receipts.percentile(99), cluster.leader().await.1 - leader.1);
+        let ratio = p99.div_duration_f64(baseline.unwrap_or(p99));
+        self.print_row(name, &receipts, ratio, elections);
+        tallies.iter().for_each(|(name, tally)| println!("    {name}: {tally}"));
+        let checks = [
+            (has_effect(), "an abuse got no reply".to_owned()),
+            (elections == 0, format!("the term rose by {elections}")),
+            (
+                receipts.mined() == receipts.sent,
+                format!("{} transfers were not mined", receipts.sent - receipts.mined()),
+            ),
+            (ratio <= 2.0, format!("the p99 is {ratio:.2} times the baseline's")),
+        ];
+        self.failures.extend(
+            checks.iter().filter(|(holds, _)| !holds).map(|(_, failure)| format!("{name}: {failure}")),
+        );
+        sleep(REST).await;
+        p99
+    }
+
+    fn print_row(&self, name: &str, receipts: &Receipts, ratio: f64, elections: u64) {
+        let [p50, p99, max] = [50, 99, 100].map(|percent| receipts.percentile(percent).as_millis());
+        let (sent, mined, retries, peak) =
+            (receipts.sent, receipts.mined(), receipts.errors.len(), peak_memory_mib(self.cluster));
+        println!(
+            "{name:<10} {sent:>6} {mined:>6} {retries:>7} {p50:>7} {p99:>7} {max:>7} {ratio:>6.2} {elections:>9} {peak:>8}"
+        );
+        if retries > 0 {
+            let errors = Tally::default();
+            receipts.errors.iter().for_each(|error| errors.add(error));
+            println!("    honest users: {errors}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes a quarter of an hour; `make nightly` runs it"]
+async fn no_abuse_stops_honest_users() {
+    let seconds =
+        std::env::var("BATON_ABUSE_SECONDS").ok().map(|text| text.parse().expect("a number of seconds"));
+    let (length, phases) = (seconds.map_or(DEFAULT_PHASE, Duration::from_secs), phases());
+    // The clients hold more connections than the usual soft limit allows.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("a soft limit can be raised");
+
+    let flags = ["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];
+    let genesis_flags = vec!["--forced-inclusion-epoch=50".to_owned()];
+    let wish = Wish { later: 1, genesis_flags, ..Wish::of(3, &flags) };
+    let mut cluster = EthCluster::start(wish, &EthCluster::genesis(accounts::funded()), &SETTINGS).await;
+    let tips =
+        Tips::from_suggestion(quantity(&cluster.eth[0].get("eth_maxPriorityFeePerGas", json!([])).await));
+    let honest = Honest::new(&cluster.eth[..3], tips.honest);
+    let mut trial = Trial { cluster: &cluster, honest, tips, length, failures: vec![] };
+
+    println!("phase        sent  mined retries  p50 ms  p99 ms  max ms  ratio elections peak MiB");
+    let baseline = trial.phase(("baseline", vec![]), None).await;
+    for phase in phases {
+        trial.phase(phase, Some(baseline)).await;
+    }
+    let failures = trial.failures;
+    failures.iter().for_each(|failure| println!("FAILED {failure}"));
+
+    watched(&cluster, afterwards::high_tips_overtake_a_full_queue(&cluster, tips)).await;
+    match std::env::var_os("BATON_OLD_BIN").map(PathBuf::from) {
+        Some(old) => afterwards::an_old_release_follows(&mut cluster, &old).await,
+        None => println!("no earlier release followed the chain, because BATON_OLD_BIN is not set"),
+    }
+    println!("peak resident memory of a member: {} of {MEMORY_CAP_MIB} MiB", peak_memory_mib(&cluster));
+    assert!(failures.is_empty(), "{failures:#?}");
+}
