@@ -12,11 +12,11 @@ mod child;
 mod counter;
 mod da_scan;
 mod devnet;
-mod ethereum_metrics;
 #[cfg(feature = "evm")]
 mod eth;
 #[cfg(feature = "evm")]
 mod eth_cluster;
+mod ethereum_metrics;
 #[cfg(feature = "evm")]
 mod ev_reth;
 mod evnode;
@@ -38,11 +38,11 @@ pub use browser::Browser;
 pub use child::{Child, baton, free_ports};
 pub use counter::Counter;
 pub use devnet::{Devnet, pid};
-pub use ethereum_metrics::scrape_ethereum_node;
 #[cfg(feature = "evm")]
 pub use eth::{Eth, EthError, EthSocket, quantity};
 #[cfg(feature = "evm")]
 pub use eth_cluster::EthCluster;
+pub use ethereum_metrics::scrape_ethereum_node;
 #[cfg(feature = "evm")]
 pub use ev_reth::EvReth;
 pub use evnode::{EvNode, peer_address};

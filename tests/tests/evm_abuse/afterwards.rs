@@ -67,8 +67,12 @@ pub async fn high_tips_overtake_a_full_queue(cluster: &EthCluster, tips: Tips) {
 
 /// Lets a fourth member and a full node of another release execute the whole chain, and compares the last hash.
 pub async fn an_old_release_follows(cluster: &mut EthCluster, old: &Path) {
-    let is_drained = || async { cluster.eth[0].get("txpool_status", json!([])).await["pending"] == "0x0" };
-    cluster.members.until("a pool without ready transactions", is_drained).await;
+    // The chain that is compared includes the blocks that empty the full queue.
+    let is_idle = || async {
+        let block = cluster.eth[0].block(cluster.eth[0].height().await).await;
+        block["transactions"] == json!([])
+    };
+    cluster.members.until("an empty block", is_idle).await;
     let height = cluster.eth[0].height().await;
     let expected = cluster.eth[0].block(height).await["hash"].take();
 
