@@ -82,8 +82,7 @@ async fn a_dropped_tx_leaves_every_node_and_has_a_fate() {
     for sender in 3..6 {
         kept.push(send(leader, sender, 0, 5).await);
     }
-    // The leader refuses the follower's next copy of the replaced transaction, and the follower reports that refusal.
-    expect_dropped(&cluster, &nodes, &path[..2], &replaced, "replacement transaction underpriced").await;
+    expect_dropped(&cluster, &nodes, &path[..2], &replaced, &reason).await;
     expect_dropped(&cluster, &nodes, &path, &evicted, "evicted").await;
     expect_dropped(&cluster, &nodes, &path[..2], &expired, "expired").await;
     for node in nodes {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use alloy_primitives::{Address, B256, U256};
 use baton_evm::pool::{Config, Fate, Order, PendingTx, Status};
 use baton_evm::tables::Account;
-use baton_evm::tx::{Refusal, Sent};
+use baton_evm::tx::Sent;
 use baton_evm::{Chain, execution, state};
 use baton_messages::types::Hash;
 use baton_storage::{Backend, StoreError};
@@ -250,8 +250,10 @@ impl Fates {
                 let mut full = self.met_full_pool.get(&tx.hash).into_iter().flatten();
                 (!full.any(|leader| *leader != node)).then_some("no leader's pool was full")
             }
-            Fate::DroppedUpstream(reason) if *reason == Refusal::ReplacementUnderpriced.to_string() => {
-                let is_beaten = rivals.any(|rival| !outbids(tx, &self.txs[rival]));
+            Fate::DroppedUpstream(reason) if reason.starts_with("replaced by") => {
+                let is_beaten = rivals.any(|rival| {
+                    *reason == Fate::Replaced(*rival).to_string() && !outbids(tx, &self.txs[rival])
+                });
                 (!is_beaten && self.refutes_nonce_used(tx).is_some())
                     .then_some("no queue has stored a transaction that it fails to replace")
             }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_primitives::{Address, U256};
 
@@ -13,6 +14,10 @@ use crate::tx::Refusal;
 
 /// Maximum number of transactions per sender that a client can add behind a nonce gap.
 const MAX_GAPPED: usize = 1024;
+
+/// Time by which a forwarded transaction outlives the member's own copy. If it expired first, the member would send it
+/// again, and it would begin another lifetime.
+const FORWARDED_GRACE: Duration = Duration::from_secs(2);
 
 /// One part in this many of the queue is reserved for replacements. A replaced transaction stays queued until its
 /// replacement is on disk.
@@ -147,10 +152,15 @@ impl Index {
         }
         // The member would drop its transaction, so only a rival that is on disk can refuse it.
         let counts = |rival: &&Entry| origin != Origin::Member || rival.stage != Stage::Storing;
-        match sender.slots().get(&tx.nonce) {
-            Some(slot) if slot.entries.iter().rfind(counts).is_some_and(|rival| !tx.replaces(&rival.tx)) => {
-                Err(Refusal::ReplacementUnderpriced)
-            }
+        let slot = sender.slots().get(&tx.nonce);
+        let rival = slot.and_then(|slot| slot.entries.iter().rfind(counts));
+        if let Some(rival) = rival.filter(|rival| !tx.replaces(&rival.tx)) {
+            return Err(match origin {
+                Origin::Member => Refusal::Other(Fate::Replaced(rival.tx.hash).to_string()),
+                Origin::Client | Origin::Repeat => Refusal::ReplacementUnderpriced,
+            });
+        }
+        match slot {
             Some(slot) if slot.is_committed() => {
                 Err(Refusal::NonceTooLow { next: tx.nonce + 1, nonce: tx.nonce })
             }
@@ -245,7 +255,10 @@ impl Index {
             self.pledges.check(tx, slot.map(|slot| slot.current().tx.as_ref()), accounts)?;
         }
         let is_sponsor_short = tx.is_sponsor_short(accounts).unwrap_or(false);
-        let entry = Entry { is_sponsor_short, ..self.new_entry(Arc::clone(tx), Stage::Storing) };
+        let mut entry = Entry { is_sponsor_short, ..self.new_entry(Arc::clone(tx), Stage::Storing) };
+        if origin == Origin::Member {
+            entry.since += FORWARDED_GRACE;
+        }
         self.insert_with(entry, account);
         let sender = &self.senders[&tx.sender];
         let is_replacement = sender.slots()[&tx.nonce].entries.len() > 1;

@@ -328,6 +328,18 @@ async fn only_waiting_txs_expire_counted_from_their_arrival() {
 }
 
 #[actix::test]
+async fn a_forwarded_tx_expires_after_the_members_copy() {
+    let rig = Rig::new(Config { lifetime: Duration::from_secs(10), ..by_tip(100) }).await;
+    let tx = signed(0, transfer(1, 1));
+    rig.forward(std::slice::from_ref(&tx)).await.unwrap();
+    for (wait, status) in [(11, Status::Waiting(Obstacle::NonceGap(0))), (3, Status::Dropped(Fate::Expired))]
+    {
+        tokio::time::sleep(Duration::from_secs(wait)).await;
+        assert_eq!(rig.status(&tx), status);
+    }
+}
+
+#[actix::test]
 async fn forced_txs_decide_the_fate_of_queued_ones() {
     let mut rig = Rig::new(by_tip(100)).await;
     let (outrun, gapped) = (rig.accepted(0, transfer(0, 1)).await, rig.accepted(1, transfer(1, 1)).await);
