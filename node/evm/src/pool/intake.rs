@@ -279,6 +279,12 @@ impl Handler<SubmitTxs> for Mempool {
             let post = (!txs.is_empty()).then_some(PostTxs { txs, since: None });
             let stored = intake.store(post.into_iter().collect()).await.pop().transpose();
             intake.finish().await;
+            // A receipt would call the transaction dropped, although only this node is not ready.
+            for (_, refusal) in refused.iter().flatten() {
+                if let Refusal::Unavailable(reason) = refusal {
+                    return Err(SubmitError::NotReady(reason.clone()));
+                }
+            }
             Ok(merge(stored?.map(|posted| posted.receipts).unwrap_or_default(), refused))
         })
     }

@@ -297,6 +297,17 @@ async fn nothing_expires_until_a_restarted_engine_has_caught_up() {
 }
 
 #[actix::test]
+async fn a_queue_that_is_down_is_not_ready_and_drops_nothing() {
+    let rig = Rig::new(by_tip(100)).await;
+    FakeQueue::visit(&rig.queue, |queue| queue.is_broken = true).await;
+    // The pool learns of the fault from the first request, and refuses the second one itself.
+    for _ in 0..2 {
+        let submitted = rig.mempool.send(SubmitTxs { txs: vec![signed(0, transfer(0, 1))] }).await.unwrap();
+        assert_eq!(submitted, Err(SubmitError::NotReady("the disk is broken".to_owned())));
+    }
+}
+
+#[actix::test]
 async fn a_refused_post_evicts_nothing() {
     let rig = Rig::new(by_tip(2)).await;
     let cheap = [rig.accepted(0, transfer(0, 1)).await, rig.accepted(1, transfer(0, 1)).await];
