@@ -71,6 +71,16 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Checks the app's other settings and files for `baton config check`, without changing anything.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error with which `open` would fail.
+    fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
+        let _ = (files, settings);
+        Ok(())
+    }
+
     /// Returns whether the app keeps all of its state in the node's store. State snapshots and the removal of
     /// old blocks work only for such an app.
     fn keeps_state_in_store(&self) -> bool {

@@ -4,7 +4,8 @@ use baton_messages::genesis::Genesis;
 use baton_storage::OpenError;
 use baton_storage::rocks::Rocks;
 
-use crate::config::Config;
+use crate::app;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::keys;
 use crate::namespaces::{self, Role};
@@ -24,6 +25,10 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     }
     if !Rocks::exists(&files.store()) {
         return Err(OpenError::NotInitialised(files.store()).into());
+    }
+    let has_engine = !config.raft.witness && !config.node.light;
+    if let Some(app) = app::find(&config.settings.value(table::ENGINE_KIND)).filter(|_| has_engine) {
+        app.check_home(files, &config.settings)?;
     }
     let uses_da = !config.raft.witness && (config.node.aggregator || !config.da.address.is_empty());
     if uses_da {

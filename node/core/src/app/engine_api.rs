@@ -145,6 +145,10 @@ impl App for EngineApi {
         false
     }
 
+    fn check_home(&self, _: &Home, settings: &Settings) -> Result<(), ExitError> {
+        super::eth_server::config(settings).map(drop)
+    }
+
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, queued } = site;
         if genesis.initial_height.0 != 1 {

@@ -37,6 +37,10 @@ impl App for EvmApp {
         "evm"
     }
 
+    fn check_home(&self, _: &Home, settings: &Settings) -> Result<(), ExitError> {
+        super::eth_server::config(settings).map(drop)
+    }
+
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);

@@ -91,13 +91,15 @@ impl ClientLimits {
     pub(super) fn identify(&self, peer: IpAddr, headers: &HeaderMap) -> Client {
         let lines = headers.get_all(&self.proxy_header).into_iter().rev();
         let mut hops = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')).map(parse_hop);
-        let mut address = peer;
-        while self.proxies.iter().any(|proxies| proxies.contains(address))
-            && let Some(Some(hop)) = hops.next()
+        let (mut address, mut is_unreadable) = (peer, false);
+        while !is_unreadable
+            && self.proxies.iter().any(|proxies| proxies.contains(address))
+            && let Some(hop) = hops.next()
         {
-            address = hop;
+            (address, is_unreadable) = (hop.unwrap_or(address), hop.is_none());
         }
-        let is_exempt = self.exempt.iter().any(|exempt| exempt.contains(address));
+        // A user whose address is unreadable counts as the proxy, but must not inherit its exemption.
+        let is_exempt = !is_unreadable && self.exempt.iter().any(|exempt| exempt.contains(address));
         let address = match address.to_canonical() {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
             address @ IpAddr::V4(_) => address,
@@ -106,10 +108,15 @@ impl ClientLimits {
     }
 }
 
-/// Parses an entry of the proxy header: an address, with or without a port.
+/// Parses an entry of the proxy header: an address, with or without a port, or an element of `Forwarded` (RFC 7239).
 fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
     let entry = std::str::from_utf8(entry).ok()?.trim();
-    entry.parse().ok().or_else(|| entry.parse::<SocketAddr>().ok().map(|address| address.ip()))
+    let mut pairs = entry.split(';').filter_map(|pair| pair.trim().split_once('='));
+    let entry = pairs
+        .find(|(name, _)| name.eq_ignore_ascii_case("for"))
+        .map_or(entry, |(_, node)| node.trim_matches('"'));
+    let bare = entry.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(entry);
+    bare.parse().ok().or_else(|| entry.parse::<SocketAddr>().ok().map(|address| address.ip()))
 }
 
 /// A rate limiter that stores, for each client, the time at which its past requests are paid off.
@@ -196,6 +203,8 @@ mod tests {
             ("10.1.2.3", &["é, 192.0.2.7"], "192.0.2.7"),
             ("10.1.2.3", &["192.0.2.9, unknown"], "10.1.2.3"),
             ("fd00::1", &["[2001:db8:1:2:3::4]:80"], "2001:db8:1:2::"),
+            ("10.1.2.3", &["for=192.0.2.9, proto=https;For=192.0.2.7"], "192.0.2.7"),
+            ("10.1.2.3", &["for=\"[2001:db8::1]\""], "2001:db8::"),
             ("fd00::2", &["192.0.2.7"], "fd00::"),
             ("::ffff:192.0.2.1", &[], "192.0.2.1"),
         ] {
@@ -203,6 +212,17 @@ mod tests {
             let found = limits.identify(peer.parse().unwrap(), &headers.collect());
             assert_eq!(found.address.to_string(), client, "{peer} {lines:?}");
         }
+    }
+
+    #[test]
+    fn an_unreadable_header_does_not_exempt_a_proxys_user() {
+        let local = vec!["127.0.0.1".parse().unwrap()];
+        let limits = ClientLimits { proxies: local.clone(), exempt: local, ..ClientLimits::default() };
+        let is_exempt = |line: Option<&str>| {
+            let headers = line.map(|line| (limits.proxy_header.clone(), line.parse().unwrap()));
+            limits.identify(Ipv4Addr::LOCALHOST.into(), &headers.into_iter().collect()).is_exempt
+        };
+        assert_eq!([None, Some("unknown"), Some("192.0.2.1")].map(is_exempt), [true, false, false]);
     }
 
     #[test]

@@ -85,7 +85,11 @@ impl Tracer {
                     tracers.map(|(name, config)| Ok((name.clone(), Self::new(name, config, sandbox)?)));
                 Self::Mux(tracers.collect::<Result<_, RpcError>>()?)
             }
-            _ => return Err(RpcError::params("unsupported tracer: JavaScript tracers are not available")),
+            _ => {
+                return Err(RpcError::params(
+                    "unsupported tracer: no built-in tracer has this name, and JavaScript tracers are not available",
+                ));
+            }
         })
     }
 
