@@ -174,7 +174,7 @@ pub struct Wiring {
     /// The remaining ports of a replacement sequencer. The built-in sequencer still runs unless both this
     /// field and `sequencer` are set.
     pub sequencer_events: Option<SequencerEvents>,
-    /// The app's pool, which stands in front of the sequencer. `None` if the app has none.
+    /// The app's pool, which receives transactions before the sequencer. `None` if the app has none.
     pub pool: Option<Pool>,
     /// A replacement for the engine actor.
     pub engine: Option<EnginePorts>,

@@ -67,7 +67,7 @@ pub(super) struct Index {
     complete_at: u64,
     /// Whether the sequencer's first scan after loading its queue is still being reported.
     pub(super) is_loading: bool,
-    /// Senders with a used nonce, who wait for the sequencer to report whether their own transaction used it.
+    /// Senders with a used nonce. The sequencer has yet to report whether their pending transaction used it.
     unsettled: BTreeSet<Address>,
     /// The order of eviction. Built when the pool is full, and discarded at the next tick once it is outdated.
     pub(super) ranking: Option<Ranking>,
@@ -255,7 +255,8 @@ impl Index {
         self.complete_at = self.complete_at.max(height);
     }
 
-    /// Returns whether the engine is too far behind to tell which transactions wait. None is dropped for waiting then.
+    /// Returns whether the engine is too far behind to know which transactions wait. If so, none expires or is
+    /// evicted for waiting.
     pub(super) const fn is_behind(&self) -> bool {
         self.head.number < self.complete_at
     }

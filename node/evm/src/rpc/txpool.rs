@@ -32,7 +32,7 @@ struct Listing<T> {
 struct Listed(Arc<PendingTx>);
 
 impl Serialize for Listed {
-    /// Of a type that is not Ethereum's, only the common fields are shown.
+    /// A type that Ethereum does not define is shown with the common fields only.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(tx) = self;
         match &tx.decoded {
