@@ -16,8 +16,9 @@ const MIB: usize = 1 << 20;
 /// Maximum size of JSON that is parsed on an asynchronous thread.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 
-/// Increase of the nice value for threads that search or execute.
-const NICENESS: i32 = 10;
+/// Increase of the nice value for threads that search or execute. All eight together then weigh a quarter of one
+/// ordinary thread.
+const NICENESS: i32 = 16;
 
 /// Number of WebSocket connections that a client may have once three quarters of all are taken.
 const SOCKETS_WHEN_SCARCE: usize = 8;
