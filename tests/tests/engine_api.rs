@@ -355,16 +355,17 @@ async fn a_node_executes_its_blocks_with_geth() {
     let closed = rig.eth.ask(0, "debug_setHead", json!(["0x0"])).await.expect("it answers");
     assert!(closed.as_ref().is_err_and(|error| error.contains("does not exist")), "{closed:?}");
 
-    // Transactions that are posted to `/tx` instead of the JSON-RPC endpoint are validated too. Only the
-    // valid ones take effect.
-    let post = async |raw: &[u8]| {
+    // Transactions that are posted to `/tx` instead of the JSON-RPC endpoint are validated too.
+    let post = async |raw: &[u8], status: u16| {
         let url = format!("{}/tx?wait=accepted", rig.members.kv_url(0));
         let sent = reqwest::Client::new().post(url).body(raw.to_vec()).send().await.expect("it answers");
-        assert!(sent.status().is_success(), "{}", sent.text().await.unwrap_or_default());
+        assert_eq!(sent.status().as_u16(), status, "{}", sent.text().await.unwrap_or_default());
     };
     let poor = Key::of(77).transfer(CHAIN, 0, to, U256::from(1), FEE);
-    for raw in [&b"no transaction"[..], &poor, &transfer(1, to), &transfer(2, to)] {
-        post(raw).await;
+    for (raw, status) in
+        [(&b"no transaction"[..], 400), (&poor, 400), (&transfer(1, to), 202), (&transfer(2, to), 202)]
+    {
+        post(raw, status).await;
     }
     rig.receipt(0, &transfer(2, to)).await;
 

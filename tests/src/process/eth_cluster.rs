@@ -110,8 +110,10 @@ impl EthCluster {
     }
 
     async fn command(&self, command: &str) {
-        let (code, output) = self.members.command(self.leader().await.0, &[command]).await;
-        assert_eq!(code, Some(0), "{output}");
+        // A new cluster refuses a pause until its members have activated the log version that has pauses.
+        let succeeds =
+            || async { self.members.command(self.leader().await.0, &[command]).await.0 == Some(0) };
+        self.members.until(&format!("a successful `baton {command}`"), succeeds).await;
     }
 
     /// Stops block production, and waits until every member has executed the last block.
