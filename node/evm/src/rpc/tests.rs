@@ -99,7 +99,9 @@ impl Node {
 
     fn api(&self, submission: Submission) -> Api {
         let (backend, reader) = (self.store.backend(), self.store.reader());
-        Api::new(Config::default(), self.shared.clone(), backend, reader, submission)
+        // No answer may depend on the speed of this machine.
+        let execution = super::CallLimits { timeout: budgets::AMPLE.timeout, ..Default::default() };
+        Api::new(Config { execution, ..Config::default() }, self.shared.clone(), backend, reader, submission)
     }
 
     /// Starts the pool on a queue with room for `room` transactions, and returns a member's API.
