@@ -16,7 +16,7 @@ const MIB: usize = 1 << 20;
 /// Maximum size of JSON that is parsed on an asynchronous thread.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 
-/// Increase of the nice value for threads that search or execute. All eight together then weigh a quarter of one
+/// Increase of the nice value for threads that search, execute or notify. All twelve then weigh a third of one
 /// ordinary thread.
 const NICENESS: i32 = 16;
 
@@ -49,7 +49,12 @@ impl Cost {
     /// Returns the class in which `bytes` of JSON are parsed. A large text would delay the other connections of
     /// an asynchronous thread. It is usually a batch of transactions.
     pub(super) const fn of_parsing(bytes: usize) -> Self {
-        if bytes > MAX_INLINE_BYTES { Self::Submit } else { Self::Memory }
+        match bytes {
+            // No wallet sends this much, so it must not delay transactions.
+            _ if bytes > MIB => Self::Scan,
+            _ if bytes > MAX_INLINE_BYTES => Self::Submit,
+            _ => Self::Memory,
+        }
     }
 
     /// Returns the number of requests that one request of this class counts as in the rate limit.
@@ -80,7 +85,7 @@ impl Slots {
     pub(crate) const EXTERNAL: Self = Self { submit: 32, read: 32, scan: 8, execute: 8, ..Self::EMBEDDED };
 }
 
-/// The threads for searches and execution. They are a pool of their own, because an unprivileged thread
+/// The threads for searches, execution and notifications. They are a pool of their own, because an unprivileged thread
 /// cannot raise its priority again.
 static BACKGROUND: LazyLock<Runtime> = LazyLock::new(|| {
     let lower_priority = || {
@@ -195,8 +200,8 @@ impl Capacity {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, RpcError> {
         let threads = match cost {
-            Cost::Scan | Cost::Execute => BACKGROUND.handle().clone(),
-            Cost::Memory | Cost::Submit | Cost::Read | Cost::Notify | Cost::Forward => Handle::current(),
+            Cost::Scan | Cost::Execute | Cost::Notify => BACKGROUND.handle().clone(),
+            Cost::Memory | Cost::Submit | Cost::Read | Cost::Forward => Handle::current(),
         };
         // The thread owns the slot, because the work continues if the client disconnects.
         let done = threads.spawn_blocking(move || {

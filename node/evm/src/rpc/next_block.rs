@@ -119,7 +119,7 @@ impl NextBlock {
 
 /// Returns whether a request's parameters may name the pending block. JSON escapes could hide the tag.
 pub(super) fn may_be_named_in(params: &str) -> bool {
-    params.contains('\\') || params.as_bytes().windows(7).any(|word| word.eq_ignore_ascii_case(b"pending"))
+    params.contains('\\') || params.to_ascii_lowercase().contains("pending")
 }
 
 impl Api {

@@ -100,7 +100,7 @@ async fn searches_and_calls_run_at_a_lower_priority() {
     let nice = || rustix::process::getpriority_process(None).unwrap();
     let (own, of) = (nice(), async |cost| server.run(cost, move |_| Ok(nice())).await.unwrap());
     let lower = (own + 16).min(19);
-    assert_eq!([of(Cost::Execute).await, of(Cost::Scan).await], [lower; 2]);
+    assert_eq!([of(Cost::Execute).await, of(Cost::Scan).await, of(Cost::Notify).await], [lower; 3]);
     assert_eq!([of(Cost::Read).await, of(Cost::Submit).await, nice()], [own; 3]);
 }
 
