@@ -226,6 +226,9 @@ pub(super) struct Step {
     /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
     /// cluster.
     writer: Option<Writer>,
+    /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
+    /// until then, and have no blocks at all. A member has committed that block, so any time is valid for it.
+    now: Timestamp,
 }
 
 impl Step {
@@ -286,7 +289,7 @@ impl Step {
                 && manifest.height.0 >= self.at.0.saturating_add(self.source.config.min_gain)
                 && (manifest.height < tip || self.writer.is_some())
                 && manifest.precedes(&offer.next.header)
-                && super::rules::header(self.reader.genesis(), &offer.next, Timestamp(u64::MAX)).is_ok()
+                && super::rules::header(self.reader.genesis(), &offer.next, self.now).is_ok()
                 && !self.refused.contains(&manifest.id())
         };
         let offers: Vec<Offer> = offers.into_iter().filter(fits).collect();
@@ -433,7 +436,8 @@ impl Syncer {
         {
             follow.hold_cursor();
         }
-        Some(Step { source, reader: self.reader.clone(), at, download, refused, writer })
+        let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), super::follow::Following::wall);
+        Some(Step { source, reader: self.reader.clone(), at, download, refused, writer, now })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
