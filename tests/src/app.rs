@@ -64,7 +64,7 @@ pub trait SimApp: Send + Sync + 'static {
     }
 }
 
-/// The pools that stand in front of the members' queues in one history, and the clients that test them.
+/// The members' transaction pools in one history, and the clients that test them.
 pub trait SimPools {
     /// Creates the pool for a new boot of member `node`, and the app that opens the engine of that boot. Called in
     /// the node's runtime.

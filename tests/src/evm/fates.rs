@@ -241,7 +241,7 @@ impl Fates {
                 member.was_ready(tx).then_some("it was ready")
             }
             Fate::Evicted => {
-                // A transaction is worth no more than its sender's earlier ones.
+                // Eviction ranks a transaction by the lowest tip among it and its sender's earlier transactions.
                 let is_alone = member.held(Some(tx.sender)).all(|other| other.tip >= tx.tip);
                 (is_alone && !member.recent().any(is_dearer) && member.was_ready(tx))
                     .then_some("no new transaction pays more")

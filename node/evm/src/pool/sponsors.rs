@@ -16,7 +16,9 @@ pub struct Sponsorship {
 }
 
 impl PendingTx {
-    /// Returns whether the sponsor's balance is too low. Returns `None` if `accounts` lacks the sponsor, or there is none.
+    /// Returns whether the sponsor's balance is too low.
+    ///
+    /// Returns `None` if the transaction has no sponsor or `accounts` does not contain the sponsor.
     pub(super) fn is_sponsor_short(&self, accounts: &BTreeMap<Address, AccountState>) -> Option<bool> {
         let Sponsorship { sponsor, cost } = self.sponsorship?;
         Some(cost > accounts.get(&sponsor)?.balance)
