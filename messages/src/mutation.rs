@@ -52,9 +52,9 @@ mutations! {
         "A member's identity does not depend on its storage, so it survives a wipe.";
     FormAlone: "form a cluster alone", "E4, A12", "actors/src/raft/bootstrap.rs",
         "An empty node forms a cluster alone when a listed peer does not reply.";
-    ExecuteBeforeCommit: "execute before commit", "E5, I9", "actors/src/executor.rs",
+    ExecuteBeforeCommit: "execute before commit", "E5, I9", "actors/src/executor/proposing.rs",
         "A block is executed when it is proposed.";
-    SignBeforeCommit: "sign before commit", "A13, I3", "actors/src/executor.rs",
+    SignBeforeCommit: "sign before commit", "A13, I3", "actors/src/executor/proposing.rs",
         "A header is signed when its block is proposed.";
     EqualTime: "equal time allowed", "E8, I6", "storage/src/verdict.rs",
         "A block may have the same timestamp as its parent.";
@@ -98,7 +98,7 @@ mutations! {
         "A follower drops a transaction as soon as a leader has accepted it.";
     WindowFromTip: "window not rebuilt", "B4, B5, I4", "actors/src/sequencer.rs",
         "After a restart, the replay window starts at the tip instead of being rebuilt.";
-    RetryWithSibling: "retry with a sibling", "A6", "actors/src/executor.rs",
+    RetryWithSibling: "retry with a sibling", "A6", "actors/src/executor/proposing.rs",
         "After a proposal with an unknown outcome, a different block is built for the same height.";
     PostBeforeExecution: "post before execution", "P10, D2", "actors/src/da_submitter/posting.rs",
         "Blocks are posted to DA up to the tip, even if they are not executed yet.";
