@@ -141,7 +141,7 @@ impl Submitted {
 ///
 /// A new kind of entry, or a new meaning for an existing kind, gets the next number. Such entries are
 /// proposed only after [`Command::Activate`] with that number has been applied (hazard A25).
-pub const COMMAND_VERSION: u8 = 3;
+pub const COMMAND_VERSION: u8 = 4;
 
 /// The command version with which every chain starts.
 pub const FIRST_COMMAND_VERSION: u8 = 1;
@@ -152,6 +152,9 @@ pub const PAUSE_VERSION: u8 = 2;
 /// The first command version that tracks the forced-inclusion position. From this version on, each block
 /// advances the position or leaves it unchanged, but never moves it backwards.
 pub const FORCED_VERSION: u8 = 3;
+
+/// The first command version with a replicated queue, a record of the cluster's settings and consistent reads.
+pub const SHARED_VERSION: u8 = 4;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.
 pub const MAX_PAUSE_REASON: usize = 256;
