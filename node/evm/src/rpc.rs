@@ -10,6 +10,7 @@
 
 mod accounts;
 pub(crate) mod blocks;
+mod body;
 mod budget;
 mod calls;
 mod capabilities;

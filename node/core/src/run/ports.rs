@@ -117,7 +117,7 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the app");
             let _on_its_threads = threads.enter();
             let router = serve(intake);
-            servers.add(|closed| listener.with_fair_shares().serve(router, closed));
+            servers.add(|closed| listener.with_fair_shares().with_short_send_queues().serve(router, closed));
         }
         if let Some((listener, limits)) = self.metrics {
             let server = rpc::Server::for_metrics(listener, scraped, limits);

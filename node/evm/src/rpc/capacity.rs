@@ -5,16 +5,20 @@ use std::sync::{Arc, LazyLock};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use super::Config;
 use super::clients::{Client, Counted, Counts, Rates};
 use super::error::RpcError;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
+use super::{Config, next_block};
 
 const MIB: usize = 1 << 20;
 
 /// Maximum size of JSON that is parsed on an asynchronous thread.
 const MAX_INLINE_BYTES: usize = 64 << 10;
+
+/// Maximum size of a plain read's parameters. Larger ones, such as long lists of addresses, take longer to parse than
+/// a read takes.
+const MAX_READ_PARAMS_BYTES: usize = 4 << 10;
 
 /// Increase of the nice value for threads that search, execute or notify. All twelve then weigh a third of one
 /// ordinary thread.
@@ -54,6 +58,18 @@ impl Cost {
             _ if bytes > MIB => Self::Scan,
             _ if bytes > MAX_INLINE_BYTES => Self::Submit,
             _ => Self::Memory,
+        }
+    }
+
+    /// Returns the class of a request to the embedded EVM, given its method's class and the text of its parameters.
+    pub(super) fn with_params(self, params: &str) -> Self {
+        match self {
+            // This runs on an asynchronous thread, which must not search a large text.
+            Self::Read | Self::Scan if params.len() > MAX_INLINE_BYTES => Self::Scan,
+            // Building the pending block executes transactions, which must not delay plain reads.
+            Self::Read | Self::Scan if next_block::may_be_named_in(params) => Self::Execute,
+            Self::Read if params.len() > MAX_READ_PARAMS_BYTES => Self::Scan,
+            other => other,
         }
     }
 
@@ -274,5 +290,26 @@ impl Capacity {
     /// Returns an empty buffer for an answer or for notifications.
     pub(super) fn answer_buffer(&self) -> Buffer {
         Buffer::new(self.answer_memory())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_parameters_and_the_pending_block_are_no_plain_reads() {
+        for (method, text, padding, class) in [
+            (Cost::Read, "latest", 0, Cost::Read),
+            (Cost::Read, "latest", MAX_READ_PARAMS_BYTES, Cost::Scan),
+            (Cost::Read, "pending", 0, Cost::Execute),
+            (Cost::Scan, "pending", MAX_READ_PARAMS_BYTES, Cost::Execute),
+            (Cost::Read, "pending", MAX_INLINE_BYTES, Cost::Scan),
+            (Cost::Execute, "latest", MAX_INLINE_BYTES, Cost::Execute),
+            (Cost::Memory, "pending", 0, Cost::Memory),
+        ] {
+            let params = format!("[\"{text}\"{}]", " ".repeat(padding));
+            assert_eq!(method.with_params(&params), class, "{method:?} {text} {padding}");
+        }
     }
 }

@@ -190,11 +190,6 @@ impl Buffer {
     pub(super) fn freeze(self) -> Bytes {
         Bytes::from_owner(self)
     }
-
-    /// Separates the content from its reservation, which can then cover the data that is parsed from it.
-    pub(super) fn into_parts(self) -> (Bytes, Reservation) {
-        (self.bytes.into(), self.reservation)
-    }
 }
 
 impl AsRef<[u8]> for Buffer {

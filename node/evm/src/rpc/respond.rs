@@ -17,7 +17,7 @@ use super::message::{Incoming, Outgoing, Request, failure};
 use super::params::Params;
 use super::socket::Subscriptions;
 use super::table::{self, Answer, Handler, Local, Shared};
-use super::{Api, Server, next_block};
+use super::{Api, Server, body};
 use crate::remote::gateway::{self, Gateway};
 
 /// Time after which a batch releases its slot, so that other requests can run.
@@ -38,11 +38,11 @@ enum Route<'a> {
 type Checked = (Request, Result<Cost, RpcError>);
 
 impl Server {
-    /// Parses a request or batch, and charges it to `reservation`.
-    pub(super) async fn parse(&self, body: Bytes, reservation: &mut Reservation) -> Incoming {
+    /// Parses a request or batch from its pieces, and charges it to `reservation`.
+    pub(super) async fn parse(&self, pieces: Vec<Bytes>, reservation: &mut Reservation) -> Incoming {
         let max_batch = self.config().batch;
-        let parsed =
-            self.capacity().run(Cost::of_parsing(body.len()), move || Ok(Incoming::parse(&body, max_batch)));
+        let cost = Cost::of_parsing(pieces.iter().map(Bytes::len).sum());
+        let parsed = self.capacity().run(cost, move || Ok(Incoming::parse(&body::join(pieces), max_batch)));
         parsed.await.unwrap_or_else(|error| Incoming::refused(None, false, error)).charged_to(reservation)
     }
 
@@ -121,10 +121,7 @@ impl Server {
         match (table::find(method).map(|method| (method.cost, method.handler)), self) {
             (Some((cost, Handler::Shared(handler))), _) => Ok((cost, Route::Shared(handler))),
             (Some((cost, Handler::Local(handler))), Self::Embedded(api)) => {
-                // Building the pending block executes transactions, which must not delay plain reads.
-                let executes = matches!(cost, Cost::Read | Cost::Scan)
-                    && params.is_some_and(|params| next_block::may_be_named_in(params.get()));
-                Ok((if executes { Cost::Execute } else { cost }, Route::Local(api, handler)))
+                Ok((cost.with_params(params.map_or("", RawValue::get)), Route::Local(api, handler)))
             }
             (known, Self::External(gateway)) if gateway::is_read_only(method) => {
                 Ok((known.map_or_else(|| gateway::cost(method), |(cost, _)| cost), Route::External(gateway)))

@@ -18,11 +18,11 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
+use super::body::Pieces;
 use super::capacity::{Capacity, Cost};
 use super::clients::Client;
 use super::error::RpcError;
 use super::forward::Forward;
-use super::memory::Buffer;
 use super::message::REQUEST_OVERHEAD_BYTES;
 use super::{Api, Config, Submission, hosts, socket};
 use crate::pool::Pool;
@@ -158,12 +158,12 @@ impl Server {
     }
 
     /// Reads a request body within the limits on size, time and memory.
-    async fn read_body(&self, body: Body) -> Result<Buffer, (StatusCode, String)> {
+    async fn read_body(&self, body: Body) -> Result<Pieces, (StatusCode, String)> {
         let busy = |error: RpcError| (StatusCode::SERVICE_UNAVAILABLE, error.message);
         let read = async {
             let mut reservation = self.capacity().request_memory();
             reservation.grow_to(REQUEST_OVERHEAD_BYTES).map_err(busy)?;
-            let (mut buffer, mut parts) = (Buffer::new(reservation), body.into_data_stream());
+            let (mut buffer, mut parts) = (Pieces::new(reservation), body.into_data_stream());
             let limit = self.config().request_bytes;
             while let Some(part) = parts.next().await {
                 let part =

@@ -62,7 +62,7 @@ async fn exchange(
                     continue;
                 };
                 let mut reservation = server.capacity().request_memory();
-                let incoming = server.parse(message, &mut reservation).await;
+                let incoming = server.parse(vec![message], &mut reservation).await;
                 if waits_for_a_block(&incoming) && waiting.len() < MAX_WAITING {
                     let server = server.clone();
                     waiting.spawn(async move {

@@ -28,6 +28,10 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Time after which a search for the next chunk releases its thread.
 const TIME_SLICE: Duration = Duration::from_millis(50);
 
+/// Time for which pending transactions are collected once a subscription has reported all. Otherwise each transaction
+/// would cost each subscription a thread switch and a system call.
+const PENDING_PAUSE: Duration = Duration::from_millis(50);
+
 /// The `result` values of consecutive notifications.
 type Chunk = Vec<Box<RawValue>>;
 
@@ -48,7 +52,11 @@ enum Source {
         /// Whether the last read found nothing up to the head.
         is_idle: bool,
     },
-    Pending(PendingWatch),
+    Pending {
+        watch: PendingWatch,
+        /// The earliest time of the next read.
+        not_before: Instant,
+    },
     /// Changes of the sync status. Holds the last reported status.
     Syncing(bool),
 }
@@ -66,7 +74,8 @@ impl Api {
             }
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
-                Source::Pending(PendingWatch::new(self.shared.pool.subscribe(), full))
+                let watch = PendingWatch::new(self.shared.pool.subscribe(), full);
+                Source::Pending { watch, not_before: Instant::now() }
             }
             "syncing" => Source::Syncing(false),
             other => return Err(RpcError::no_subscription(other)),
@@ -103,7 +112,12 @@ impl Feed {
                     *is_idle = false;
                 }
             }
-            Source::Pending(watch) => watch.ready().await?,
+            Source::Pending { watch, not_before } => {
+                watch.ready().await?;
+                if Instant::now() < *not_before {
+                    tokio::time::sleep_until(*not_before).await;
+                }
+            }
             Source::Syncing(reported) => {
                 let mut horizons = api.horizon.subscribe();
                 while api.sync_progress().is_some() == *reported {
@@ -136,8 +150,11 @@ impl Feed {
                 (*next, *is_idle) = (to, chunk.is_empty() && stop == Stop::End);
                 Ok(chunk)
             }
-            Source::Pending(watch) => {
+            Source::Pending { watch, not_before } => {
                 let changes = watch.take_lazily(CHUNK_BYTES)?;
+                if watch.is_drained() {
+                    *not_before = Instant::now() + PENDING_PAUSE;
+                }
                 let encoded = move || match changes() {
                     FilterChanges::Transactions(txs) => encode(&txs),
                     hashes => encode(hashes.as_hashes().unwrap_or_default()),

@@ -120,6 +120,11 @@ impl PendingWatch {
         self.full
     }
 
+    /// Returns whether the last `take` has left nothing to report.
+    pub(super) const fn is_drained(&self) -> bool {
+        self.peeked.is_none()
+    }
+
     /// Like `take`, but leaves the copying of the transactions to the returned function.
     pub(super) fn take_lazily(
         &mut self,

@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -119,6 +120,8 @@ const PING: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs
 const MAX_HEADER_BYTES: usize = 64 << 10;
 /// Length of the accept queue. The kernel caps it at `somaxconn`.
 const BACKLOG: u32 = 4096;
+/// Size of a connection's unsent data in the kernel at which writes wait. See [`Listener::with_short_send_queues`].
+const SEND_QUEUE_BYTES: libc::c_int = 64 << 10;
 /// Time allowed for the graceful shutdown of an idle connection.
 const IDLE_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff after an accept error, such as running out of file descriptors.
@@ -208,6 +211,24 @@ impl Listener {
     #[must_use]
     pub const fn with_fair_shares(mut self) -> Self {
         self.reserved = self.limits.connections / 4;
+        self
+    }
+
+    /// Limits the unsent data that the kernel accepts per connection. Data in flight is not limited.
+    ///
+    /// By default, the kernel accepts megabytes for a client that never reads, and the server must produce them first.
+    #[must_use]
+    pub fn with_short_send_queues(self) -> Self {
+        let (socket, bytes) = (self.listener.as_raw_fd(), SEND_QUEUE_BYTES);
+        let (value, size) = ((&raw const bytes).cast(), size_of_val(&bytes) as libc::socklen_t);
+        #[allow(unsafe_code)]
+        // SAFETY: the socket is open, and `value` points to `size` readable bytes.
+        let result =
+            unsafe { libc::setsockopt(socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, size) };
+        // Accepted connections inherit the option.
+        if result != 0 {
+            debug!(error = %io::Error::last_os_error(), "cannot limit the send queues of a port");
+        }
         self
     }
 

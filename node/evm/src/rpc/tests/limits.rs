@@ -116,7 +116,8 @@ async fn a_half_sent_request_is_closed() {
 #[tokio::test(start_paused = true)]
 async fn request_bodies_have_a_budget_per_client() {
     let server = server(&Node::at(0), Config::default());
-    let mut posts: Vec<_> = (0..8).map(|_| Box::pin(post(&server, 1, &[], half_sent(5 << 20)))).collect();
+    // Six bodies fit into a client's 32 MiB.
+    let mut posts: Vec<_> = (0..9).map(|_| Box::pin(post(&server, 1, &[], half_sent(5 << 20)))).collect();
     let refused: Vec<_> =
         posts.iter_mut().filter_map(FutureExt::now_or_never).map(|no| no.status()).collect();
     assert_eq!(refused, [StatusCode::SERVICE_UNAVAILABLE; 3]);
