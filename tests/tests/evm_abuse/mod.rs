@@ -10,28 +10,35 @@
 mod abuses;
 mod accounts;
 mod afterwards;
+mod cap;
 mod honest;
 mod tally;
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use sim::process::{EthCluster, PATIENCE, Wish, quantity};
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use self::abuses::{Abuse, FORCED_NAMESPACE};
 use self::accounts::Tips;
+use self::cap::{Caps, MEMORY_CAP_MIB, memory_mib};
 use self::honest::{Honest, Receipts};
 use self::tally::Tally;
 
 const DEFAULT_PHASE: Duration = Duration::from_secs(60);
 
-/// The limit of each member's peak resident memory. The trial watches the peak instead of using a cgroup, which
-/// would need privileges.
-const MEMORY_CAP_MIB: u64 = 2_048;
+/// The abusers' threads. On the honest users' threads, the time that abusers take to sign and send would count as
+/// the cluster's latency.
+static ABUSERS: LazyLock<Runtime> = LazyLock::new(|| {
+    let runtime = Builder::new_multi_thread().worker_threads(2).thread_name("abusers").enable_all().build();
+    runtime.expect("the operating system gives threads")
+});
 
 /// The queue holds more than one block of transfers, and the abusers can fill it within seconds.
 const SETTINGS: [&str; 2] = ["--queue.max_txs=5000", "--eth.order=tip"];
@@ -63,12 +70,8 @@ fn phases() -> Vec<Phase> {
 /// exceeded the cap.
 fn peak_memory_mib(cluster: &EthCluster) -> u64 {
     let peak = |number| {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.members.pid(number))).ok();
-        // A process that has exited has no memory statistics.
-        let line =
-            status.as_deref().and_then(|status| status.lines().find_map(|line| line.strip_prefix("VmHWM:")));
-        let line = line.unwrap_or_else(|| panic!("n{number} has exited:\n{}", cluster.members.tail(number)));
-        let mib = line.trim_end_matches("kB").trim().parse::<u64>().expect("a number") / 1024;
+        let mib = memory_mib(cluster.members.pid(number), "VmHWM:");
+        let mib = mib.unwrap_or_else(|| panic!("n{number} has exited:\n{}", cluster.members.tail(number)));
         assert!(mib <= MEMORY_CAP_MIB, "n{number} has used {mib} MiB");
         mib
     };
@@ -101,8 +104,10 @@ impl Trial<'_> {
     async fn phase(&mut self, (name, abuses): Phase, baseline: Option<Duration>) -> Duration {
         let (cluster, mut tasks) = (self.cluster, JoinSet::new());
         let leader = cluster.leader().await;
-        let tallies: Vec<(&str, Tally)> =
-            abuses.iter().map(|(name, abuse)| (*name, abuse.start(cluster, self.tips, &mut tasks))).collect();
+        let tallies: Vec<(&str, Tally)> = {
+            let _on_their_threads = ABUSERS.enter();
+            abuses.iter().map(|(name, abuse)| (*name, abuse.start(cluster, self.tips, &mut tasks))).collect()
+        };
         // A short phase lasts until each abuse has had an effect. Forced transactions take an epoch.
         let (began, length) = (Instant::now(), self.length);
         let has_effect = || tallies.iter().all(|(_, tally)| !tally.is_empty());
@@ -159,7 +164,12 @@ async fn no_abuse_stops_honest_users() {
     let flags = ["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];
     let genesis_flags = vec!["--forced-inclusion-epoch=50".to_owned()];
     let wish = Wish { later: 1, genesis_flags, ..Wish::of(3, &flags) };
+    let mut caps = Caps::default();
     let mut cluster = EthCluster::start(wish, &EthCluster::genesis(accounts::funded()), &SETTINGS).await;
+    match (0..3).try_for_each(|number| caps.add(cluster.members.pid(number))) {
+        Ok(()) => println!("memory: a cgroup caps each member at {MEMORY_CAP_MIB} MiB"),
+        Err(error) => println!("memory: no cgroup ({error}); the trial only watches the resident memory"),
+    }
     let tips =
         Tips::from_suggestion(quantity(&cluster.eth[0].get("eth_maxPriorityFeePerGas", json!([])).await));
     let honest = Honest::new(&cluster.eth[..3], tips.honest);
@@ -179,5 +189,8 @@ async fn no_abuse_stops_honest_users() {
         None => println!("no earlier release followed the chain, because BATON_OLD_BIN is not set"),
     }
     println!("peak resident memory of a member: {} of {MEMORY_CAP_MIB} MiB", peak_memory_mib(&cluster));
+    if let Some(peak) = caps.peak_mib() {
+        println!("peak memory of a member's cgroup, with the page cache: {peak} MiB");
+    }
     assert!(failures.is_empty(), "{failures:#?}");
 }
