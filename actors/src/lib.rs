@@ -28,6 +28,7 @@ pub mod peer_sync;
 pub mod raft;
 pub mod reaper;
 pub mod record_file;
+pub mod relay;
 pub mod rules;
 pub mod sequencer;
 mod serde_formats;

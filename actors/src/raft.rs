@@ -27,7 +27,7 @@ pub(crate) mod succession;
 mod transfer;
 pub mod validate;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -38,6 +38,7 @@ use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseFuture,
     WrapFuture,
 };
+use baton_messages::chain::Block;
 use baton_messages::cluster::{
     ConditionReceived, ForwardedTxs, MemberSettings, MembersChanged, MembershipDenialChanged,
 };
@@ -47,6 +48,7 @@ use baton_messages::raft::{
     Applied, BlocksApplied, GetRaftView, LeadershipChanged, LeaseChanged, RaftHealthChanged, RaftView,
     TermApplied,
 };
+use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
@@ -124,6 +126,8 @@ pub struct Links {
     pub blocks: Vec<Recipient<BlocksApplied>>,
     /// Receives the transactions that other members forward to this leader.
     pub forwarded: Recipient<ForwardedTxs>,
+    /// Receives the posts that members relay to this leader.
+    pub admit: Recipient<AdmitPosts>,
     /// Counts this node's accepted transactions. The leader requests the count before it removes this node.
     pub accepted: Recipient<CountAccepted>,
     /// Notified when other members start or stop rejecting this node as a non-member.
@@ -202,9 +206,11 @@ pub struct Raft {
     notified_denial: MembershipDenialChanged,
     /// Names of the voters that are low on disk space. Set only if the remaining voters are too few for a
     /// quorum.
-    full: Option<String>,
+    pub(crate) full: Option<String>,
     /// Hash of the last proposed block.
     appended: Option<Hash>,
+    /// The last proposed block, unless its proposal has failed.
+    pub(crate) proposed: Rc<RefCell<Option<Arc<Block>>>>,
     proposing: Rc<Cell<bool>>,
     /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,
@@ -229,6 +235,7 @@ impl Raft {
             metrics.clone(),
             links.told.clone(),
             links.forwarded.clone(),
+            links.admit.clone(),
             links.accepted.clone(),
             links.da_head.clone(),
             links.da_reports.clone(),
@@ -271,6 +278,7 @@ impl Raft {
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,
             appended: None,
+            proposed: Rc::default(),
             proposing: Rc::default(),
             settled: Rc::default(),
             closing: false,

@@ -6,6 +6,9 @@
 //! transactions in recent blocks. A follower forwards its queue to the leader, and forwards it again whenever
 //! the leader changes (hazard E23).
 //!
+//! With `sequencer.acknowledge: quorum`, the leader writes transactions to the log instead (`sharing`), and every
+//! member's queue mirrors the applied entries (`mirror`). Only *local* transactions are forwarded.
+//!
 //! The sequencer *scans* committed blocks in order: it removes their transactions from the queue and adds
 //! them to the replay window. If a block's body is missing, the scan waits for it. The height of the last
 //! scanned block is stored with the queue and sent with each forwarded batch.
@@ -14,21 +17,25 @@ pub mod forward;
 mod handlers;
 mod intake;
 pub mod metrics;
+mod mirror;
 pub mod queue;
 pub mod refusals;
+mod sharing;
 mod shutdown;
 pub mod waiters;
 pub mod window;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, SpawnHandle, WrapFuture};
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::relay::{Acknowledge, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, Receipt};
 use baton_messages::types::{Hash, Height, Place};
 use baton_storage::backend::StoreError;
-use baton_storage::{QueueStore, Reader};
+use baton_storage::{FIRST_SHARED, QueueStore, Reader};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::sync::oneshot;
@@ -82,6 +89,9 @@ pub struct Config {
     pub awaits_cluster: bool,
     /// Forwarding settings.
     pub forward: forward::Config,
+    pub acknowledge: Acknowledge,
+    /// Maximum time for which a transaction waits for a quorum to store it.
+    pub quorum_within: Duration,
 }
 
 impl Default for Config {
@@ -95,6 +105,8 @@ impl Default for Config {
             longest_wait: Duration::from_secs(120),
             awaits_cluster: false,
             forward: forward::Config::default(),
+            acknowledge: Acknowledge::Local,
+            quorum_within: Duration::from_secs(5),
         }
     }
 }
@@ -104,6 +116,8 @@ impl Default for Config {
 pub struct Links {
     /// Forwards transactions to the leader through Raft. `None` on a standalone node.
     pub forward: Option<Recipient<ForwardTxs>>,
+    /// Writes changes of the shared queue to the log. `None` on a standalone node and on a witness.
+    pub log: Option<Recipient<ProposeQueue>>,
     /// The app's pool, which is notified of every change of the queue. `None` if the app has none.
     pub pool: Option<Recipient<QueueChanged>>,
 }
@@ -130,6 +144,13 @@ pub struct Sequencer {
     /// The value that `scanned` had when the oldest submission in the running disk append arrived. `None` if
     /// no append is running.
     appending_since: Option<Height>,
+    /// Shared transactions that are out of `queue`, although the log has not dropped them yet.
+    dropping: BTreeMap<Hash, mirror::UnconfirmedDrop>,
+    /// The number of transactions that the log has ever added to the shared queue, as far as it is mirrored.
+    shared_added: u64,
+    round: sharing::Round,
+    /// Number of times that the whole queue was loaded.
+    loads: u64,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
     /// Whether this node is the leader.
@@ -184,6 +205,10 @@ impl Sequencer {
             incoming_bytes: 0,
             appending: false,
             appending_since: None,
+            dropping: BTreeMap::new(),
+            shared_added: 0,
+            round: sharing::Round::default(),
+            loads: 0,
             refusals,
             idle: Vec::new(),
             leads: false,
@@ -215,7 +240,7 @@ impl Sequencer {
         }
         let checked = self.store.checked()?;
         let (now, mut queue, mut obsolete) = (Instant::now(), Queue::default(), Vec::new());
-        for (order, tx) in self.store.load()? {
+        for (order, tx) in self.store.load()?.into_iter().take_while(|(order, _)| *order < FIRST_SHARED) {
             if !queue.insert(order, tx.hash(), tx, now) {
                 obsolete.push(order);
             }
@@ -233,7 +258,7 @@ impl Sequencer {
         self.scanned_on_disk = checked.unwrap_or_default();
         self.window = Window::new(self.config.replay_window, window::MAX_TXS);
         self.queue = queue;
-        self.notify_pool(|| QueueChanged::Loaded(self.queue.all()));
+        self.load_shared();
         self.forwarder.start_over();
         self.generation = Some(generation);
         info!(
@@ -269,15 +294,19 @@ impl Sequencer {
         self.window.first().unwrap_or_else(|| self.scanned.next())
     }
 
-    /// Skips the blocks below the replay window if no transaction is queued or incoming.
+    /// Skips the blocks below the replay window if no local transaction is queued or incoming.
     ///
     /// A new member therefore does not have to wait for all old block bodies.
     fn skip_to_window(&mut self) {
         let start = self.window_start();
-        if start > self.scanned && self.queue.is_empty() && self.incoming.is_empty() && !self.appending {
+        if start > self.scanned && !self.queue.has_local() && self.incoming.is_empty() && !self.appending {
             debug!(from = self.scanned.0, to = start.0, "the queue is empty: rebuilding the replay window");
             self.scanned = start;
             self.window = Window::new(self.config.replay_window, window::MAX_TXS);
+            // The skipped blocks may hold shared transactions.
+            if !self.queue.is_empty() || !self.dropping.is_empty() {
+                self.load_shared();
+            }
         }
     }
 
@@ -288,8 +317,10 @@ impl Sequencer {
         // After a load, allow enough blocks to read the whole window in one step.
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
         let step = if self.load()? { SCAN_STEP_BLOCKS.saturating_add(window) } else { SCAN_STEP_BLOCKS };
-        self.skip_to_window();
+        // Read the tip first, so that each scanned block's transactions have been mirrored.
         let tip = self.reader.tip().height;
+        self.follow_shared();
+        self.skip_to_window();
         let end = tip.0.min(self.scanned.0.saturating_add(step)).min(self.scan_limit().0);
         let mut bytes = 0;
         while self.scanned.0 < end && bytes < SCAN_STEP_BYTES {
@@ -300,6 +331,7 @@ impl Sequencer {
             };
             bytes += block.tx_bytes();
             let (hashes, done) = self.queue.committed(block.txs());
+            self.scanned_shared(&hashes, &done);
             if !self.waiters.is_empty() {
                 let (height, header_hash) = (block.height(), block.hash());
                 for (index, hash) in (0..).zip(&hashes) {
@@ -322,7 +354,7 @@ impl Sequencer {
         // The stored value of `scanned` guarantees that no transaction in the on-disk queue is in a block up
         // to that height. A running append can break the guarantee, because one of its transactions may be in
         // a block that was just scanned. So store the height only while no append is running.
-        if self.scanned > self.scanned_on_disk && !self.queue.is_empty() && !self.appending {
+        if self.scanned > self.scanned_on_disk && self.queue.has_local() && !self.appending {
             self.store.note_checked(self.scanned);
             self.scanned_on_disk = self.scanned;
         }
@@ -341,9 +373,9 @@ impl Sequencer {
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
-        let (loaded_generation, scanned) = (self.generation, self.scanned);
+        let (loaded_generation, loads, scanned) = (self.generation, self.loads, self.scanned);
         let caught_up = self.catch_up();
-        if (self.generation, self.scanned) != (loaded_generation, scanned) {
+        if (self.loads, self.scanned) != (loads, scanned) {
             self.notify_pool(|| QueueChanged::Scanned { height: self.scanned, committed: Vec::new() });
         }
         match caught_up {
@@ -359,6 +391,7 @@ impl Sequencer {
                     let step = ctx.run_later(SCAN_STEP_DELAY, |this, ctx| {
                         this.next_scan_step = None;
                         this.catch_up_or_report(ctx);
+                        this.begin_append(ctx);
                     });
                     self.next_scan_step = Some(step);
                 }
@@ -372,10 +405,10 @@ impl Sequencer {
 
     /// Runs periodic housekeeping that no message triggers.
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        // The scan may be waiting for a block body. No message announces the body's arrival, so retry here.
-        if self.trouble.is_some() || self.scanned < self.reader.tip().height {
-            self.catch_up_or_report(ctx);
-        }
+        // No message announces a block body that the scan waits for, or a snapshot with another shared queue.
+        self.catch_up_or_report(ctx);
+        self.undo_old_drops();
+        self.begin_append(ctx);
         self.waiters.forget_absent();
         self.review_leaving();
         self.idle.retain(|waiting| !waiting.is_closed());
@@ -394,9 +427,10 @@ impl Sequencer {
         self.metrics.window_blocks.set(gauge(self.window.blocks()));
     }
 
-    /// Removes transactions that no block will contain.
+    /// Removes transactions that no block will contain. Shared ones are gone once the log confirms it.
     fn drop_txs<'a>(&mut self, refused: impl Iterator<Item = (Hash, &'a str)>) {
-        let refused: Vec<(Hash, &str)> = refused.collect();
+        let refused: Vec<(Hash, &str)> =
+            refused.filter(|(hash, reason)| !self.drop_shared(*hash, reason)).collect();
         if !refused.is_empty() {
             let owned = refused.iter().map(|(hash, reason)| (*hash, (*reason).to_owned()));
             self.notify_pool(|| QueueChanged::Dropped(owned.collect()));
@@ -404,12 +438,25 @@ impl Sequencer {
         let mut orders = Vec::new();
         for (hash, reason) in refused {
             orders.extend(self.queue.remove(&hash));
-            self.waiters.dropped(&hash, reason);
-            self.refusals.insert(hash, reason);
-            self.metrics.dropped.inc();
+            self.record_drop(hash, reason);
         }
         self.store.remove(&orders);
         self.gauge();
+    }
+
+    fn record_drop(&mut self, hash: Hash, reason: &str) {
+        self.waiters.dropped(&hash, reason);
+        self.refusals.insert(hash, reason);
+        self.metrics.dropped.inc();
+    }
+
+    /// Replies to an executor that waits for transactions, if there are any.
+    fn wake_executor(&mut self) {
+        if !self.queue.is_empty() {
+            for waiting in self.idle.drain(..) {
+                let _ = waiting.send(());
+            }
+        }
     }
 
     /// Logs one line for a batch of dropped transactions, because clients can cause any number of them. With a
@@ -475,7 +522,9 @@ impl Sequencer {
         match answer {
             Ok(receipts) => {
                 let refused = receipts.iter().filter_map(|receipt| match receipt {
-                    Receipt::Dropped(hash, reason) if self.queue.contains(hash) => {
+                    Receipt::Dropped(hash, reason)
+                        if self.queue.order(hash).is_some_and(|order| order < FIRST_SHARED) =>
+                    {
                         Some((*hash, reason.as_str()))
                     }
                     Receipt::Dropped(..) | Receipt::Queued(_) | Receipt::InChain(..) => None,

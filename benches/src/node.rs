@@ -297,8 +297,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             replay_window: 1_000,
             max_waiting: 1_000,
             longest_wait: Duration::from_secs(60),
-            awaits_cluster: false,
-            forward: sequencer::forward::Config::default(),
+            ..sequencer::Config::default()
         },
         engine: engine::Config { call_timeout: REPLY_TIMEOUT, ..engine::Config::default() },
         executor: executor::Config {

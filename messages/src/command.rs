@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Block;
-use crate::types::{DaHeight, Hash, Height, Term, Tip};
+use crate::types::{DaHeight, Hash, Height, Term, Tip, Tx};
 
 /// The kind of a DA blob. Headers and data are posted independently, each in its own lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -137,6 +137,22 @@ impl Submitted {
     }
 }
 
+/// A change of the shared queue: first the drops, then the additions.
+///
+/// An entry with additions is a compare-and-set on the tip and the queue. The leader has checked them against exactly
+/// that state, for duplicates and for room.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueEntry {
+    /// The hash of the last block.
+    pub after: Hash,
+    /// The number of transactions that earlier entries have added.
+    pub added_before: u64,
+    /// Transactions that no block will contain, each with the reason.
+    pub dropped: Vec<(Hash, String)>,
+    /// New transactions, in the order of their admission.
+    pub added: Vec<Tx>,
+}
+
 /// The newest command version (format of log entries) that this build can apply.
 ///
 /// A new kind of entry, or a new meaning for an existing kind, gets the next number. Such entries are
@@ -179,6 +195,8 @@ pub enum Command {
     ///
     /// Requires command version 2.
     Pause(Option<String>),
+    /// Changes the shared queue. Requires command version 4.
+    Queue(QueueEntry),
 }
 
 impl fmt::Display for Command {
@@ -198,6 +216,9 @@ impl fmt::Display for Command {
             Self::Activate(version) => write!(f, "entries of version {version} from here on"),
             Self::Pause(Some(reason)) => write!(f, "pause: {reason}"),
             Self::Pause(None) => f.write_str("resume"),
+            Self::Queue(entry) => {
+                write!(f, "queue: {} dropped, {} added", entry.dropped.len(), entry.added.len())
+            }
         }
     }
 }
@@ -217,7 +238,8 @@ pub enum Refusal {
     Chain,
     /// The block's data does not match its header.
     Data,
-    /// A signature, DA range, included height or forced-inclusion position does not follow the recorded one.
+    /// A signature, DA range, included height, forced-inclusion position or change of the queue does not follow the
+    /// recorded one.
     OutOfOrder,
 }
 

@@ -20,6 +20,7 @@ pub mod hint;
 pub mod mutation;
 pub mod p2p;
 pub mod raft;
+pub mod relay;
 pub mod report;
 pub mod sequencer;
 pub mod signer;

@@ -136,6 +136,10 @@ mutations! {
         "A member stays paused after it installs a snapshot taken after the pause ended.";
     QueueWithoutIncoming: "queue without incoming", "P9", "actors/src/sequencer/intake.rs",
         "Transactions that are being stored do not count towards the queue limit.";
+    AcceptBeforeQuorum: "accept before the quorum", "P3", "actors/src/sequencer/sharing.rs",
+        "A transaction is acknowledged when its log entry is proposed.";
+    QueueLeftBehind: "snapshot without the queue", "P3, P5", "storage/src/writer.rs",
+        "A member that installs a snapshot loses the shared queue.";
     HandOffUnexecuted: "hand off before execution", "F2", "actors/src/supervisor/handoff.rs",
         "Leadership is handed to a member whose engine has not executed the last block.";
     ExecutedAtCommit: "executed at commit", "P3", "actors/src/sequencer/waiters.rs",

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use actix::Message;
 
 use crate::engine::TxResult;
+use crate::relay::Acknowledging;
 use crate::types::{Hash, Height, Place, Tx};
 
-/// Add transactions to this node's durable queue, and reply once they are on disk (*accepted*, P3).
+/// Add transactions to the queue, and reply once they are durable (*accepted*, P3): on this node's disk, or in
+/// a committed log entry if the queue is shared.
 ///
 /// Either all transactions are queued or none. After a timeout they may have been queued. Submitting them
 /// again is safe.
@@ -74,7 +76,7 @@ pub struct Found {
 }
 
 /// The result of posting transactions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Posted {
     /// One receipt per transaction, in order.
     pub receipts: Vec<Receipt>,
@@ -110,7 +112,7 @@ pub enum Receipt {
 }
 
 /// The reason why no transaction was queued.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum SubmitError {
     /// The queue is full. Back off and try again.
     #[error("the queue is full: {txs} transactions, {bytes} bytes")]
@@ -210,6 +212,10 @@ pub enum QueueChanged {
     },
     /// These transactions were removed without a block, each for the given reason.
     Dropped(Vec<(Hash, String)>),
+    /// The log has removed these transactions from the shared queue, each for the reason that the leader gave.
+    Removed(Vec<(Hash, String)>),
+    /// Whether this node is now the leader, and so decides on admission to the shared queue.
+    Leads(bool),
 }
 
 /// Wait until the queue has transactions. Sent by the executor in lazy mode.
@@ -270,7 +276,7 @@ pub enum AwaitError {
 #[rtype(result = "QueueView")]
 pub struct GetQueueView;
 
-/// Count the accepted transactions that are not in any block known to this node.
+/// Count the accepted transactions that only this node is known to have. The shared queue does not count.
 ///
 /// Sent by Raft on behalf of a leader that is about to remove this member. The reply is `None` if the queue
 /// cannot be read at the moment.
@@ -293,6 +299,8 @@ pub struct QueueView {
     pub waiting: usize,
     /// The number of transactions in the replay window.
     pub window: usize,
+    /// The durability of this node's acknowledgements.
+    pub acknowledging: Acknowledging,
 }
 
 /// The engine's per-transaction results for an executed block, shared among the waiting requests.

@@ -23,7 +23,7 @@ pub enum Family {
     Signatures,
     /// DA heights of block ranges; key: lane (header or data), then the big-endian last height of the range.
     DaHeights,
-    /// Accepted transactions; key: big-endian sequence number.
+    /// Accepted transactions, local and then shared ones; key: big-endian sequence number.
     Queue,
     /// The key-value engine's current state.
     KvState,

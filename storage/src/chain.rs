@@ -18,6 +18,7 @@ use crate::raft_types::StoredMembership;
 use crate::records::{
     Applied, HeaderRecord, MembershipRecord, OthersSign, body_key, decode, key_number, meta, number_key,
 };
+use crate::shared_queue::SharedQueue;
 use crate::verdict::{WINDOW, in_window};
 
 /// Maximum number of blocks in the cache of recent blocks.
@@ -51,6 +52,7 @@ pub(crate) struct Chain {
     pub(crate) left_out: Option<LeftOut>,
     /// Pending DA submissions and ranges to repost, as recorded in the log.
     pub(crate) da_notes: DaNotes,
+    pub(crate) shared_queue: SharedQueue,
 }
 
 /// A cache of the most recent blocks, shared with readers.
@@ -153,6 +155,7 @@ impl Chain {
             evidence,
             left_out,
             da_notes,
+            shared_queue: SharedQueue::load(backend)?,
         };
         chain.check(backend)?;
         Ok(chain)

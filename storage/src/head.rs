@@ -1,6 +1,8 @@
 //! The Raft snapshot, called the *head*. With a head, a member can resume without the log entries that the
 //! head covers.
 
+mod sections;
+
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition};
@@ -9,9 +11,11 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, Tip};
 use serde::{Deserialize, Serialize};
 
+use self::sections::Section;
 use crate::backend::StoreError;
 use crate::raft_types::{LogId, SnapshotMeta, StoredMembership};
 use crate::records::{Applied, LogIdRecord, MembershipRecord};
+use crate::shared_queue::Contents;
 
 /// A small snapshot of all state needed to apply further log entries.
 ///
@@ -39,6 +43,9 @@ pub struct Head {
     /// The operator's reason for pausing production; `None` if not paused.
     #[serde(skip)]
     pub(crate) pause: Option<String>,
+    /// The shared queue. Present only in a snapshot that is sent to another member.
+    #[serde(skip)]
+    pub(crate) shared_queue: Option<Contents>,
 }
 
 const fn first_command_version() -> u8 {
@@ -78,6 +85,17 @@ impl Head {
     /// Encodes the head for storage or transmission.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        sections::write(&self.sections(), self.encode_base())
+    }
+
+    /// Returns the sections that this head needs, in ascending order of kind.
+    fn sections(&self) -> Vec<(Section, Vec<u8>)> {
+        let mut sections = vec![];
+        sections.extend(self.shared_queue.as_ref().map(|contents| (Section::Queue, contents.encode())));
+        sections
+    }
+
+    fn encode_base(&self) -> Vec<u8> {
         if let Some(pause) = &self.pause {
             let mut bytes = vec![WITH_PAUSE, self.command_version];
             bytes.extend(codec::encode(&(pause, self)));
@@ -97,6 +115,17 @@ impl Head {
     ///
     /// Returns an error if the bytes are not a valid head.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
+        let (sections, base) = sections::read(bytes)?;
+        let mut head = Self::decode_base(base)?;
+        for (kind, content) in sections {
+            match kind {
+                Section::Queue => head.shared_queue = Some(Contents::decode(content)?),
+            }
+        }
+        Ok(head)
+    }
+
+    fn decode_base(bytes: &[u8]) -> Result<Self, CodecError> {
         match bytes {
             [WITH_COMMAND_VERSION, version, head @ ..] => {
                 Ok(Self { command_version: *version, ..codec::decode(head)? })

@@ -7,7 +7,7 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baton_messages::chain::Block;
-use baton_messages::command::{BlockEntry, Command};
+use baton_messages::command::{BlockEntry, Command, QueueEntry};
 use baton_messages::types::{Hash, Height};
 use openraft::EntryPayload;
 use tokio::sync::watch;
@@ -245,6 +245,7 @@ impl Log {
             Content::Included(height) => EntryPayload::Normal(Command::Included(height)),
             Content::Activate(version) => EntryPayload::Normal(Command::Activate(version)),
             Content::Pause(reason) => EntryPayload::Normal(Command::Pause(reason)),
+            Content::Queue(entry) => EntryPayload::Normal(Command::Queue(*entry)),
             Content::Block(record) => {
                 let height = record.header.height;
                 let Some(data) = chain::body(backend, height, record.hash)? else {
@@ -452,7 +453,13 @@ pub(crate) fn block_of(entry: &Entry) -> Option<&Arc<Block>> {
 
 /// Estimates an entry's memory use in bytes: its transactions plus a fixed overhead.
 fn size(entry: &Entry) -> usize {
-    256 + block_of(entry).map_or(0, |block| block.tx_bytes())
+    256 + match &entry.payload {
+        EntryPayload::Normal(Command::Queue(QueueEntry { dropped, added, .. })) => {
+            let reasons = dropped.iter().map(|(hash, reason)| size_of_val(hash) + reason.len());
+            reasons.chain(added.iter().map(|tx| tx.0.len())).sum()
+        }
+        _ => block_of(entry).map_or(0, |block| block.tx_bytes()),
+    }
 }
 
 /// Converts an entry to its stored form, which excludes the block body.
@@ -465,6 +472,7 @@ pub(crate) fn record_of(entry: &Entry) -> LogRecord {
         EntryPayload::Normal(Command::Included(height)) => Content::Included(*height),
         EntryPayload::Normal(Command::Activate(version)) => Content::Activate(*version),
         EntryPayload::Normal(Command::Pause(reason)) => Content::Pause(reason.clone()),
+        EntryPayload::Normal(Command::Queue(entry)) => Content::Queue(Box::new(entry.clone())),
         EntryPayload::Normal(Command::Block(entry)) => Content::Block(Box::new(BlockRecord {
             term: entry.term,
             hash: entry.block.hash(),

@@ -1,6 +1,8 @@
 //! The durable queue of accepted transactions (P3).
 //!
-//! The queue is stored with a *checked height*. The blocks up to that height are known to contain none of the
+//! This module writes the *local* queue, which only this node has, and reads the shared one (see `shared_queue`).
+//!
+//! The local queue is stored with a *checked height*. The blocks up to that height are known to contain none of the
 //! queued transactions, but a higher block might contain one. After loading the queue, the sequencer must
 //! therefore scan all higher blocks, however old they are. It must not propose or forward a queued
 //! transaction before that scan ends.
@@ -23,6 +25,7 @@ use crate::backend::{Backend, Batch, Direction, Family, StoreError};
 use crate::chain;
 use crate::jobs::{Done, Job, Kind};
 use crate::records::{decode, key_number, meta, number_key};
+use crate::shared_queue::{FIRST_SHARED, SharedChange, SharedTx};
 use crate::store::Inner;
 
 /// Number of transactions read per scan.
@@ -129,7 +132,7 @@ impl QueueStore {
         self.inner.backend.generation()
     }
 
-    /// Returns all queued transactions in order. Call this at startup and after each reopen.
+    /// Returns the local and then the shared transactions, in order. Call this at startup and after each reopen.
     ///
     /// # Errors
     ///
@@ -141,19 +144,30 @@ impl QueueStore {
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
         }
-        let mut found = Vec::new();
-        let mut from = Bound::Unbounded;
-        loop {
-            let range = (from.as_ref().map(|key: &bytes::Bytes| &key[..]), Bound::Unbounded);
-            let chunk = self.inner.backend.scan(Family::Queue, range, Direction::Forward, CHUNK);
-            let chunk = self.inner.report_err(chunk)?;
-            let Some((last, _)) = chunk.last() else { return Ok(found) };
-            from = Bound::Excluded(last.clone());
-            for (key, value) in chunk {
-                let number = self.inner.report_err(key_number("queue entry", &key))?;
-                found.push((number, self.inner.report_err(decode("queued transaction", &value))?));
-            }
-        }
+        self.inner.report_err(read(&*self.inner.backend, Bound::Unbounded))
+    }
+
+    /// Returns the shared transactions in order, and the number that were ever added. Later changes are collected for
+    /// `shared_changes`. Both methods are for one reader, the sequencer.
+    #[must_use]
+    pub fn shared(&self) -> (Vec<SharedTx>, u64) {
+        let mut chain = self.inner.chain.write().unwrap_or_else(PoisonError::into_inner);
+        (chain.shared_queue.read_all(), chain.shared_queue.position().added)
+    }
+
+    /// Returns the changes of the shared queue since the last call of this method or of `shared`.
+    ///
+    /// Returns `None` after a snapshot, a reopen or too many changes. Call `shared` then.
+    #[must_use]
+    pub fn shared_changes(&self) -> Option<Vec<SharedChange>> {
+        self.inner.chain.write().unwrap_or_else(PoisonError::into_inner).shared_queue.read_changes()
+    }
+
+    /// Returns the transactions with these numbers that are in the shared queue.
+    #[must_use]
+    pub fn still_shared(&self, numbers: &[u64]) -> Vec<SharedTx> {
+        let chain = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+        numbers.iter().filter_map(|number| chain.shared_queue.get(*number)).collect()
     }
 
     /// Returns the checked height, or `None` if none is stored.
@@ -170,15 +184,16 @@ impl QueueStore {
     }
 
     /// Returns the height above which the sequencer still has to scan blocks for queued transactions, or
-    /// `None` if the queue is empty.
+    /// `None` if the local queue is empty.
     ///
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn needed(&self) -> Result<Option<Height>, StoreError> {
-        let all = (Bound::Unbounded, Bound::Unbounded);
+        let end = number_key(FIRST_SHARED);
+        let local = (Bound::Unbounded, Bound::Excluded(&end[..]));
         let queued =
-            self.inner.report_err(self.inner.backend.scan(Family::Queue, all, Direction::Forward, 1))?;
+            self.inner.report_err(self.inner.backend.scan(Family::Queue, local, Direction::Forward, 1))?;
         match queued.is_empty() {
             true => Ok(None),
             false => Ok(Some(self.checked()?.unwrap_or_default())),
@@ -227,20 +242,43 @@ impl QueueStore {
         self.inner.report_err(read())
     }
 
-    /// Removes transactions in the background, without syncing.
+    /// Removes local transactions in the background, without syncing. Numbers of shared ones are ignored.
     ///
     /// Removed transactions may reappear after a crash. The replay window then drops them as duplicates.
     pub fn remove(&self, numbers: &[u64]) {
         let mut batch = Batch::default();
-        for run in numbers.chunk_by(|one, next| one + 1 == *next) {
-            if run.len() >= MIN_RANGE_DELETE_LEN {
-                batch.delete_range(Family::Queue, number_key(run[0]), number_key(run[run.len() - 1] + 1));
-            } else {
-                run.iter().for_each(|number| batch.delete(Family::Queue, number_key(*number)));
-            }
-        }
+        let local: Vec<u64> = numbers.iter().copied().filter(|number| *number < FIRST_SHARED).collect();
+        delete(&mut batch, &local);
         if !batch.is_empty() {
             self.inner.jobs.background(batch);
+        }
+    }
+}
+
+/// Reads the stored transactions from the key `from` on.
+pub(crate) fn read(
+    backend: &dyn Backend,
+    mut from: Bound<bytes::Bytes>,
+) -> Result<Vec<(u64, Tx)>, StoreError> {
+    let mut found = Vec::new();
+    loop {
+        let range = (from.as_ref().map(|key| &key[..]), Bound::Unbounded);
+        let chunk = backend.scan(Family::Queue, range, Direction::Forward, CHUNK)?;
+        let Some((last, _)) = chunk.last() else { return Ok(found) };
+        from = Bound::Excluded(last.clone());
+        for (key, value) in chunk {
+            found.push((key_number("queue entry", &key)?, decode("queued transaction", &value)?));
+        }
+    }
+}
+
+/// Adds the deletion of the transactions with these numbers to a batch.
+pub(crate) fn delete(batch: &mut Batch, numbers: &[u64]) {
+    for run in numbers.chunk_by(|one, next| one + 1 == *next) {
+        if run.len() >= MIN_RANGE_DELETE_LEN {
+            batch.delete_range(Family::Queue, number_key(run[0]), number_key(run[run.len() - 1] + 1));
+        } else {
+            run.iter().for_each(|number| batch.delete(Family::Queue, number_key(*number)));
         }
     }
 }

@@ -70,6 +70,27 @@ impl Reader {
         Replicated::of(&self.chain())
     }
 
+    /// Returns the term of the last applied change of the shared queue; zero if there was none.
+    #[must_use]
+    pub fn shared_queue_term(&self) -> Term {
+        self.chain().shared_queue.position().term
+    }
+
+    /// Returns `true` if the shared queue has transactions, or has changed in the term of the last applied entry.
+    #[must_use]
+    pub fn is_queue_shared(&self) -> bool {
+        let chain = self.chain();
+        let term = chain.shared_queue.position().term.0;
+        !chain.shared_queue.is_empty() || (term > 0 && chain.applied.log.is_some_and(|log| log.term == term))
+    }
+
+    /// Returns `true` if the applied membership has a voter or learner other than this node.
+    #[must_use]
+    pub fn has_other_members(&self) -> bool {
+        let own = self.inner.identity.storage;
+        self.chain().membership.nodes().any(|(_, member)| member.storage != own)
+    }
+
     /// Returns the applied membership.
     #[must_use]
     pub fn membership(&self) -> StoredMembership {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
-use baton_messages::command::{DaProgress, ForcedPosition, HeaderSignature, Lane, Submitted};
+use baton_messages::command::{DaProgress, ForcedPosition, HeaderSignature, Lane, QueueEntry, Submitted};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member, MemberId, Term, Tip};
 use bytes::Bytes;
@@ -82,6 +82,8 @@ pub(crate) mod meta {
     pub(crate) const REPLACING_STATE: &[u8] = b"replacing_state";
     /// The `Namespaces`. Absent in stores written by older versions.
     pub(crate) const NAMESPACES: &[u8] = b"namespaces";
+    /// The shared queue's `Position`. Absent until the first change of that queue is applied.
+    pub(crate) const SHARED_QUEUE: &[u8] = b"shared_queue";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.
@@ -249,6 +251,7 @@ pub(crate) enum Content {
     Included(Height),
     Activate(u8),
     Pause(Option<String>),
+    Queue(Box<QueueEntry>),
 }
 
 /// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
@@ -369,6 +372,8 @@ mod tests {
         assert_golden(&entry(EntryPayload::Normal(Command::Included(Height(4)))), "01020504");
         assert_golden(&entry(EntryPayload::Normal(Command::Activate(2))), "01020602");
         assert_golden(&entry(EntryPayload::Normal(Command::Pause(None))), "01020700");
+        let queue = Command::Queue(QueueEntry { added_before: 3, ..QueueEntry::default() });
+        assert_golden(&entry(EntryPayload::Normal(queue)), &format!("010208{}030000", "00".repeat(32)));
         let paused = Command::Pause(Some("da".to_owned()));
         assert_golden(&entry(EntryPayload::Normal(paused)), "01020701026461");
         let block = BlockRecord {

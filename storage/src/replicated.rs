@@ -28,6 +28,8 @@ pub struct Replicated {
     pub command_version: u8,
     /// The operator's reason for pausing production; `None` if not paused.
     pub pause: Option<Arc<str>>,
+    /// The number of transactions in the shared queue, and a checksum of their hashes and order.
+    pub shared_queue: (usize, u64),
     /// The applied membership.
     pub membership: StoredMembership,
 }
@@ -41,6 +43,7 @@ impl Replicated {
             membership,
             command_version,
             pause,
+            shared_queue,
             // Local state: the signing history, missing bodies and the block cache.
             others_sign: _,
             missing: _,
@@ -63,6 +66,7 @@ impl Replicated {
             forced: *forced,
             command_version: *command_version,
             pause: pause.clone(),
+            shared_queue: shared_queue.summary(),
             membership: membership.clone(),
         }
     }
@@ -81,6 +85,7 @@ impl Replicated {
         differ(&mut text, "forced position", &self.forced, &other.forced);
         differ(&mut text, "entry version", &self.command_version, &other.command_version);
         differ(&mut text, "pause", &self.pause, &other.pause);
+        differ(&mut text, "shared queue", &self.shared_queue, &other.shared_queue);
         differ(&mut text, "membership", &self.membership, &other.membership);
         Some(text)
     }

@@ -132,6 +132,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        self.writer.current_head().and_then(|head| head.map(snapshot).transpose()).map_err(io_error)
+        self.writer.whole_head().and_then(|head| head.map(snapshot).transpose()).map_err(io_error)
     }
 }

@@ -148,6 +148,7 @@ impl Writer {
             replay_horizon: inner.genesis.initial_height,
             command_version: here.command_version,
             pause: None,
+            shared_queue: None,
         };
         let mut batch = Batch::default();
         batch.delete(Family::Meta, meta::FOLLOW);

@@ -33,6 +33,7 @@ use crate::records::{
     Applied, HeaderRecord, LogIdRecord, MembershipRecord, OthersSign, RangeRecord, SignatureRecord, body_key,
     meta, number_key, range_key,
 };
+use crate::shared_queue::{Contents, SharedDraft, SharedQueue};
 use crate::store::Inner;
 use crate::verdict::{self, Decision, in_window};
 
@@ -126,6 +127,7 @@ struct Draft<'a> {
     /// The new DA notes, if an entry in the batch changed them. The notes record pending DA submissions and
     /// blocks to repost.
     da_notes: Option<DaNotes>,
+    shared_queue: SharedDraft,
 }
 
 impl Writer {
@@ -216,6 +218,7 @@ impl Writer {
             pause: None,
             equal_times: false,
             da_notes: None,
+            shared_queue: SharedDraft::default(),
         };
         let verdicts = entries.iter().map(|entry| draft.entry(entry)).collect::<Result<Vec<_>, _>>()?;
         let Draft { applied, membership, mut batch, blocks, command_version, pause, da_notes, .. } = draft;
@@ -249,6 +252,7 @@ impl Writer {
         if let Some(da_notes) = da_notes {
             chain.da_notes = da_notes;
         }
+        chain.shared_queue.apply(draft.shared_queue);
         for block in blocks {
             chain.recent.insert(block);
         }
@@ -309,6 +313,7 @@ impl Writer {
             pause: None,
             equal_times: true,
             da_notes: None,
+            shared_queue: SharedDraft::default(),
         };
         let apply = |command: &Command| draft.command(Term(0), command);
         let verdicts = commands.iter().map(apply).collect::<Result<Vec<_>, _>>()?;
@@ -338,12 +343,33 @@ impl Writer {
     pub fn build_head(&self) -> Result<Head, StoreError> {
         // Mark the store as failed on an error. The build may be the only reader of a corrupt record. Unless
         // the failure is reported here, the build is retried forever.
+        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
+    /// Returns the snapshot to send to another member, or `None` if none was built or installed yet.
+    ///
+    /// A stored snapshot omits the shared queue, which would otherwise be copied every few hundred entries. If the
+    /// cluster has a shared queue, a new snapshot is therefore built.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the data is corrupt.
+    pub fn whole_head(&self) -> Result<Option<Head>, StoreError> {
+        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(stored) = self.current_head()? else { return Ok(None) };
+        let shared_queue =
+            self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).shared_queue.contents();
+        if shared_queue.is_none() {
+            return Ok(Some(stored));
+        }
+        let head = self.make_head().inspect_err(|error| self.inner.jobs.report(error))?;
+        Ok(Some(Head { shared_queue, ..head }))
+    }
+
+    /// The caller must hold the chain lock.
     fn make_head(&self) -> Result<Head, StoreError> {
         let inner = &*self.inner;
-        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let (applied, membership, horizon, command_version, pause) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
@@ -362,6 +388,7 @@ impl Writer {
             replay_horizon: horizon,
             command_version,
             pause,
+            shared_queue: None,
         };
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
@@ -391,7 +418,7 @@ impl Writer {
     /// # Errors
     ///
     /// Returns an error if the snapshot is invalid or the store fails.
-    pub async fn install_head(&self, head: Head) -> Result<(), HeadError> {
+    pub async fn install_head(&self, mut head: Head) -> Result<(), HeadError> {
         let inner = &*self.inner;
         let _maintenance = inner.maintenance_lock.lock().await;
         // Wait for queued jobs, such as a truncation, so that they precede the snapshot in the write-ahead
@@ -399,11 +426,12 @@ impl Writer {
         if !planted(Mutation::SnapshotOvertakes) {
             inner.jobs.run(Kind::Other, Batch::default(), false).await?;
         }
-        self.write_head(&head)?;
+        let shared_queue = head.shared_queue.take().filter(|_| !planted(Mutation::QueueLeftBehind));
+        self.write_head(&head, shared_queue.as_ref())?;
         Ok(inner.make_head_durable().await?)
     }
 
-    fn write_head(&self, head: &Head) -> Result<(), HeadError> {
+    fn write_head(&self, head: &Head, shared_queue: Option<&Contents>) -> Result<(), HeadError> {
         let inner = &*self.inner;
         let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let (tip, mut missing) = {
@@ -439,6 +467,10 @@ impl Writer {
         let others_sign = OthersSign { up_to: head.tip.height, on: true };
         batch.put(Family::Meta, meta::OTHERS_SIGN, encode(&others_sign));
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
+        if let Some(contents) = shared_queue {
+            contents.replace_stored(&mut batch);
+        }
+        let shared_queue = shared_queue.map(SharedQueue::from).unwrap_or_default();
         // Snapshots carry no DA notes, and the stored notes may be outdated.
         batch.delete(Family::Meta, meta::DA_NOTES);
         if head.command_version != FIRST_COMMAND_VERSION {
@@ -459,6 +491,7 @@ impl Writer {
             chain.pause = head.pause.as_deref().map(Arc::from);
         }
         chain.da_notes = DaNotes::default();
+        chain.shared_queue = shared_queue;
         Ok(())
     }
 
@@ -714,6 +747,13 @@ impl Draft<'_> {
                 self.pause = Some(reason.as_deref().map(Arc::from));
                 Ok(Verdict::Recorded)
             }
+            Command::Queue(entry) => {
+                let (chain, tip) =
+                    (self.inner.chain.read().unwrap_or_else(PoisonError::into_inner), self.applied.tip);
+                let follows =
+                    self.shared_queue.entry(&chain.shared_queue, (term, tip.hash), entry, &mut self.batch);
+                Ok(if follows { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, tip) })
+            }
         }
     }
 
@@ -782,6 +822,8 @@ impl Draft<'_> {
             self.places.insert(tip.hash, tip);
             self.headers.insert(tip.height, tip.hash);
             self.blocks.push(entry.block.clone());
+            let chain = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            self.shared_queue.block(&chain.shared_queue, entry.block.txs(), &mut self.batch);
         }
         if let Some(tail) = &entry.tail {
             self.signature(tail)?;

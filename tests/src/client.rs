@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::engine::Executed;
 use baton_messages::sequencer::Results;
 use baton_messages::types::{Hash, Place, Tx};
+use baton_storage::Reader;
 
 /// The strongest acknowledgement that a client received for a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +18,40 @@ pub enum Ack {
     Accepted,
     /// The transaction is committed at this position.
     Committed(Place),
+}
+
+/// Stands for a node in an acknowledgement by quorum, which no loss of a minority excuses.
+pub(crate) const QUORUM: usize = usize::MAX;
+
+/// Determines who vouches for a node's acknowledgement. Create it before the request.
+#[derive(Debug)]
+pub(crate) struct Voucher {
+    node: usize,
+    /// The node's store, if the node has `sequencer.acknowledge: quorum`.
+    reader: Option<Reader>,
+    was_shared: bool,
+}
+
+impl Voucher {
+    pub(crate) fn new(node: usize, by_quorum: bool, reader: &Reader) -> Self {
+        let voucher = Self { node, reader: by_quorum.then(|| reader.clone()), was_shared: false };
+        Self { was_shared: voucher.is_shared(), ..voucher }
+    }
+
+    fn is_shared(&self) -> bool {
+        let is_active =
+            |reader: &Reader| reader.command_version() >= SHARED_VERSION && reader.has_other_members();
+        self.reader.as_ref().is_some_and(is_active)
+    }
+
+    /// Records an acknowledgement. One whose kind is unknown, because the cluster changed meanwhile, promises nothing.
+    pub(crate) fn record(&self, oracle: &Oracle, tx: &Tx, ack: Ack) {
+        match (self.was_shared, self.is_shared()) {
+            (true, true) => oracle.told_by(QUORUM, tx, ack),
+            (true, false) | (false, true) if ack == Ack::Accepted => {}
+            _ => oracle.told_by(self.node, tx, ack),
+        }
+    }
 }
 
 /// The record of one transaction.
@@ -135,7 +171,7 @@ impl Oracle {
     /// acknowledgement no longer requires the transaction to be in the chain.
     pub fn dropped_by(&self, node: usize, hash: &Hash) {
         if let Some(attempt) = self.lock().attempts.get_mut(hash) {
-            attempt.dropped_by.insert(node);
+            attempt.dropped_by.extend([node, QUORUM]);
         }
     }
 

@@ -653,7 +653,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             max_waiting: 1_000,
             longest_wait: Duration::from_secs(60),
             awaits_cluster: plan.bootstrap != raft::Bootstrap::Sole,
-            forward: sequencer::forward::Config::default(),
+            quorum_within: Duration::from_millis(1_500),
+            ..sequencer::Config::default()
         },
         engine: engine::Config { call_timeout: Duration::from_secs(2), ..engine::Config::default() },
         executor: executor::Config {

@@ -135,6 +135,8 @@ impl Rate {
             longest_wait,
             awaits_cluster,
             forward,
+            acknowledge,
+            quorum_within,
         } = config;
         let forward = {
             let forward::Config { max_txs, max_bytes, reply_within, again_after, first_pause, longest_pause } =
@@ -158,6 +160,8 @@ impl Rate {
             longest_wait,
             awaits_cluster,
             forward,
+            acknowledge,
+            quorum_within: self.takes(quorum_within),
         }
     }
 

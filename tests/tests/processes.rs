@@ -12,6 +12,7 @@ mod devnet;
 mod disk;
 mod engine_api;
 mod evm_abuse;
+mod evm_acknowledge;
 mod evm_differential;
 mod evm_fates;
 mod evm_full_node;

@@ -141,6 +141,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Fetch { .. }
         | Request::Pause { .. }
         | Request::Peer { .. }
+        | Request::Admit(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
@@ -178,6 +179,7 @@ pub fn admit(
         | Request::Fetch { .. }
         | Request::Pause { .. }
         | Request::Peer { .. }
+        | Request::Admit(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
@@ -227,8 +229,14 @@ fn admit_raft(
         }
         // Only a leader sends these calls, and a quorum of this cluster has elected it. So accept the call
         // even if this node does not know the leader as a voter. Raft itself rejects stale terms.
-        Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } if here.cluster.is_some() => Ok(()),
-        Call::Append(_) | Call::Snapshot { .. } | Call::Transfer { .. } => Err(Denial::Stranger),
+        Call::Append(_) | Call::Snapshot { .. } | Call::SnapshotPart { .. } | Call::Transfer { .. }
+            if here.cluster.is_some() =>
+        {
+            Ok(())
+        }
+        Call::Append(_) | Call::Snapshot { .. } | Call::SnapshotPart { .. } | Call::Transfer { .. } => {
+            Err(Denial::Stranger)
+        }
     }
 }
 

@@ -19,6 +19,7 @@ use uuid::Uuid;
 use super::admit::{self, Denial, MemberStatus};
 use super::da_heads;
 use super::pausing;
+use super::relaying;
 use super::shared::{ClusterState, View, record};
 use super::snapshots;
 use super::transport::{Caller, Class, Serve};
@@ -118,6 +119,7 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             Ok(Answer::Taken)
         }
         Request::Forward { txs, checked } => forwarded(shared, caller.id, here.leads, txs, checked).await,
+        Request::Admit(posts) => Ok(Answer::Admit(relaying::admit(shared, posts).await)),
         Request::Fetch { from, hash, max_bytes, down_to } => {
             fetch(shared, from, hash, max_bytes, down_to).await
         }
@@ -184,6 +186,7 @@ fn admit_disk(
         | Request::Pause { .. }
         | Request::Offers { .. }
         | Request::Chunk { .. }
+        | Request::Admit(_)
         | Request::Accepted => rollbacks.check(caller.id, boot),
         Request::Identify
         | Request::Join { .. }
@@ -241,32 +244,23 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
         }
         Call::Snapshot { vote, head } => {
             record_leader_contact(shared, &vote, known);
-            let head = Head::decode(&head).map_err(malformed)?;
-            validate::snapshot(&vote, record(head.log_id()), known).map_err(malformed)?;
-            shared.reader().check_head(&head).map_err(malformed)?;
-            let meta = head.meta().map_err(malformed)?;
-            adopt(shared, call.cluster).await?;
-            // Skip a snapshot if the log already contains every entry that the snapshot covers. On installing
-            // it, openraft would treat the snapshot's last entry as the end of the log. openraft's count of
-            // written entries would then move backwards.
-            let log = shared.store.log();
-            if let Some(covered) = head.log_id()
-                && log.vote().map(VoteRecord::from) == Some(vote)
-                && log.holds(covered).map_err(unreadable)?
+            install(shared, call.cluster, vote, &head, known).await
+        }
+        Call::SnapshotPart { vote, part } => {
+            record_leader_contact(shared, &vote, known);
+            // A deposed leader learns of the newer term, and cannot disturb the current leader's transfer.
+            if let Some(newer) =
+                shared.store.log().vote().map(VoteRecord::from).filter(|own| own.term > vote.term)
             {
-                debug!(%covered, "ignoring a snapshot: the log has all entries that it covers");
-                return Ok(Answer::Snapshot(vote));
+                return Ok(Answer::Snapshot(newer));
             }
-            let (tip, covered) = (head.tip(), head.log_id());
-            let snapshot = Snapshot { meta, snapshot: Box::new(head) };
-            let answer = raft.install_full_snapshot(vote.into(), snapshot).await?.vote.into();
-            // A different vote in the reply means that this node is in a newer term and did not install the
-            // snapshot.
-            if answer == vote {
-                confirm_snapshot(shared, covered).await?;
-                info!(%tip, "installed a snapshot from the leader");
+            match shared
+                .add_head_part(&part)
+                .map_err(|error| Refusal { denial: None, reason: error.to_string() })?
+            {
+                Some(head) => install(shared, call.cluster, vote, &head, known).await,
+                None => Ok(Answer::Taken),
             }
-            Ok(Answer::Snapshot(answer))
         }
         Call::Transfer { from, to, last } => {
             if to == shared.id() {
@@ -277,6 +271,42 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
             Ok(Answer::Transfer(taken.map_err(Into::into)))
         }
     }
+}
+
+/// Installs an encoded Raft snapshot.
+async fn install(
+    shared: &ClusterState,
+    cluster: Uuid,
+    vote: VoteRecord,
+    head: &[u8],
+    known: &Known,
+) -> Result<Answer, Refusal> {
+    let head = Head::decode(head).map_err(malformed)?;
+    validate::snapshot(&vote, record(head.log_id()), known).map_err(malformed)?;
+    shared.reader().check_head(&head).map_err(malformed)?;
+    let meta = head.meta().map_err(malformed)?;
+    adopt(shared, cluster).await?;
+    // Skip a snapshot if the log already contains every entry that the snapshot covers. On installing
+    // it, openraft would treat the snapshot's last entry as the end of the log. openraft's count of
+    // written entries would then move backwards.
+    let log = shared.store.log();
+    if let Some(covered) = head.log_id()
+        && log.vote().map(VoteRecord::from) == Some(vote)
+        && log.holds(covered).map_err(unreadable)?
+    {
+        debug!(%covered, "ignoring a snapshot: the log has all entries that it covers");
+        return Ok(Answer::Snapshot(vote));
+    }
+    let (tip, covered) = (head.tip(), head.log_id());
+    let snapshot = Snapshot { meta, snapshot: Box::new(head) };
+    let answer = shared.raft()?.install_full_snapshot(vote.into(), snapshot).await?.vote.into();
+    // A different vote in the reply means that this node is in a newer term and did not install the
+    // snapshot.
+    if answer == vote {
+        confirm_snapshot(shared, covered).await?;
+        info!(%tip, "installed a snapshot from the leader");
+    }
+    Ok(Answer::Snapshot(answer))
 }
 
 fn request_of(append: Append) -> Result<AppendEntriesRequest<TypeConfig>, Refusal> {

@@ -13,6 +13,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::da::GetDaHead;
 use baton_messages::hint::{BuildHint, HintShared};
+use baton_messages::relay::AdmitPosts;
 use baton_messages::report::{DaReport, DaReported};
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
@@ -25,6 +26,7 @@ use uuid::Uuid;
 
 use super::admit::{Denial, LocalState, MemberStatus};
 use super::disk_rollback::{Rollback, RollbackDetector};
+use super::head_parts::{Assembly, HeadPart, PartError};
 use super::transport::{CallError, Class, Transport};
 use super::wire::{self, Answer, Request};
 use crate::raft::Openraft;
@@ -40,6 +42,7 @@ pub struct ClusterState {
     pub(crate) metrics: Metrics,
     pub(crate) status_link: Recipient<ConditionReceived>,
     pub(crate) forwarded: Recipient<ForwardedTxs>,
+    pub(crate) admit: Recipient<AdmitPosts>,
     pub(crate) accepted: Recipient<CountAccepted>,
     /// Provides the current DA height. `None` on a witness.
     pub(crate) da: Option<Recipient<GetDaHead>>,
@@ -98,6 +101,8 @@ struct State {
     waiting: Option<String>,
     /// The term and the designated successor of the last hand-off.
     handed_over: Option<(Term, MemberId)>,
+    /// The Raft snapshot that is arriving in parts.
+    head: Assembly,
 }
 
 /// New addresses that members have announced, but that are not in the membership yet.
@@ -170,6 +175,7 @@ impl ClusterState {
         metrics: Metrics,
         status_link: Recipient<ConditionReceived>,
         forwarded: Recipient<ForwardedTxs>,
+        admit: Recipient<AdmitPosts>,
         accepted: Recipient<CountAccepted>,
         da: Option<Recipient<GetDaHead>>,
         reports: Vec<Recipient<DaReported>>,
@@ -186,6 +192,7 @@ impl ClusterState {
             metrics,
             status_link,
             forwarded,
+            admit,
             accepted,
             da,
             snapshots,
@@ -341,6 +348,11 @@ impl ClusterState {
             None => self.reader().member(id),
         };
         member.filter(|member| !member.address.is_empty()).map(|member| member.name)
+    }
+
+    /// Adds a part of a Raft snapshot. Returns the snapshot once it is complete.
+    pub(crate) fn add_head_part(&self, part: &HeadPart) -> Result<Option<bytes::Bytes>, PartError> {
+        self.state().head.add(part)
     }
 
     /// Returns whether any member reports low disk space.

@@ -11,6 +11,7 @@ use baton_messages::cluster::{
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::Command;
 use baton_messages::hint::BuildHint;
+use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
 use baton_messages::snapshot::Offer;
@@ -25,6 +26,8 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use super::head_parts::HeadPart;
 
 /// Maximum number of problem descriptions (`reasons`) in a member's status report.
 const MAX_REASONS: usize = 8;
@@ -102,6 +105,8 @@ pub enum Request {
     Reserved,
     /// The block that the leader's engine built. The reply is [`Answer::Taken`].
     Hint(BuildHint),
+    /// Clients' posts for the shared queue. Requires command version 4.
+    Admit(AdmitPosts),
 }
 
 impl Request {
@@ -125,6 +130,7 @@ impl Request {
             Self::Chunk { .. } => "chunk",
             Self::Reserved => "reserved",
             Self::Hint(_) => "hint",
+            Self::Admit(_) => "admit",
         }
     }
 }
@@ -162,6 +168,12 @@ pub enum Call {
         /// The last entry that the successor must have.
         last: Option<LogIdRecord>,
     },
+    /// A part of a large Raft snapshot. The last part installs the snapshot, and the others get [`Answer::Taken`].
+    SnapshotPart {
+        /// The leader's vote.
+        vote: VoteRecord,
+        part: HeadPart,
+    },
 }
 
 impl Call {
@@ -172,7 +184,7 @@ impl Call {
             Self::Vote(_) => "vote",
             Self::PreVote(_) => "pre-vote",
             Self::Append(_) => "append",
-            Self::Snapshot { .. } => "snapshot",
+            Self::Snapshot { .. } | Self::SnapshotPart { .. } => "snapshot",
             Self::Transfer { .. } => "transfer",
         }
     }
@@ -183,7 +195,7 @@ impl Call {
         match self {
             Self::Vote(ballot) | Self::PreVote(ballot) => ballot.vote.voted_for,
             Self::Append(append) => append.vote.voted_for,
-            Self::Snapshot { vote, .. } => vote.voted_for,
+            Self::Snapshot { vote, .. } | Self::SnapshotPart { vote, .. } => vote.voted_for,
             Self::Transfer { from, .. } => from.voted_for,
         }
     }
@@ -270,6 +282,8 @@ pub enum Answer {
     Offers(Vec<Offer>),
     /// The requested chunk, or `None` if the member does not have it.
     Chunk(Option<Bytes>),
+    /// Reply to relayed posts.
+    Admit(Result<Admitted, RelayError>),
 }
 
 /// The result of an append.
@@ -521,7 +535,9 @@ mod tests {
     use std::fmt::Debug;
 
     use baton_messages::command::Lane;
+    use baton_messages::relay::{RelayedPost, Repeats};
     use baton_messages::report::{Outcome, Submission};
+    use baton_messages::sequencer::{Posted, SubmitError};
     use baton_messages::types::{Term, Timestamp};
     use baton_storage::raft_types::log_id;
     use serde::de::DeserializeOwned;
@@ -619,6 +635,16 @@ mod tests {
         golden(&Request::Pause { reason: Some("da".to_owned()) }, "010601026461");
         golden(&Request::Peer { address: "/p2p/a".to_owned() }, "0107062f7032702f61");
         golden(&Request::Accepted, "0108");
+        let post =
+            RelayedPost { txs: vec![Tx(Bytes::from_static(&[9]))], since: None, repeats: Repeats::Refuse };
+        golden(
+            &Request::Admit(AdmitPosts { posts: vec![post], checked: Some(Height(7)) }),
+            "01100101010900010107",
+        );
+        let results = vec![Ok(Posted::new(vec![], Height(5))), Err(SubmitError::NotReady("a".to_owned()))];
+        let admitted = Admitted { results, index: LogIndex(8), tip: Height(6) };
+        golden(&Answer::Admit(Ok(admitted)), "010f0002000005010301610806");
+        golden(&Answer::Admit(Err(RelayError::NoLeader("a".to_owned()))), "010f01010161");
         golden(&Request::DaHead, "0109");
         golden(&Request::Report(DaReport::default()), "010a0000");
         let submission = Submission {

@@ -33,6 +33,7 @@ use super::metrics::Metrics;
 use super::opening::MAX_ENTRIES;
 use super::validate;
 use crate::members::disk_rollback::{Rollback, RollbackDetector};
+use crate::members::head_parts;
 use crate::members::shared::Moved;
 use crate::members::transport::{CallError, Class, Transport};
 use crate::members::wire::{self, Answer, Append, Appended, Call, RaftCall, Request};
@@ -175,6 +176,23 @@ impl MemberClient {
         };
         let request = wire::encode(&Request::Raft(RaftCall { cluster, call }));
         self.send(class, request, within).await
+    }
+
+    /// Sends an encoded snapshot, in parts if it is large. Returns the reply to the last call.
+    async fn send_head(&self, vote: VoteRecord, head: Bytes) -> Result<(u64, Answer), CallError> {
+        let within = self.network.snapshot_within;
+        if head.len() <= head_parts::PART_BYTES {
+            return self.call(Class::Bulk, Call::Snapshot { vote, head }, within).await;
+        }
+        // The reply to the last part waits until the whole snapshot is on disk.
+        let within = within + transfer_time(head.len());
+        for part in head_parts::split(head) {
+            let (boot, answer) = self.call(Class::Bulk, Call::SnapshotPart { vote, part }, within).await?;
+            if answer != Answer::Taken {
+                return Ok((boot, answer));
+            }
+        }
+        Err(CallError::Denied("the last part did not install the snapshot".to_owned()))
     }
 
     /// Sends a request. Returns the member's boot counter, which rises with each of its restarts, and its
@@ -412,8 +430,7 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let call = Call::Snapshot { vote: vote.into(), head: wire::head_bytes(&snapshot.snapshot) };
-        let sent = self.call(Class::Bulk, call, self.network.snapshot_within);
+        let sent = self.send_head(vote.into(), wire::head_bytes(&snapshot.snapshot));
         let answer = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),

@@ -70,6 +70,8 @@ impl Handler<ProposeBlock> for Raft {
         }
         let ProposeBlock { block, tail, forced, .. } = message;
         self.appended = Some(block.hash());
+        self.proposed.replace(Some(block.clone()));
+        let proposed = self.proposed.clone();
         let written = self.write(term, Command::Block(BlockEntry { term, block, tail, forced }));
         let metrics = self.metrics.clone();
         let (proposing, settled) = (self.proposing.clone(), self.settled.clone());
@@ -95,6 +97,8 @@ impl Handler<ProposeBlock> for Raft {
             }
             if outcome.is_ok() {
                 metrics.commit.observe(began.elapsed().as_secs_f64());
+            } else {
+                proposed.take();
             }
             proposing.set(false);
             settled.notify_waiters();

@@ -90,7 +90,7 @@ pub fn call(call: &Call, known: &Known) -> Result<(), Fault> {
     match call {
         Call::Vote(ballot) | Call::PreVote(ballot) => candidate(ballot, known),
         Call::Append(append) => entries(append, known),
-        Call::Snapshot { vote, .. } => leader(vote, known),
+        Call::Snapshot { vote, .. } | Call::SnapshotPart { vote, .. } => leader(vote, known),
         Call::Transfer { from, last, .. } => {
             leader(from, known)?;
             position("the last entry", *last, from.term)

@@ -1,6 +1,6 @@
 //! State machine that decides which transactions a follower forwards to the leader.
 //!
-//! The queue is sent in order, one batch at a time. A failed batch is retried before later ones, which
+//! The local queue is sent in order, one batch at a time. A failed batch is retried before later ones, which
 //! preserves the order (hazard B7). Forwarded transactions stay queued until they are committed, and each new
 //! leader receives all of them again (hazards E23 and B6).
 //!
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::ForwardError;
 use baton_messages::types::{MemberId, Term, Tx};
+use baton_storage::FIRST_SHARED;
 use tokio::time::Instant;
 
 use super::queue::Queue;
@@ -158,7 +159,7 @@ impl Forwarder {
     /// Returns the next action. A returned batch is marked as in flight.
     pub fn next(&mut self, now: Instant, queue: &Queue) -> Next {
         let Some((_, leader)) = self.leader else { return Next::Idle };
-        if self.in_flight || queue.is_empty() {
+        if self.in_flight || !queue.has_local() {
             return Next::Idle;
         }
         if let Some(at) = self.not_before
@@ -176,7 +177,7 @@ impl Forwarder {
                 return Next::Send(Batch { repeated: true, ..batch });
             }
         }
-        match self.batch(leader, queue, self.taken, u64::MAX) {
+        match self.batch(leader, queue, self.taken, FIRST_SHARED) {
             Some(batch) => {
                 self.in_flight = true;
                 Next::Send(batch)

@@ -1,5 +1,7 @@
 //! The sequencer's message handlers.
 
+use std::time::Duration;
+
 use actix::{Actor, AsyncContext, Context, Handler, MessageResult, ResponseFuture};
 use baton_messages::cluster::{ForwardError, ForwardedTxs, MembershipDenialChanged};
 use baton_messages::engine::BlockExecuted;
@@ -7,8 +9,8 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::sequencer::{
     AwaitError, AwaitTx, AwaitTxs, Batch, CheckQueued, CountAccepted, DropTxs, FindTxs, Found, GetQueueView,
-    HoldTxs, Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueView, Receipt, SubmitError,
-    SubmitTxs,
+    HoldTxs, Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueChanged, QueueView, Receipt,
+    SubmitError, SubmitTxs,
 };
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
@@ -123,10 +125,15 @@ impl Handler<LeadershipChanged> for Sequencer {
     type Result = ();
 
     fn handle(&mut self, message: LeadershipChanged, ctx: &mut Context<Self>) {
-        self.leads = message.role == Role::Leader;
+        let led = std::mem::replace(&mut self.leads, message.role == Role::Leader);
+        if self.leads != led {
+            self.undo_drops(Duration::ZERO);
+            self.notify_pool(|| QueueChanged::Leads(self.leads));
+            self.begin_append(ctx);
+        }
         let other = if self.leads { None } else { message.leader };
         self.forwarder.led_by(message.term, other);
-        if let (Some(leader), false) = (other, self.queue.is_empty()) {
+        if let (Some(leader), true) = (other, self.queue.has_local()) {
             debug!(term = message.term.0, %leader, txs = self.queue.len(), "forwarding transactions to the leader");
         }
         self.begin_forward(ctx);
@@ -159,7 +166,7 @@ impl Handler<CountAccepted> for Sequencer {
     /// Includes transactions that are being written to disk, because they are about to be accepted.
     fn handle(&mut self, _: CountAccepted, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
-        let count = self.queue.len() + self.incoming_txs;
+        let count = self.queue.count_from(0) + if self.shares() { 0 } else { self.incoming_txs };
         if self.trouble.is_some() { None } else { u64::try_from(count).ok() }
     }
 }
@@ -203,11 +210,12 @@ impl Handler<AwaitTxs> for Sequencer {
 impl Handler<DropTxs> for Sequencer {
     type Result = ();
 
-    fn handle(&mut self, message: DropTxs, _: &mut Context<Self>) {
+    fn handle(&mut self, message: DropTxs, ctx: &mut Context<Self>) {
         if let Some(first) = message.hashes.first() {
             self.log_drop(message.hashes.len(), first, &message.reason);
         }
         self.drop_txs(message.hashes.iter().map(|hash| (*hash, message.reason.as_str())));
+        self.begin_append(ctx);
     }
 }
 
@@ -224,6 +232,7 @@ impl Handler<Applied> for Sequencer {
 
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
         self.catch_up_or_report(ctx);
+        self.begin_append(ctx);
         self.review_leaving();
     }
 }
@@ -261,6 +270,7 @@ impl Handler<AwaitTx> for Sequencer {
         }
         // `max_waiting` does not apply to requests that can be answered immediately.
         let has_room = self.waiters.len() < self.config.max_waiting;
+        let is_pending = self.queue.contains(&message.hash) || self.dropping.contains_key(&message.hash);
         let (reply, outcome) = oneshot::channel();
         match (self.window.place(&message.hash), message.level) {
             (Some(place), Level::Committed) => {
@@ -269,11 +279,11 @@ impl Handler<AwaitTx> for Sequencer {
             (Some(place), Level::Executed) if has_room || self.waiters.is_executed(place.height) => {
                 self.waiters.wait_for_execution(place, reply);
             }
-            (None, level) if has_room && self.queue.contains(&message.hash) => {
+            (None, level) if has_room && is_pending => {
                 self.waiters.wait_for_commit(message.hash, level, reply);
             }
             (Some(_), Level::Executed) => return refuse(AwaitError::TooMany(self.waiters.len())),
-            (None, _) if self.queue.contains(&message.hash) => {
+            (None, _) if is_pending => {
                 return refuse(AwaitError::TooMany(self.waiters.len()));
             }
             (None, _) => {
@@ -332,6 +342,7 @@ impl Handler<GetQueueView> for Sequencer {
             max_bytes: self.config.max_bytes,
             waiting: self.waiters.len(),
             window: self.window.len(),
+            acknowledging: self.acknowledging(),
         })
     }
 }

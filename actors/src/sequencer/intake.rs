@@ -30,7 +30,7 @@ type Results = Vec<Result<Posted, SubmitError>>;
 /// Posts that arrived together and are waiting to be written to disk.
 pub(super) struct Submission {
     /// Transactions of all admitted posts.
-    txs: Vec<(Hash, Tx)>,
+    pub(super) txs: Vec<(Hash, Tx)>,
     /// For each post, its number of transactions or the reason why it was refused.
     posts: Vec<Result<usize, SubmitError>>,
     /// Transactions that were already in the chain when the posts arrived. Their positions are saved here,
@@ -38,6 +38,7 @@ pub(super) struct Submission {
     found: Found,
     /// Height of the last block that the sequencer had scanned when the posts arrived.
     checked: Height,
+    pub(super) arrived: Instant,
     reply: oneshot::Sender<Results>,
 }
 
@@ -78,7 +79,8 @@ impl Sequencer {
         let admit = |post| ready.clone().and_then(|()| self.admit(post, &mut txs, &mut found));
         let posts: Vec<_> = posts.into_iter().map(admit).collect();
         let (reply, results) = oneshot::channel();
-        let submission = Submission { txs, posts, found, checked: self.scanned, reply };
+        let submission =
+            Submission { txs, posts, found, checked: self.scanned, arrived: Instant::now(), reply };
         if submission.posts.iter().any(Result::is_ok) {
             self.incoming.push(submission);
             self.begin_append(ctx);
@@ -202,7 +204,11 @@ impl Sequencer {
     /// Returns the number and total size of queued transactions, including those not yet on disk.
     fn held(&self) -> (usize, usize) {
         let incoming = if planted(Mutation::QueueWithoutIncoming) { 0 } else { self.incoming_txs };
-        (self.queue.len() + incoming, self.queue.bytes() + self.incoming_bytes)
+        let (txs, bytes) = self.round.counted_twice;
+        (
+            (self.queue.len() + incoming).saturating_sub(txs),
+            (self.queue.bytes() + self.incoming_bytes).saturating_sub(bytes),
+        )
     }
 
     fn has_room(&self, txs: usize, bytes: usize) -> bool {
@@ -234,14 +240,20 @@ impl Sequencer {
     ///
     /// The replay window was searched when the submission arrived. The search is repeated only if blocks were
     /// scanned since then.
-    fn place_of(&self, submission: &Submission, hash: &Hash) -> Option<Place> {
+    pub(super) fn place_of(&self, submission: &Submission, hash: &Hash) -> Option<Place> {
         let since = || if self.scanned > submission.checked { self.window.place(hash) } else { None };
         submission.found.get(hash).copied().or_else(since)
     }
 
-    /// Writes all submissions that arrived during the previous append to disk in one batch.
-    fn begin_append(&mut self, ctx: &mut Context<Self>) {
-        if self.appending || self.incoming.is_empty() {
+    /// Writes all submissions that arrived during the previous append to disk in one batch, or to the log.
+    pub(super) fn begin_append(&mut self, ctx: &mut Context<Self>) {
+        if self.appending {
+            return;
+        }
+        if self.shares() {
+            return self.begin_share(ctx);
+        }
+        if self.incoming.is_empty() {
             return;
         }
         self.appending = true;
@@ -316,24 +328,43 @@ impl Sequencer {
             added.retain(|(hash, _)| self.queue.contains(hash));
             self.notify_pool(|| QueueChanged::Added(added));
         }
-        for mut submission in submissions {
-            let posts = std::mem::take(&mut submission.posts).into_iter();
-            let mut receipts =
-                submission.txs.iter().map(|(hash, _)| match self.place_of(&submission, hash) {
-                    Some(place) => Receipt::InChain(*hash, place),
-                    None => Receipt::Queued(*hash),
-                });
-            let mut posted = |count| Posted::new(receipts.by_ref().take(count).collect(), self.scanned);
-            let results = posts.map(|post| post.map(&mut posted)).collect();
-            // The client may have disconnected.
-            let _ = submission.reply.send(results);
-        }
-        if !self.queue.is_empty() {
-            for waiting in self.idle.drain(..) {
-                let _ = waiting.send(());
-            }
-        }
+        submissions.into_iter().for_each(|submission| self.acknowledge(submission));
+        self.wake_executor();
         self.gauge();
+    }
+
+    /// Replies to a submission whose transactions are all durable.
+    fn acknowledge(&self, mut submission: Submission) {
+        let posts = std::mem::take(&mut submission.posts).into_iter();
+        let mut receipts = submission.txs.iter().map(|(hash, _)| match self.place_of(&submission, hash) {
+            Some(place) => Receipt::InChain(*hash, place),
+            None => Receipt::Queued(*hash),
+        });
+        let mut posted = |count| Posted::new(receipts.by_ref().take(count).collect(), self.scanned);
+        let results = posts.map(|post| post.map(&mut posted)).collect();
+        // The client may have disconnected.
+        let _ = submission.reply.send(results);
+    }
+
+    /// Removes the first `count` waiting submissions.
+    fn take_incoming(&mut self, count: usize) -> Vec<Submission> {
+        let taken: Vec<Submission> = self.incoming.drain(..count).collect();
+        for submission in &taken {
+            self.incoming_posts -= submission.posts.iter().flatten().count();
+            self.incoming_txs -= submission.txs.len();
+            self.incoming_bytes -= bytes_of(&submission.txs);
+        }
+        taken
+    }
+
+    /// Acknowledges the first `count` waiting submissions.
+    pub(super) fn accept_incoming(&mut self, count: usize) {
+        self.take_incoming(count).into_iter().for_each(|submission| self.acknowledge(submission));
+    }
+
+    /// Refuses the first `count` waiting submissions.
+    pub(super) fn fail_incoming(&mut self, count: usize, error: &SubmitError) {
+        self.take_incoming(count).into_iter().for_each(|submission| submission.fail(error));
     }
 }
 

@@ -1,6 +1,7 @@
 //! The in-memory queue of accepted transactions, in arrival order.
 //!
-//! Each transaction has a sequence number, `order`, which is also its key on disk.
+//! Each transaction has a sequence number, `order`, which is also its key on disk. Local transactions precede
+//! shared ones, whose numbers begin at `FIRST_SHARED`.
 
 mod entries;
 
@@ -9,6 +10,7 @@ use std::hash::BuildHasher;
 
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
+use baton_storage::FIRST_SHARED;
 use hashbrown::hash_table::Entry;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use tokio::time::Instant;
@@ -94,10 +96,33 @@ impl Queue {
         self.by_order.from(from).next().map(|(order, _)| order)
     }
 
-    /// Counts the transactions whose sequence number is at least `from`.
+    /// Counts the local transactions whose sequence number is at least `from`.
     #[must_use]
     pub fn count_from(&self, from: u64) -> usize {
-        self.by_order.from(from).count()
+        self.by_order.from(from).take_while(|(order, _)| *order < FIRST_SHARED).count()
+    }
+
+    /// Iterates over the local transactions, in arrival order.
+    pub fn local(&self) -> impl Iterator<Item = &Tx> {
+        self.by_order.from(0).take_while(|(order, _)| *order < FIRST_SHARED).map(|(_, queued)| &queued.tx)
+    }
+
+    /// Returns whether any transaction is local.
+    #[must_use]
+    pub fn has_local(&self) -> bool {
+        self.local().next().is_some()
+    }
+
+    /// Returns a shared transaction with its sequence number.
+    #[must_use]
+    pub fn shared(&self, hash: &Hash) -> Option<(u64, Tx)> {
+        self.order(hash).filter(|order| *order >= FIRST_SHARED).map(|order| (order, self.tx(order).clone()))
+    }
+
+    /// Removes all shared transactions.
+    pub fn clear_shared(&mut self) {
+        let shared: Vec<Hash> = self.by_order.from(FIRST_SHARED).map(|(_, queued)| queued.hash).collect();
+        shared.iter().for_each(|hash| _ = self.remove(hash));
     }
 
     /// Returns the arrival time of the oldest transaction. For a transaction loaded from disk, this is the

@@ -11,6 +11,12 @@ const MAX_CAPACITY: NonZeroUsize = NonZeroUsize::new(1_000_000).expect("not zero
 /// Maximum length of a stored reason, in bytes.
 const MAX_REASON: usize = 200;
 
+/// Cuts a reason to `MAX_REASON` bytes.
+pub(super) fn shortened(reason: &str) -> &str {
+    let end = (0..=MAX_REASON.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
+    &reason[..end.unwrap_or(0)]
+}
+
 /// Rejection reasons by transaction hash.
 #[derive(Debug)]
 pub struct Refusals {
@@ -39,9 +45,7 @@ impl Refusals {
 
     /// Records that the engine rejected a transaction.
     pub fn insert(&mut self, hash: Hash, reason: &str) {
-        let ends = reason.char_indices().map(|(at, character)| at + character.len_utf8());
-        let end = ends.take_while(|end| *end <= MAX_REASON).last().unwrap_or(0);
-        let reason = reason[..end].to_owned();
+        let reason = shortened(reason).to_owned();
         self.by_hash.put(hash, Refusal { reason, reported: false });
     }
 

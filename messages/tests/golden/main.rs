@@ -11,7 +11,7 @@ use std::fmt::Debug;
 
 use baton_messages::chain::{Block, Data};
 use baton_messages::codec::{self, CodecError};
-use baton_messages::command::{Command, Lane, Refusal, Submitted, Verdict};
+use baton_messages::command::{Command, Lane, QueueEntry, Refusal, Submitted, Verdict};
 use baton_messages::engine::TxResult;
 use baton_messages::types::{DaHeight, Height, MemberId, Role, StateRoot};
 use bytes::Bytes;
@@ -113,6 +113,14 @@ fn the_encoding_of_commands_is_stable() {
     golden(&Command::Included(Height(9)), "010309");
     golden(&Command::Activate(2), "010402");
     golden(&Command::Pause(None), "010500");
+    let dropped = vec![(Hash([2; 32]), "no".to_owned())];
+    let entry = QueueEntry {
+        after: Hash([1; 32]),
+        added_before: 3,
+        dropped,
+        added: vec![Tx(Bytes::from_static(&[9]))],
+    };
+    golden(&Command::Queue(entry), &format!("0106{}0301{}026e6f010109", "01".repeat(32), "02".repeat(32)));
     golden(&Command::Pause(Some("da".to_owned())), "010501026461");
 }
 

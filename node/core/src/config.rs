@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use baton_actors::da_submitter::batching::Batching;
 use baton_actors::engine::kv::Roots;
+use baton_messages::relay::Acknowledge;
 use zeroize::Zeroizing;
 
 use crate::cluster::security::TlsSettings;
@@ -60,6 +61,8 @@ pub struct Config {
     pub engine: Engine,
     /// Limits of the sequencer's queue.
     pub queue: Queue,
+    /// The durability of an acknowledged transaction (`sequencer.acknowledge`).
+    pub acknowledge: Acknowledge,
     /// Length of the replay window, in blocks (`sequencer.replay_window`).
     pub replay_window: u64,
     /// Maximum bytes of transactions per block (`block.max_bytes`).

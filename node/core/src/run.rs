@@ -28,6 +28,7 @@ use baton_actors::signer::key::FileKey;
 use baton_actors::signer::{self, FileGuard};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
+use baton_messages::relay::Acknowledge;
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
@@ -191,7 +192,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
-    let intake = intake(&node, config.engine.kv_pool, condition.node_status.clone());
+    // The engine's pool is in one node's memory, so it cannot acknowledge for a quorum.
+    let posts_to_engine = config.engine.kv_pool && config.acknowledge == Acknowledge::Local;
+    let intake = intake(&node, posts_to_engine, condition.node_status.clone());
     let running = Running {
         condition,
         position: node.engine.position.clone(),
@@ -203,7 +206,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
             ..about
         },
         intake,
-        gather: (!config.engine.kv_pool).then(|| PostBatcher::to(node.post_each.clone())),
+        gather: (!posts_to_engine).then(|| PostBatcher::to(node.post_each.clone())),
         cluster: Some(node.cluster.view.clone()),
         disk: node.disk.clone(),
         engine_metrics,

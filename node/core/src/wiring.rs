@@ -80,6 +80,7 @@ baton_actors::metrics! {
         prefix "" {
             pub raft: raft::Metrics;
             pub sequencer: sequencer::Metrics;
+            pub relay: baton_actors::relay::Metrics;
             pub engine: engine::Metrics;
             pub executor: executor::Metrics;
             pub reaper: reaper::Metrics;

@@ -15,6 +15,7 @@ mod intake;
 mod ledger;
 mod mempool;
 mod metrics;
+mod relayed;
 mod run;
 mod select;
 mod sender;
@@ -39,6 +40,7 @@ pub use self::ledger::{AccountState, Ledger, Reading, StoreLedger};
 use self::mempool::{AwaitDeparture, Forget};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
+use self::relayed::Settle;
 pub use self::sponsors::Sponsorship;
 use crate::ev_tx::SignedEvTx;
 use crate::tx::{self, Refusal, Sent};
@@ -258,6 +260,14 @@ impl Pool {
         if *self.0.is_loading.borrow() {
             // The sender lives as long as `self`.
             let _ = self.0.is_loading.subscribe().wait_for(|is_loading| !is_loading).await;
+        }
+    }
+
+    /// Waits until the pool has every change of the queue that this node has applied.
+    pub async fn settled(&self) {
+        if let Some(mempool) = self.0.mempool.get() {
+            // An error means that the node is stopping.
+            let _ = mempool.send(Settle).await;
         }
     }
 

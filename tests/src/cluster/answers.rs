@@ -11,7 +11,7 @@ use baton_messages::types::{Height, Place, Tx};
 
 use super::observe::Executions;
 use super::{Cluster, Rc, RefCell};
-use crate::client::{Ack, Oracle};
+use crate::client::{Ack, Oracle, Voucher};
 use crate::node::Node;
 use crate::power::Power;
 
@@ -30,6 +30,7 @@ struct Connection {
     /// The progress of the node's engine.
     engine: Executions,
     is_sequencer_replaced: bool,
+    by_quorum: bool,
     /// Number of blocks in the node's replay window.
     replay_window: u64,
 }
@@ -42,7 +43,7 @@ impl Connection {
     /// Posts transactions and records their receipts. Returns whether the node accepted them.
     async fn post(&self, node: &Node, post: PostTxs, sitting: Option<u64>) -> bool {
         let Self { index, oracle, power, .. } = self;
-        let txs = post.txs.clone();
+        let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, self.by_quorum, node.reader()));
         let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
         if let Ok(Err(SubmitError::TooOld { since, .. })) = &reply {
             let tip = node.tip().height;
@@ -55,7 +56,7 @@ impl Connection {
         assert_eq!(receipts.len(), txs.len(), "P3: n{index} did not send one receipt per transaction");
         for (tx, receipt) in txs.iter().zip(receipts) {
             match receipt {
-                Receipt::Queued(hash) if hash == tx.hash() => oracle.told_by(*index, tx, Ack::Accepted),
+                Receipt::Queued(hash) if hash == tx.hash() => voucher.record(oracle, tx, Ack::Accepted),
                 Receipt::InChain(hash, place) if hash == tx.hash() => {
                     oracle.told_by(*index, tx, Ack::Committed(place))
                 }
@@ -112,6 +113,7 @@ impl Cluster {
             power: host.power(),
             engine: host.executions().clone(),
             is_sequencer_replaced: !host.uses_stored_queue(),
+            by_quorum: host.acknowledges_by_quorum(),
             replay_window: host.replay_window(),
         }
     }
@@ -128,8 +130,9 @@ impl Cluster {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));
             loop {
                 let post = PostTxs { txs: vec![tx.clone()], since };
+                let voucher = Voucher::new(index, connection.by_quorum, node.reader());
                 if let Ok(Ok(_)) = sequencer.post_txs.send(post).timeout(within).await {
-                    connection.oracle.told_by(index, &tx, Ack::Accepted);
+                    voucher.record(&connection.oracle, &tx, Ack::Accepted);
                     if let Some(place) = connection.outcome(&node, &tx, Level::Executed, within).await {
                         return place;
                     }

@@ -12,6 +12,7 @@ use baton_actors::raft::Bootstrap;
 use baton_actors::signer::slot::Slots;
 use baton_actors::world::World;
 use baton_messages::command::COMMAND_VERSION;
+use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
 use baton_storage::OpenError;
 use baton_storage::memory::Disk;
@@ -27,6 +28,7 @@ use super::relay::{HoldBack, Relay};
 use super::{ClusterPlan, Way, member, name, tcp};
 use crate::engine::{FakeEngine, Script};
 use crate::history::Port;
+use crate::history::Tuning;
 use crate::net::Net;
 use crate::node::{Machine, Node, Plan, START};
 use crate::p2p_net::Peering;
@@ -365,8 +367,20 @@ impl Host {
     }
 
     /// Returns the maximum number of transactions in the queue.
+    ///
+    /// A member that has acknowledged transactions locally holds them beside the leader's shared ones.
     pub(super) fn queue_limit(&self) -> i64 {
-        i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX)
+        let is_mixed = match self.plan.tuning.quorum_nodes {
+            0 => false,
+            Tuning::ALL_NODES => !self.plan.command_versions.is_empty(),
+            _ => true,
+        };
+        i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX).saturating_mul(1 + i64::from(is_mixed))
+    }
+
+    /// Returns whether the node has `sequencer.acknowledge: quorum`.
+    pub(crate) fn acknowledges_by_quorum(&self) -> bool {
+        self.plan.tuning.acknowledges_by_quorum(self.index)
     }
 
     /// Returns the rate of the host's clocks.
@@ -405,6 +419,9 @@ impl Host {
     fn wire(&self, wiring: &mut Wiring) {
         if self.plan.tuning.signs_ahead {
             crate::sign_ahead(wiring);
+        }
+        if self.plan.tuning.acknowledges_by_quorum(self.index) {
+            wiring.settings.sequencer.acknowledge = Acknowledge::Quorum;
         }
         match &self.plan.adjust {
             Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),

@@ -13,7 +13,7 @@ use baton_messages::types::{Height, Tx};
 
 use super::pools::Boot;
 use super::{CARELESS, CHAIN_ID, keys};
-use crate::client::Ack;
+use crate::client::{Ack, Voucher};
 use crate::cluster::Cluster;
 use crate::history::{History, SeededRng};
 
@@ -227,7 +227,9 @@ impl Careless {
 fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Option<Height>) {
     let (oracle, power) = (cluster.machine(node).oracle, cluster.host(node).power());
     txs.iter().for_each(|tx| oracle.attempt(tx));
+    let by_quorum = cluster.host(node).acknowledges_by_quorum();
     drop(cluster.begin(node, move |member| async move {
+        let voucher = Voucher::new(node, by_quorum, member.reader());
         let acks: Vec<Option<Ack>> = if since.is_some() {
             let posted = member.ports().sequencer.post_txs.send(PostTxs { txs: txs.clone(), since }).await;
             let Ok(Ok(posted)) = posted else { return };
@@ -244,7 +246,7 @@ fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Opt
         };
         for (tx, ack) in txs.iter().zip(acks) {
             if let Some(ack) = ack.filter(|_| !power.is_off()) {
-                oracle.told_by(node, tx, ack);
+                voucher.record(&oracle, tx, ack);
             }
         }
     }));

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::careless::is_careless;
 use super::pools::Boot;
-use crate::client::Oracle;
+use crate::client::{Oracle, QUORUM};
 use crate::history::{Coverage, Situation};
 
 /// The transactions that a pool was offered at one instant.
@@ -97,11 +97,14 @@ pub(super) struct Fates {
     met_full_pool: BTreeMap<B256, BTreeSet<usize>>,
     /// The transactions that were offered to a pool which well-behaved clients alone had filled.
     met_equal_tips: BTreeSet<B256>,
+    /// The drops that have passed the checks. Through the shared queue they reach members that lack the evidence.
+    justified: BTreeSet<(B256, String)>,
+    is_shared: bool,
     pub(super) coverage: Coverage,
 }
 
 impl Fates {
-    pub(super) fn new(config: Config) -> Self {
+    pub(super) fn new(config: Config, is_shared: bool) -> Self {
         Self {
             config,
             members: BTreeMap::new(),
@@ -110,6 +113,8 @@ impl Fates {
             stored: BTreeMap::new(),
             met_full_pool: BTreeMap::new(),
             met_equal_tips: BTreeSet::new(),
+            justified: BTreeSet::new(),
+            is_shared,
             coverage: Coverage::default(),
         }
     }
@@ -174,7 +179,7 @@ impl Fates {
         self.note_stored();
         let Some(member) = self.members.get(&node) else { return };
         let pool = member.boot.pool().clone();
-        for id in member.oracle.accepted_by(node) {
+        for id in [node, QUORUM].map(|by| member.oracle.accepted_by(by)).concat() {
             let hash = self.hashes[&id];
             if let Status::Dropped(fate) = pool.status(&hash) {
                 self.dropped(node, hash, &fate, None);
@@ -193,7 +198,9 @@ impl Fates {
             let by = &self.txs[by];
             self.stored.entry((by.sender, by.nonce)).or_default().insert(by.hash);
         }
-        let objection = self.refutes(node, tx, fate, now).or_else(|| self.protects(node, tx, fate));
+        let is_repeated = !self.justified.insert((hash, fate.to_string())) && self.is_shared;
+        let objection = || self.refutes(node, tx, fate, now).or_else(|| self.protects(node, tx, fate));
+        let objection = if is_repeated { None } else { objection() };
         assert!(
             objection.is_none(),
             "P3: n{node} dropped {hash} (nonce {} of {}) as {fate:?}, but {}",

@@ -135,7 +135,8 @@ impl Pools {
             max_bytes: QUEUE_BYTES,
             max_waiting: usize::MAX,
         };
-        let fates = SharedFates(Arc::new(Mutex::new(Fates::new(config))));
+        let fates =
+            SharedFates(Arc::new(Mutex::new(Fates::new(config, history.shape.tuning.quorum_nodes != 0))));
         Self { config, fates, clients: RefCell::new(Careless::new(history, config.max_txs)) }
     }
 

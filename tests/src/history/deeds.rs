@@ -553,7 +553,7 @@ impl Driver {
                     return self.schedule(20, Action::Stopped(index, stopping, down_ms));
                 }
                 if !self.command_versions.is_empty() {
-                    self.command_versions.insert(index, 2);
+                    self.command_versions.insert(index, self.newer_version);
                 }
                 self.crash(index, Left::All, down_ms, "told to stop");
             }
@@ -622,7 +622,7 @@ impl Driver {
         self.operator.wipe_and_readmit(index, &mut self.cluster);
         if !self.command_versions.is_empty() {
             // The operator installs the newest release.
-            self.command_versions.insert(index, 2);
+            self.command_versions.insert(index, self.newer_version);
         }
         self.start(index);
     }

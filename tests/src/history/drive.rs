@@ -10,6 +10,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use baton::wiring::Wiring;
+use baton_messages::command::{PAUSE_VERSION, SHARED_VERSION};
 use baton_messages::mutation::inherit;
 use baton_messages::types::Hash;
 use baton_storage::runtime::seed_rng;
@@ -135,6 +136,8 @@ pub(super) struct Driver {
     /// The newest command version that each node supports. A change takes effect at the node's next start.
     /// The map is empty unless the history mixes versions.
     pub(super) command_versions: BTreeMap<usize, u8>,
+    /// The command version of an upgraded node.
+    pub(super) newer_version: u8,
     /// Number of machines that have joined.
     pub(super) joined: usize,
 }
@@ -143,9 +146,13 @@ impl Driver {
     fn new(history: &History, app: ChainApp, adjust: Adjust) -> Self {
         let shape = &history.shape;
         let usual = shape.weather.weather();
+        // With acknowledgements by quorum, the upgrade is the one that activates them.
+        let newer_version = if shape.tuning.quorum_nodes == 0 { PAUSE_VERSION } else { SHARED_VERSION };
         let command_versions: BTreeMap<usize, u8> = match shape.older.is_empty() {
             true => BTreeMap::new(),
-            false => (0..16).map(|index| (index, if shape.older.contains(&index) { 1 } else { 2 })).collect(),
+            false => {
+                (0..16).map(|index| (index, newer_version - u8::from(shape.older.contains(&index)))).collect()
+            }
         };
         let p2p = shape.full.filter(|full| full.sources.peers).map(|_| {
             let net = P2pNet::new(history.seed ^ 0x7065_6572_7300);
@@ -205,6 +212,7 @@ impl Driver {
             full_faults: FullFaults::new(history.seed, p2p),
             voters: shape.voters,
             command_versions,
+            newer_version,
             joined: 0,
         }
     }

@@ -86,7 +86,7 @@ impl Driver {
     fn shrink_to(&mut self, leader: usize) -> bool {
         // Give up if a member runs an older release. After the demotions, the leader activates a newer
         // command version, which that member cannot read.
-        if self.command_versions.values().any(|version| *version == 1) {
+        if self.command_versions.values().any(|version| *version < self.newer_version) {
             return false;
         }
         for other in self.voters_up().into_iter().filter(|index| *index != leader) {

@@ -23,8 +23,7 @@ fn small() -> sequencer::Config {
         replay_window: 4,
         max_waiting: 2,
         longest_wait: REPLY,
-        awaits_cluster: false,
-        forward: sequencer::forward::Config::default(),
+        ..sequencer::Config::default()
     }
 }
 
@@ -316,7 +315,11 @@ fn follower(
     answer: impl FnMut(&ForwardTxs) -> Result<Vec<Receipt>, ForwardError> + 'static,
 ) -> (Addr<Sequencer>, Probe<ForwardTxs>) {
     let (forward, sent) = probe(answer);
-    let follower = start_linked(stage, config, sequencer::Links { forward: Some(forward), pool: None });
+    let follower = start_linked(
+        stage,
+        config,
+        sequencer::Links { forward: Some(forward), ..sequencer::Links::default() },
+    );
     (follower, sent)
 }
 

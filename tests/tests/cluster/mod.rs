@@ -18,6 +18,7 @@ mod recovery;
 mod regressions;
 mod removal;
 mod settings;
+mod shared_queue;
 mod snapshots;
 mod transactions;
 mod upstream_bugs;

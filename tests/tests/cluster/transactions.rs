@@ -11,7 +11,7 @@ use sim::{Cluster, ClusterPlan, cluster_run};
 use super::highest_tip;
 
 /// Counts the occurrences of a transaction in a node's stored blocks.
-fn times(reader: &Reader, text: &str) -> usize {
+pub(super) fn times(reader: &Reader, text: &str) -> usize {
     let (hash, tip) = (Hash::of(text.as_bytes()), reader.tip().height);
     let block = |height| reader.block(Height(height)).expect("readable");
     let blocks = (reader.first_height_with_body().0..=tip.0).filter_map(block);

@@ -25,10 +25,12 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
     pool.expect_actor();
     Pool::new(move |links| {
-        let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs }| Queue {
+        let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs, find, relay }| Queue {
             post_each,
             forwarded,
             drop_txs,
+            find,
+            relay,
         });
         Mempool::new(pool, ledger, queue, metrics)
     })

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_actors::da_submitter::batching::{Batching, Strategy};
 use baton_actors::engine::kv::Roots;
+use baton_messages::relay::Acknowledge;
 use zeroize::Zeroizing;
 
 use crate::cluster::security::{SecurityError, TlsSettings};
@@ -166,6 +167,11 @@ fn typed(home: &Path, settings: Settings) -> Config {
             // A transaction and its framing must fit into one block.
             max_tx_bytes: max_block_bytes.saturating_sub(TX_FRAME).min(max_queue_bytes),
             max_waiting: s.size(table::QUEUE_MAX_WAITING),
+        },
+        acknowledge: if s.value(table::SEQUENCER_ACKNOWLEDGE) == "quorum" {
+            Acknowledge::Quorum
+        } else {
+            Acknowledge::Local
         },
         replay_window: s.value(table::SEQUENCER_REPLAY_WINDOW),
         max_block_bytes,

@@ -200,6 +200,7 @@ settings! {
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
+    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`). `quorum` begins when every voter supports it.");
     SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions.");
     BLOCK_MAX_BYTES = own("block.max_bytes", Bytes, "4194304")
         .rule(Rule::Between(1024, MAX_BLOCK_BYTES as u64))

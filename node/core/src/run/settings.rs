@@ -67,6 +67,9 @@ pub(super) fn settings(
             longest_wait: kv_http::Config::default().max_wait,
             awaits_cluster: members::bootstrap(config) != raft::Bootstrap::Sole,
             forward: sequencer::forward::Config::default(),
+            acknowledge: config.acknowledge,
+            // Long enough for a failover with two elections.
+            quorum_within: Duration::from_secs(5).max(config.raft.election_timeout_max * 4),
         },
         engine: engine::Config {
             call_timeout,

@@ -9,11 +9,13 @@ use baton_actors::inbox::{self, Inbox};
 use baton_actors::notary::{self, Notary};
 use baton_actors::p2p::{self, P2p};
 use baton_actors::raft::{self, Raft};
+use baton_actors::relay::{self, Relay};
 use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::Signer;
 use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::Timekeeper;
+use baton_messages::relay::Acknowledge;
 
 use super::ports::PoolPorts;
 use super::producers::Producers;
@@ -34,6 +36,7 @@ struct Actors {
     sequencer: SequencerPorts,
     sequencer_events: SequencerEvents,
     pool: Option<PoolPorts>,
+    relay: Addr<Relay>,
     syncer: SyncerPorts,
     engine: StartedEngine,
     signer: SignerPorts,
@@ -103,10 +106,7 @@ impl Wiring {
         let mut sequencer_events =
             self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
-        let pool = self
-            .pool
-            .take()
-            .map(|pool| pool.start_before(builder.threads, &mut sequencer, &mut sequencer_events));
+        let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
         let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
         let engine = self.start_engine(builder, &raft, &sequencer_events, pool.as_ref(), &supervisor);
         let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
@@ -125,6 +125,7 @@ impl Wiring {
             sequencer,
             sequencer_events,
             pool,
+            relay,
             syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
             engine,
             signer,
@@ -133,6 +134,43 @@ impl Wiring {
             p2p,
             inbox,
         }
+    }
+
+    /// Starts the app's pool and the relay, and puts them in front of the sequencer's ports.
+    fn start_intake(
+        &mut self,
+        builder: &Builder,
+        raft: &Addr<Raft>,
+        sequencer: &mut SequencerPorts,
+        events: &mut SequencerEvents,
+    ) -> (Option<PoolPorts>, Addr<Relay>) {
+        let (ctx, queue) = (context::<Relay>(), &self.settings.sequencer);
+        let relay = (queue.acknowledge == Acknowledge::Quorum).then(|| ctx.address());
+        let pool = self
+            .pool
+            .take()
+            .map(|pool| pool.start_before(builder.threads, sequencer, events, relay.as_ref().map(port)));
+        let links = relay::Links {
+            send: port(raft),
+            pool: pool.as_ref().map(|pool| pool.admit.clone()),
+            post_each: events.post_each.clone(),
+            find: sequencer.find.clone(),
+            check_queued: events.which_wait.clone(),
+            count_local: events.count_accepted.clone(),
+        };
+        if let Some(relay) = &relay {
+            (sequencer.post_txs, events.post_each) = (port(relay), port(relay));
+            // With a pool, only the leader's reaper sends `SubmitTxs`, and the pool judges each transaction on its own.
+            if pool.is_none() {
+                sequencer.submit_txs = port(relay);
+            }
+        }
+        let config = relay::Config {
+            within: queue.quorum_within,
+            max_posts: queue.max_waiting.max(queue.max_txs),
+            max_bytes: queue.max_bytes,
+        };
+        (pool, ctx.run(Relay::new(config, links, self.metrics.relay.clone(), builder.store.reader())))
     }
 
     fn start_engine(
@@ -255,6 +293,8 @@ impl Wiring {
             reaper: producers.reaper_links(),
             sequencer: sequencer::Links {
                 forward: Some(port(&actors.raft)),
+                // A witness has no pool, and would admit anything.
+                log: (!self.settings.supervisor.witness).then(|| port(&actors.raft)),
                 pool: actors.pool.as_ref().map(|pool| pool.changed.clone()),
             },
             syncer: self.syncer_links(builder, actors),
@@ -298,15 +338,20 @@ impl Wiring {
             da: actors.da.clone(),
             p2p: producers.p2p.clone(),
             // Hand off leadership first, then reply to waiting clients, then stop Raft.
-            shutdown: [supervisor.shutdown.clone(), sequencer.shutdown.clone(), port(raft)]
-                .into_iter()
-                .chain(actors.p2p.as_ref().map(port))
-                .chain(engine.actor.as_ref().map(port))
-                .collect(),
+            shutdown: [
+                supervisor.shutdown.clone(),
+                port(&actors.relay),
+                sequencer.shutdown.clone(),
+                port(raft),
+            ]
+            .into_iter()
+            .chain(actors.p2p.as_ref().map(port))
+            .chain(engine.actor.as_ref().map(port))
+            .collect(),
             supervisor: supervisor.view.clone(),
             hand_off: supervisor.hand_off.clone(),
             prepare_stop: supervisor.prepare_stop.clone(),
-            disk: vec![sequencer.disk.clone(), supervisor.disk.clone()],
+            disk: vec![sequencer.disk.clone(), supervisor.disk.clone(), port(&actors.relay)],
             reader: self.parts.store.reader(),
         }
     }
@@ -316,20 +361,27 @@ impl Wiring {
         // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
         // the engine actor if it uses hints, and otherwise `None`.
         let hinted = actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints);
-        let leadership = [supervisor.leadership, sequencer.leadership].into_iter();
+        let leadership = [supervisor.leadership, sequencer.leadership, port(&actors.relay)].into_iter();
         let leadership = leadership.chain(actors.p2p.as_ref().map(port)).chain(hinted.map(port));
         let links = raft::Links {
             leadership: leadership.collect(),
             term_applied: vec![syncer.term_applied, supervisor.term_applied],
             lease: supervisor.lease,
-            applied: vec![sequencer.applied, syncer.applied, supervisor.applied, port(&actors.timekeeper)],
+            applied: vec![
+                sequencer.applied,
+                syncer.applied,
+                supervisor.applied,
+                port(&actors.timekeeper),
+                port(&actors.relay),
+            ],
             health: supervisor.raft_health,
             told: self.told.unwrap_or(supervisor.told),
             members: [vec![supervisor.members], self.members].concat(),
             blocks: self.blocks,
             forwarded: actors.sequencer.forwarded,
+            admit: port(&actors.relay),
             accepted: sequencer.count_accepted,
-            standing: vec![sequencer.standing, supervisor.standing],
+            standing: vec![sequencer.standing, supervisor.standing, port(&actors.relay)],
             da_head: reads_da.then_some(actors.da.head),
             da_reports: self.da_reports,
             hints: hinted.map(port),

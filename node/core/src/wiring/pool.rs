@@ -8,7 +8,10 @@ use std::fmt;
 use actix::{Actor, Context, Recipient};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
-use baton_messages::sequencer::{DropTxs, HoldTxs, NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs};
+use baton_messages::relay::{AdmitPosts, RelayPosts};
+use baton_messages::sequencer::{
+    DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs,
+};
 
 use super::ports::{PoolPorts, SequencerEvents, SequencerPorts};
 use super::start::start_blocking;
@@ -20,6 +23,9 @@ pub struct PoolLinks {
     pub post_each: Recipient<PostEach>,
     pub forwarded: Recipient<ForwardedTxs>,
     pub drop_txs: Recipient<DropTxs>,
+    pub find: Recipient<FindTxs>,
+    /// The relay, if this node acknowledges transactions only once a quorum has them.
+    pub relay: Option<Recipient<RelayPosts>>,
 }
 
 /// An app's pool before it starts.
@@ -41,6 +47,7 @@ impl Pool {
             + Handles<PostTxs>
             + Handles<PostEach>
             + Handles<ForwardedTxs>
+            + Handles<AdmitPosts>
             + Handles<NextBatch>
             + Handles<HoldTxs>
             + Handles<DropTxs>
@@ -61,11 +68,14 @@ impl Pool {
         threads: Threads,
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
+        relay: Option<Recipient<RelayPosts>>,
     ) -> PoolPorts {
         let links = PoolLinks {
             post_each: events.post_each.clone(),
             forwarded: sequencer.forwarded.clone(),
             drop_txs: sequencer.drop_txs.clone(),
+            find: sequencer.find.clone(),
+            relay,
         };
         let pool = (self.0)(threads, Some(links));
         sequencer.submit_txs = pool.submit_txs.clone();

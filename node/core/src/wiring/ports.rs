@@ -23,6 +23,7 @@ use baton_messages::raft::{
     Applied, GetRaftView, LeadershipChanged, LeaseChanged, ProposeBlock, RaftHealthChanged, Record, Settle,
     TermApplied,
 };
+use baton_messages::relay::AdmitPosts;
 use baton_messages::sequencer::{
     AwaitTx, AwaitTxs, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch,
     PostEach, PostTxs, QueueChanged, SubmitTxs,
@@ -113,6 +114,7 @@ ports! {
         next_batch: NextBatch,
         hold_txs: HoldTxs,
         drop_txs: DropTxs,
+        admit: AdmitPosts,
         changed: QueueChanged,
         executed: BlockExecuted,
     }

@@ -33,6 +33,13 @@ impl Fate {
     pub(super) const CAUSES: [&str; 7] =
         ["replaced", "nonce_used", "expired", "evicted", "skipped", "invalid", "upstream"];
 
+    /// Restores a fate from its text, which is its form in the log.
+    pub(super) fn decode(reason: String) -> Self {
+        let replaced = reason.rsplit(' ').next().and_then(|hash| hash.parse().ok()).map(Self::Replaced);
+        let mut known = [Self::NonceUsed, Self::Expired, Self::Evicted].into_iter().chain(replaced);
+        known.find(|fate| fate.to_string() == reason).unwrap_or(Self::Invalid(reason))
+    }
+
     /// Returns the name of this kind of fate, for metrics and `baton_getTransactionStatus`.
     #[must_use]
     pub const fn cause(&self) -> &'static str {
@@ -71,5 +78,20 @@ impl Fates {
 
     pub(super) fn get(&self, hash: &B256) -> Option<&Fate> {
         self.0.peek(hash)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leaders_fates_survive_the_log() {
+        let invalid = Fate::Invalid("intrinsic gas too low".to_owned());
+        for fate in
+            [Fate::Replaced(B256::repeat_byte(7)), Fate::NonceUsed, Fate::Expired, Fate::Evicted, invalid]
+        {
+            assert_eq!(Fate::decode(fate.to_string()), fate);
+        }
     }
 }

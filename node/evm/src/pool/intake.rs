@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use actix::{Addr, AsyncContext, Context, Handler, MailboxError, Message, MessageResult, ResponseFuture};
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
+use baton_messages::relay::RelayedPost;
 use baton_messages::sequencer::{PostEach, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Height, Tx};
 
@@ -33,8 +34,8 @@ type Group = Result<Vec<Arc<PendingTx>>, Refusal>;
 type Verdict = Result<Vec<Result<(), Refusal>>, Refusal>;
 
 /// The resources of one request.
-struct Intake {
-    mempool: Addr<Mempool>,
+pub(super) struct Intake {
+    pub(super) mempool: Addr<Mempool>,
     pool: Pool,
     ledger: Rc<dyn Ledger>,
     queue: Option<Queue>,
@@ -44,14 +45,14 @@ struct Intake {
 }
 
 impl Mempool {
-    fn intake(&self, ctx: &Context<Self>) -> Intake {
+    pub(super) fn intake(&self, ctx: &Context<Self>) -> Intake {
         let (pool, ledger, queue) = (self.pool.clone(), Rc::clone(&self.ledger), self.queue.clone());
         let is_queue_down = Rc::clone(&self.is_queue_down);
         Intake { mempool: ctx.address(), pool, ledger, queue, is_queue_down, admitted: Vec::new() }
     }
 }
 
-fn no_reply(error: MailboxError) -> String {
+pub(super) fn no_reply(error: MailboxError) -> String {
     match error {
         MailboxError::Closed => "this node is stopping: use another member".to_owned(),
         MailboxError::Timeout => {
@@ -69,7 +70,7 @@ fn not_ready(error: SubmitError) -> String {
 }
 
 impl Intake {
-    async fn decode(&self, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
+    pub(super) async fn decode(&self, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
         let mut decoded = Vec::with_capacity(txs.len());
         for (step, txs) in txs.chunks(DECODE_STEP).enumerate() {
             if step > 0 {
@@ -155,7 +156,12 @@ impl Intake {
         }
     }
 
-    async fn post(mut self, posts: Vec<PostTxs>) -> Vec<Result<Posted, SubmitError>> {
+    /// Admits and stores posts. See `AdmitPosts` for `checked`.
+    pub(super) async fn post(
+        mut self,
+        posts: Vec<PostTxs>,
+        checked: Option<Height>,
+    ) -> Vec<Result<Posted, SubmitError>> {
         let all: Vec<Tx> = posts.iter().flat_map(|post| post.txs.iter().cloned()).collect();
         let mut decoded = self.decode(&all).await.into_iter();
         // Take a post's transactions whole before collecting stops at an error.
@@ -165,7 +171,10 @@ impl Intake {
             if posts.iter().any(|post| post.since.is_some()) { Origin::Repeat } else { Origin::Client };
         let verdicts = self.admit(posts.iter().map(group).collect(), origin).await;
         let passed = posts.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok());
-        let mut stored = self.store(passed.map(|(post, _)| post.clone()).collect()).await.into_iter();
+        let mut stored = self
+            .store(passed.map(|(post, _)| RelayedPost::from(post.clone()).checked_at(checked)).collect())
+            .await
+            .into_iter();
         let result = |(post, verdict): (&PostTxs, Verdict)| match verdict {
             Ok(_) => stored.next().expect("one for each"),
             Err(Refusal::Full | Refusal::SenderLimit(_)) => {
@@ -179,6 +188,37 @@ impl Intake {
             }
         };
         let results = posts.iter().zip(verdicts).map(result).collect();
+        self.finish().await;
+        results
+    }
+
+    /// Admits and stores each transaction on its own. `confirms` selects the repeated transactions whose durability
+    /// the sequencer must confirm before they are reported as known.
+    pub(super) async fn submit(
+        mut self,
+        txs: Vec<Arc<PendingTx>>,
+        origin: Origin,
+        confirms: fn(Stage) -> bool,
+    ) -> Vec<Result<(), Refusal>> {
+        let executed = Height(self.pool.index().head.number);
+        let verdicts = self.admit(txs.iter().map(|tx| Ok(vec![Arc::clone(tx)])).collect(), origin).await;
+        let mut results: Vec<_> =
+            verdicts.into_iter().map(|verdict| verdict?.pop().expect("a group of one")).collect();
+        if self.queue.is_some() {
+            let needs_store = |(tx, result): &(&Arc<PendingTx>, &mut Result<(), Refusal>)| match result {
+                Ok(()) => true,
+                Err(Refusal::Known) => {
+                    self.pool.index().entry(&tx.id).is_some_and(|entry| confirms(entry.stage))
+                }
+                Err(_) => false,
+            };
+            let passed: Vec<_> = txs.iter().zip(&mut results).filter(needs_store).collect();
+            let posts = passed.iter().map(|(tx, _)| PostTxs { txs: vec![tx.raw.clone()], since: None });
+            let stored = self.store(posts.collect()).await;
+            for ((_, result), stored) in passed.into_iter().zip(stored) {
+                *result = accepted(stored, executed).and(result.clone());
+            }
+        }
         self.finish().await;
         results
     }
@@ -231,23 +271,11 @@ impl Handler<Submit> for Mempool {
                 txs.len()
             ]));
         }
-        let (mut intake, executed) = (self.intake(ctx), Height(self.pool.index().head.number));
-        Box::pin(async move {
-            let groups = txs.into_iter().map(|tx| Ok(vec![Arc::new(tx)])).collect();
-            let verdicts = intake.admit(groups, origin).await.into_iter();
-            let mut results: Vec<_> =
-                verdicts.map(|verdict| verdict?.pop().expect("a group of one")).collect();
-            if intake.queue.is_some() {
-                let posts =
-                    intake.admitted.iter().map(|tx| PostTxs { txs: vec![tx.raw.clone()], since: None });
-                let stored = intake.store(posts.collect()).await;
-                for (result, stored) in results.iter_mut().filter(|result| result.is_ok()).zip(stored) {
-                    *result = accepted(stored, executed);
-                }
-            }
-            intake.finish().await;
-            results
-        })
+        let (intake, txs) = (self.intake(ctx), txs.into_iter().map(Arc::new).collect());
+        match self.queue.as_ref().and_then(|queue| queue.relay.clone()) {
+            Some(relay) => Box::pin(intake.submit_to_leader(txs, relay, self.leads)),
+            None => Box::pin(intake.submit(txs, origin, |stage| stage == Stage::Storing)),
+        }
     }
 }
 
@@ -255,7 +283,7 @@ impl Handler<PostEach> for Mempool {
     type Result = ResponseFuture<Vec<Result<Posted, SubmitError>>>;
 
     fn handle(&mut self, PostEach(posts): PostEach, ctx: &mut Context<Self>) -> Self::Result {
-        Box::pin(self.intake(ctx).post(posts))
+        Box::pin(self.intake(ctx).post(posts, None))
     }
 }
 
@@ -263,7 +291,7 @@ impl Handler<PostTxs> for Mempool {
     type Result = ResponseFuture<Result<Posted, SubmitError>>;
 
     fn handle(&mut self, post: PostTxs, ctx: &mut Context<Self>) -> Self::Result {
-        let results = self.intake(ctx).post(vec![post]);
+        let results = self.intake(ctx).post(vec![post], None);
         Box::pin(async move { results.await.pop().expect("each post has a result") })
     }
 }
@@ -360,7 +388,7 @@ impl Handler<Admit> for Mempool {
 /// Remove those of the admitted transactions that the sequencer has not stored.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Finish(Vec<Arc<PendingTx>>);
+pub(super) struct Finish(pub(super) Vec<Arc<PendingTx>>);
 
 impl Handler<Finish> for Mempool {
     type Result = ();

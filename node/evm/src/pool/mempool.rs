@@ -14,7 +14,8 @@ use actix::{
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
-use baton_messages::sequencer::{Batch, DropTxs, HoldTxs, NextBatch, PostEach, QueueChanged};
+use baton_messages::relay::RelayPosts;
+use baton_messages::sequencer::{Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged};
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use tokio::sync::oneshot;
@@ -51,6 +52,10 @@ pub struct Queue {
     pub forwarded: Recipient<ForwardedTxs>,
     /// Removes transactions.
     pub drop_txs: Recipient<DropTxs>,
+    /// Makes the sequencer report what this node has applied.
+    pub find: Recipient<FindTxs>,
+    /// Has the leader admit clients' transactions. `None` if this node acknowledges them locally.
+    pub relay: Option<Recipient<RelayPosts>>,
 }
 
 /// The owner of a [`Pool`]. It recovers senders, so it needs a thread of its own.
@@ -61,6 +66,8 @@ pub struct Mempool {
     pub(super) queue: Option<Queue>,
     /// Whether the sequencer refused the last write, because it was not ready.
     pub(super) is_queue_down: Rc<Cell<bool>>,
+    /// Whether this node is the leader.
+    pub(super) leads: bool,
     metrics: Metrics,
     /// Senders whose accounts must be read again.
     pub(super) stale: BTreeSet<Address>,
@@ -101,6 +108,7 @@ impl Mempool {
             ledger: Rc::new(ledger),
             queue,
             is_queue_down: Rc::default(),
+            leads: false,
             metrics,
             stale: BTreeSet::new(),
             reread_after: None,
@@ -114,6 +122,14 @@ impl Mempool {
 
     /// Changes the index, and then removes the dropped transactions from the queue and replies to waiting clients.
     pub(super) fn update<T>(&mut self, change: impl FnOnce(&mut Index) -> T) -> T {
+        let (result, dropped) = self.apply(change);
+        dropped.into_iter().for_each(|(reason, hashes)| self.drop_from_queue(DropTxs { hashes, reason }));
+        result
+    }
+
+    /// Changes the index, and replies to waiting clients. Also returns the dropped transactions that were in the queue,
+    /// by reason.
+    fn apply<T>(&mut self, change: impl FnOnce(&mut Index) -> T) -> (T, BTreeMap<String, Vec<Hash>>) {
         let mut index = self.pool.index_mut();
         let (result, departures) = (change(&mut index), std::mem::take(&mut index.departures));
         drop(index);
@@ -132,8 +148,7 @@ impl Mempool {
                 let _ = waiter.send(fate.clone());
             }
         }
-        dropped.into_iter().for_each(|(reason, hashes)| self.drop_from_queue(DropTxs { hashes, reason }));
-        result
+        (result, dropped)
     }
 
     /// Uses `do_send`, so that the sequencer has made room before any later transaction reaches it. The queue's
@@ -328,6 +343,12 @@ impl Handler<QueueChanged> for Mempool {
                     index.remove(&id, Stage::Stored, Some(Fate::DroppedUpstream(reason)));
                 }
             }),
+            QueueChanged::Removed(txs) => drop(self.apply(|index| {
+                for (id, reason) in txs {
+                    index.remove(&id, Stage::Stored, Some(Fate::decode(reason)));
+                }
+            })),
+            QueueChanged::Leads(leads) => self.leads = leads,
         }
         if !self.stale.is_empty() {
             self.begin_refresh(ctx);

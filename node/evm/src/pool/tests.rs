@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use actix::{Actor, Addr, Context, Handler, Message, MessageResult, Recipient};
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
-use baton_messages::sequencer::{DropTxs, PostEach, Posted, QueueChanged, Receipt, SubmitError};
+use baton_messages::sequencer::{
+    DropTxs, FindTxs, Found, PostEach, Posted, QueueChanged, Receipt, SubmitError,
+};
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Backend;
 
@@ -106,6 +108,14 @@ impl Handler<ForwardedTxs> for FakeQueue {
     }
 }
 
+impl Handler<FindTxs> for FakeQueue {
+    type Result = MessageResult<FindTxs>;
+
+    fn handle(&mut self, FindTxs(hashes): FindTxs, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(Found { places: vec![None; hashes.len()], ..Found::default() })
+    }
+}
+
 impl Handler<DropTxs> for FakeQueue {
     type Result = ();
 
@@ -145,6 +155,8 @@ pub(crate) async fn start_on(
         post_each: queue.clone().recipient(),
         forwarded: queue.clone().recipient(),
         drop_txs: queue.clone().recipient(),
+        find: queue.clone().recipient(),
+        relay: None,
     });
     let mempool = Mempool::new(pool.clone(), ledger, ports, metrics).start();
     if let Some(queue) = queue {

@@ -330,6 +330,7 @@ pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String
             "max_bytes": queue.max_bytes,
             "waiting": queue.waiting,
             "window": queue.window,
+            "acknowledge": queue.acknowledging,
         })),
         "signer": status.signer.as_ref().map(|signer| json!({
             "address": hex::encode(&signer.signer.address),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::memory::{Disk, Keep};
-use baton_storage::{Head, LogIdRecord, Reader, Store};
+use baton_storage::{FIRST_SHARED, Head, LogIdRecord, Reader, Store};
 use bytes::Bytes;
 use futures::FutureExt;
 
@@ -92,7 +92,7 @@ pub(super) fn check(
     let verified = restarted.check_blocks(progress.verified, committed);
     progress.verified = verified.min(machine.disk.durable_tip());
     if host.uses_stored_queue() && txs.extend(node.reader()) {
-        restarted.check_queue(txs);
+        restarted.check_queue(txs, node.store());
     }
 }
 
@@ -156,28 +156,40 @@ impl Restarted<'_> {
 
     /// Checks that the queue still has every transaction that is accepted but not yet committed. Also checks
     /// that no queued transaction could enter the chain a second time.
-    fn check_queue(&self, txs: &TxIndex) {
+    fn check_queue(&self, txs: &TxIndex, running: &Store) {
         let queue = self.store.queue();
         let queued = queue.load().expect("the copy is not damaged");
         let checked = queue.checked().expect("the copy is not damaged").unwrap_or_default();
-        let hashes: BTreeSet<Hash> = queued.iter().map(|(_, tx)| tx.hash()).collect();
+        let mut hashes: BTreeSet<Hash> = queued.iter().map(|(_, tx)| tx.hash()).collect();
         for hash in &hashes {
             let height = txs.heights.get(hash).filter(|height| **height <= checked);
             self.require(height.is_none(), "P3", || {
                 format!("has {hash} of block {height:?} in a queue that is checked up to {checked}")
             });
         }
+        // A committed entry holds a shared transaction, even if this member must apply that entry again.
+        let shared = running
+            .queue()
+            .load()
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|(number, _)| *number >= FIRST_SHARED);
+        hashes.extend(shared.map(|(_, tx)| tx.hash()));
         self.host.report_drops();
         for hash in self.host.with_machine(|machine| machine.oracle.accepted_by(self.host.index())) {
             let is_safe = hashes.contains(&hash) || txs.heights.contains_key(&hash);
             self.require(is_safe, "P3", || format!("has lost {hash}, which it accepted"));
         }
+        let local = |queued: Vec<(u64, Tx)>| {
+            queued.into_iter().filter(|(number, _)| *number < FIRST_SHARED).collect::<Vec<_>>()
+        };
+        let queued = local(queued);
         if queued.is_empty() {
             return;
         }
         let new = Tx(Bytes::from_static(b"after the restart"));
         queue.append(vec![new.clone()], checked).now_or_never();
-        let now = queue.load().expect("the copy is not damaged");
+        let now = local(queue.load().expect("the copy is not damaged"));
         let is_appended = now.split_last().is_some_and(|(last, earlier)| last.1 == new && earlier == queued);
         self.require(is_appended, "P3", || "does not append behind its queued transactions".to_owned());
     }

@@ -4,7 +4,7 @@
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
 use super::{CALM_MS, SPAN_MS, SeededRng, a_while, left};
-use crate::history::{Among, Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
+use crate::history::{Among, Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, Tuning, What, Who};
 
 /// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
 /// so their histories must not change.
@@ -23,7 +23,7 @@ const SMALL_APPEND_BYTES: u64 = 16_000;
 type Feature = fn(&mut Draw<'_>);
 
 /// Each feature, with the percentage of histories that have it.
-const FEATURES: [(u64, Feature); 13] = [
+const FEATURES: [(u64, Feature); 14] = [
     (45, triggered_faults),
     (30, late_replies),
     (30, bursts),
@@ -37,6 +37,7 @@ const FEATURES: [(u64, Feature); 13] = [
     (10, torn_guards),
     (10, stale_tail),
     (40, posted_and_forced),
+    (50, shared_queue),
 ];
 
 struct Draw<'a> {
@@ -96,6 +97,12 @@ pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
         }
     }
     deeds
+}
+
+/// Makes all nodes, or now and then some of them, acknowledge by quorum.
+fn shared_queue(draw: &mut Draw<'_>) {
+    let some = u32::try_from(draw.rng.between(1, 255)).expect("it is small");
+    draw.shape.tuning.quorum_nodes = if draw.rng.percent(75) { Tuning::ALL_NODES } else { some };
 }
 
 /// Draws chains of faults: a first fault causes events, and each event triggers the next fault.

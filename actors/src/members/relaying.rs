@@ -1,0 +1,132 @@
+//! Carries clients' posts to the leader, and writes the leader's changes of the shared queue to the log.
+
+use actix::{Context, Handler, ResponseFuture};
+use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verdict};
+use baton_messages::raft::ProposeError;
+use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError, SendToLeader};
+use baton_messages::types::Term;
+use hashbrown::HashSet;
+use openraft::ServerState;
+use tokio::time::timeout;
+
+use super::shared::ClusterState;
+use super::transport::{CallError, Class};
+use super::wire::{Answer, Request};
+use crate::raft::Raft;
+use crate::raft::proposing::write;
+
+impl Handler<ProposeQueue> for Raft {
+    type Result = ResponseFuture<Result<(), ProposeError>>;
+
+    fn handle(&mut self, message: ProposeQueue, _: &mut Context<Self>) -> Self::Result {
+        let written =
+            self.check_queue_entry(message).map(|(term, entry)| self.write(term, Command::Queue(entry)));
+        Box::pin(async move {
+            match written?.await? {
+                (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),
+                (_, Verdict::Committed(_) | Verdict::Recorded | Verdict::Internal) => Ok(()),
+            }
+        })
+    }
+}
+
+impl Raft {
+    /// Checks an entry against a proposed block that the sequencer has not seen, because that block will precede the
+    /// entry in the log. Returns the entry with the term in which to append it.
+    fn check_queue_entry(&self, message: ProposeQueue) -> Result<(Term, QueueEntry), ProposeError> {
+        let ProposeQueue { checked, mut entry } = message;
+        let term = self.notified_leadership.as_ref().map(|leadership| leadership.term).unwrap_or_default();
+        if entry.added.is_empty() {
+            return Ok((term, entry));
+        }
+        if let Some(names) = &self.full {
+            return Err(ProposeError::NoRoom(names.clone()));
+        }
+        if let Some(block) = self.proposed.borrow().as_ref().filter(|block| block.height() == checked.next())
+        {
+            let added: HashSet<_> = entry.added.iter().collect();
+            if block.txs().iter().any(|tx| added.contains(tx)) {
+                return Err(ProposeError::Refused {
+                    refusal: Refusal::OutOfOrder,
+                    tip: self.shared.reader().tip(),
+                });
+            }
+            drop(added);
+            entry.after = block.hash();
+        }
+        Ok((term, entry))
+    }
+}
+
+impl Handler<SendToLeader> for Raft {
+    type Result = ResponseFuture<Result<Admitted, RelayError>>;
+
+    fn handle(&mut self, SendToLeader(posts): SendToLeader, _: &mut Context<Self>) -> Self::Result {
+        let shared = self.shared.clone();
+        Box::pin(async move { send(&shared, posts).await })
+    }
+}
+
+fn no_leader(reason: impl ToString) -> RelayError {
+    RelayError::NoLeader(reason.to_string())
+}
+
+async fn send(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    if shared.reader().command_version() < SHARED_VERSION {
+        return Err(if has_old_voter(shared) { RelayError::Unsupported } else { no_leader(ACTIVATING) });
+    }
+    let (leader, hint) = shared.leader().ok_or_else(|| no_leader("no leader is known"))?;
+    if hint.id == shared.id() {
+        return admit(shared, posts).await;
+    }
+    match shared.send_request(leader, Class::Bulk, &Request::Admit(posts), shared.times.request_timeout).await
+    {
+        Ok(Answer::Admit(admitted)) => admitted,
+        Ok(other) => Err(no_leader(format!("{}: unexpected reply: {other:?}", hint.name))),
+        Err(CallError::TooLarge { bytes, limit }) => Err(RelayError::TooLarge { bytes, limit }),
+        Err(error) => Err(no_leader(format!("{}: {error}", hint.name))),
+    }
+}
+
+const ACTIVATING: &str = "the shared queue is not active on this member yet";
+
+/// Returns whether a voter is not known to support the shared queue. A node that is still replaying the log from
+/// before its own admission cannot tell, because its voters may be long gone.
+fn has_old_voter(shared: &ClusterState) -> bool {
+    let (membership, conditions, own) = (shared.reader().membership(), shared.conditions(), shared.id());
+    let is_old = |id| match conditions.get(&id) {
+        _ if id == own => shared.store.known_command_version() < SHARED_VERSION,
+        Some((condition, _)) => condition.command_version < SHARED_VERSION,
+        None => membership.membership().get_node(&own).is_some(),
+    };
+    membership.membership().voter_ids().any(is_old)
+}
+
+/// Admits posts on the leader. Transactions that the reply reports as accepted are in committed entries.
+pub(super) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    let led_term = || {
+        let view = shared.view().filter(|view| view.state == ServerState::Leader);
+        view.map(|view| Term(view.current_term))
+            .ok_or_else(|| no_leader(format!("{} is not the leader", shared.own.name)))
+    };
+    let (term, reader, within) = (led_term()?, shared.reader(), shared.times.request_timeout);
+    if reader.command_version() < SHARED_VERSION {
+        return Err(no_leader(ACTIVATING));
+    }
+    // An entry in this term makes the sequencer share its queue, even if its own setting is `local`.
+    if reader.shared_queue_term() != term {
+        let written = write(shared.raft().map_err(no_leader)?, term, Command::Queue(QueueEntry::default()));
+        timeout(within, written)
+            .await
+            .map_err(|_| no_leader("the leader has no quorum"))?
+            .map_err(no_leader)?;
+    }
+    let results = shared.admit.send(posts).timeout(within).await;
+    let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;
+    // Such a sequencer writes to its local queue again once it has lost the lead.
+    if led_term()? != term {
+        return Err(no_leader("the leader has changed"));
+    }
+    let index = reader.applied().map(|(index, _)| index).unwrap_or_default();
+    Ok(Admitted { results, index, tip: reader.tip().height })
+}

@@ -1,0 +1,130 @@
+//! Messages of the shared queue, which Raft replicates so that an acknowledgement survives its machine (P3).
+//!
+//! `client -> relay -> Raft -> the leader's relay -> pool, if any -> sequencer -> log -> every member's sequencer`
+//!
+//! See `docs/adr/0027-shared-queue.md`.
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::command::QueueEntry;
+use crate::raft::ProposeError;
+use crate::sequencer::{PostTxs, Posted, SubmitError};
+use crate::types::{Height, LogIndex, Tx};
+
+/// The durability that a transaction must have before this node acknowledges it (`sequencer.acknowledge`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Acknowledge {
+    /// The transaction is on this node's disk.
+    #[default]
+    Local,
+    /// The transaction is in a committed log entry.
+    Quorum,
+}
+
+/// The durability that this node's acknowledgements have now.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Acknowledging {
+    #[default]
+    Local,
+    Quorum,
+    /// `Quorum` is configured, but acknowledgements are local until every voter supports the shared queue.
+    AwaitingVersion,
+}
+
+/// Append a change of the shared queue to the log, and reply once it is applied on this node.
+///
+/// Sent by the leader's sequencer to Raft. `ProposeError::Refused` means that the chain or the queue has changed since
+/// the sequencer checked the entry. After a timeout the entry may still be committed.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<(), ProposeError>")]
+pub struct ProposeQueue {
+    /// The height of the block that the entry's `after` names.
+    pub checked: Height,
+    pub entry: QueueEntry,
+}
+
+/// The treatment of a transaction that is already pending or mined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Repeats {
+    /// The reply is the first submission's, as `POST /tx` promises.
+    Accept,
+    /// The pool refuses it, as Ethereum's JSON-RPC does. Such a post has exactly one transaction.
+    Refuse,
+}
+
+/// A client's transactions on their way to the leader. See [`PostTxs`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayedPost {
+    pub txs: Vec<Tx>,
+    pub since: Option<Height>,
+    pub repeats: Repeats,
+}
+
+impl From<PostTxs> for RelayedPost {
+    fn from(PostTxs { txs, since }: PostTxs) -> Self {
+        Self { txs, since, repeats: Repeats::Accept }
+    }
+}
+
+/// The result of each post, in order.
+pub type PostResults = Vec<Result<Posted, SubmitError>>;
+
+/// Have the leader admit posts, and reply once a quorum has stored them. Sent by the app's pool to the relay.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "PostResults")]
+pub struct RelayPosts {
+    pub posts: Vec<RelayedPost>,
+    /// Whether an earlier attempt for the same request may have succeeded.
+    pub is_retry: bool,
+}
+
+/// Admit posts on this node, and add them to the queue.
+///
+/// Sent by the leader's Raft to its relay, which passes them to the app's pool if there is one. Sending them again
+/// is safe.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Message)]
+#[rtype(result = "PostResults")]
+pub struct AdmitPosts {
+    pub posts: Vec<RelayedPost>,
+    /// The relaying member's tip before its first attempt. Only a later block can be the result of an attempt.
+    pub checked: Option<Height>,
+}
+
+impl RelayedPost {
+    /// Converts the post for the sequencer, which then refuses it unless the replay window reaches back to `checked`.
+    #[must_use]
+    pub fn checked_at(self, checked: Option<Height>) -> PostTxs {
+        PostTxs { txs: self.txs, since: self.since.into_iter().chain(checked).min() }
+    }
+}
+
+/// Deliver posts to the leader, which may be this node. Sent by the relay to Raft.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<Admitted, RelayError>")]
+pub struct SendToLeader(pub AdmitPosts);
+
+/// The leader's reply to relayed posts. Every accepted transaction is in a committed log entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admitted {
+    pub results: PostResults,
+    /// The last entry that the leader had applied when it replied.
+    pub index: LogIndex,
+    /// The leader's tip at that entry.
+    pub tip: Height,
+}
+
+/// The reason why relayed posts have no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum RelayError {
+    /// A voter runs a version without the shared queue. Nothing was sent.
+    #[error("a voter does not support the shared queue")]
+    Unsupported,
+    /// The leader is unknown, has changed or does not reply. It may have admitted the posts.
+    #[error("{0}")]
+    NoLeader(String),
+    /// The posts exceed the size limit of a request between members. Nothing was sent.
+    #[error("a request of {bytes} bytes exceeds the limit of {limit}")]
+    TooLarge { bytes: usize, limit: usize },
+}

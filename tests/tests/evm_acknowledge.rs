@@ -1,0 +1,60 @@
+//! Tests that members with `sequencer.acknowledge: quorum` share one pool, which survives the loss of a machine.
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, Bytes, TxKind, keccak256};
+use baton_evm::dev::Key;
+use serde_json::json;
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Wish};
+
+fn transfer(sender: u64, nonce: u64, tip_gwei: u128) -> Bytes {
+    Key::of(sender).raw(TxEip1559 {
+        chain_id: EthCluster::CHAIN_ID,
+        nonce,
+        gas_limit: 21_000,
+        max_fee_per_gas: tip_gwei * 10_000_000_000,
+        max_priority_fee_per_gas: tip_gwei * 1_000_000_000,
+        to: TxKind::Call(Address::ZERO),
+        ..TxEip1559::default()
+    })
+}
+
+async fn refusal(node: &Eth, raw: &Bytes) -> String {
+    node.ask("eth_sendRawTransaction", json!([raw])).await.expect_err("it is refused").message
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_pool_survives_the_machine_that_acknowledged() {
+    let genesis = EthCluster::genesis([Key::of(0).address()]);
+    let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=100ms"]].concat());
+    let mut cluster = EthCluster::start(wish, &genesis, &["--sequencer.acknowledge=quorum"]).await;
+    cluster.pause().await;
+    let (first, sender) = (cluster.leader().await.0, Key::of(0).address());
+    let [leader, one, other] = [0, 1, 2].map(|offset| cluster.eth[(first + offset) % 3].clone());
+
+    let (replaced, replacement, last) = (transfer(0, 0, 1), transfer(0, 0, 2), transfer(0, 1, 1));
+    one.get("eth_sendRawTransaction", json!([replaced])).await;
+    assert!(one.knows(keccak256(&replaced)).await, "a member shows what it has acknowledged");
+    other.get("eth_sendRawTransaction", json!([replacement])).await;
+    assert_eq!(refusal(&one, &replaced).await, "replacement transaction underpriced");
+    assert!(refusal(&other, &transfer(1, 0, 1)).await.starts_with("insufficient funds"));
+    for node in [&leader, &one, &other] {
+        let status = || node.get("baton_getTransactionStatus", json!([keccak256(&replaced)]));
+        cluster
+            .members
+            .until("the fate on every member", || async { status().await["cause"] == "replaced" })
+            .await;
+        assert_eq!(node.nonce(sender, "pending").await, 1);
+    }
+
+    leader.get("eth_sendRawTransaction", json!([last])).await;
+    cluster.members.kill(first).await;
+    cluster.resume().await;
+    for node in [&one, &other] {
+        cluster.members.until("both transfers", || async { node.nonce(sender, "latest").await == 2 }).await;
+        assert!(node.get("eth_getTransactionReceipt", json!([keccak256(&replacement)])).await.is_object());
+    }
+
+    cluster.members.kill((first + 1) % 3).await;
+    let reason = refusal(&other, &transfer(0, 2, 1)).await;
+    assert!(reason.starts_with("no majority of the cluster confirmed the transaction"), "{reason}");
+}
