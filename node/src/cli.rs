@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod da;
 pub mod force;
 pub mod net_info;
+mod profile;
 mod running;
 pub mod snapshot;
 pub mod tools;
@@ -116,6 +117,7 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             args.node = with_home(args.node);
             run_client(net_info::run(*args))
         }
+        Command::Profile(args) => run_client(profile::run(&with_home(*args))),
         Command::Force(mut args) => {
             args.node = with_home(args.node);
             run_client(force::run(*args))
@@ -183,6 +185,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Import(_)
         | Command::Recover(_)
         | Command::NetInfo(_)
+        | Command::Profile(_)
         | Command::Force(_)
         | Command::Start(_)
         | Command::Da(_)

@@ -5,11 +5,11 @@ pub mod cli;
 // Re-export the modules of the node's subcrates under `baton::`.
 pub use baton_base::{body, exit, failpoints, genesis, home, logging, memory};
 pub use baton_core::{
-    app, catch_up, config, disk, following, import, init, keys, namespaces, recover, run, start, store_tool,
-    tls_tool, wiring, witness,
+    app, catch_up, config, disk, following, import, init, keys, namespaces, profile, recover, run, start,
+    store_tool, tls_tool, wiring, witness,
 };
 pub use baton_devtools::{dev_da, devnet, load};
-pub use baton_transport::{cluster, p2p};
+pub use baton_transport::{cluster, inquiry, p2p};
 pub use baton_web::{admin, explorer, kv_http, metrics, rpc, service, status};
 
 // With these re-exports, an app needs to depend on this crate only.

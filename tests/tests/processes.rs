@@ -24,6 +24,7 @@ mod forced;
 mod guide;
 mod import;
 mod interop;
+mod join;
 mod kill;
 mod light_node;
 mod malformed_input;

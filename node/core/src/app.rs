@@ -40,6 +40,7 @@ use crate::explorer::Explorer;
 use crate::home::Home;
 use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
+use crate::profile::ChainFile;
 use crate::wiring::{Make, Pool};
 
 /// Store key for the name of the app that owns the state. The key-value app does not write this key.
@@ -96,6 +97,11 @@ pub trait App: Send + Sync + 'static {
     fn make_tx(&self, files: &Home, settings: &Settings) -> Result<Option<MakeTx>, ExitError> {
         let _ = (files, settings);
         Ok(None)
+    }
+
+    /// Returns the file that every node of the chain needs. New nodes receive it from a running node.
+    fn chain_file(&self) -> Option<&dyn ChainFile> {
+        None
     }
 
     /// Creates the app's files in a new home. `baton init` calls this before it creates the store.

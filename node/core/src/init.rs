@@ -7,7 +7,9 @@
 //! A node created with `--member` forms a cluster only together with other members. If the node's key belongs
 //! to a chain that already has blocks, the node must catch up with that chain before it produces.
 
+mod adopt;
 pub mod args;
+mod copied;
 pub(crate) mod member;
 mod recommended;
 
@@ -39,6 +41,7 @@ use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::this_thread;
 use crate::{genesis, keys};
+use adopt::{Adopted, Given};
 pub use args::InitArgs;
 
 /// The default chain id.
@@ -52,13 +55,16 @@ const CHAIN_ID: &str = "baton";
 /// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
-    let config = configure(&root, args)?;
+    let (config, adopted) = configure(&root, args)?;
     let files = &config.files;
     let kind = config.settings.value(table::ENGINE_KIND);
     if kind != "evm" && (!args.fund.is_empty() || args.fund_dev_accounts || args.eth_chain_id.is_some()) {
         return Err(ExitError::usage(format!(
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
         )));
+    }
+    if let Some(adopted) = adopted {
+        adopted.write(&config, args)?;
     }
     if let Some(app) = app::find(&kind)
         && !config.raft.witness
@@ -94,14 +100,16 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     print(&format!("{}\n", root.display()))
 }
 
-/// Loads the existing configuration file, or writes a new one.
-fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
+/// Loads the existing configuration file, or writes a new one. Also returns the chain's profile, if the home takes
+/// its genesis from another node.
+fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), ExitError> {
     let (env, flags) = (Env::of_process(), &args.node.flags);
     let path = config_file(root);
     if path.exists() {
         let (config, warnings) = Config::load(root, flags, &env)?;
         refuse_complete(&config.files)?;
-        member::check(&config, args)?;
+        let adopted = adopt::fetch(Given::File(&config), args)?;
+        member::check(&config, args, adopted.as_ref())?;
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
@@ -119,14 +127,19 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
                 path.display()
             ));
         }
-        return Ok(config);
+        return Ok((config, adopted));
     }
-    let flags = with_defaults(flags, &env, args.member)?;
+    let mut flags = with_defaults(flags, &env, args.member)?;
+    let adopted = adopt::fetch(Given::Values { root, flags: &flags, env: &env }, args)?;
+    match &adopted {
+        Some(adopted) => flags.0.extend(adopted.flags.0.clone()),
+        None => copied::add_engine(&mut flags, &env, root, args)?,
+    }
     let (config, warnings) = Config::without_file(root, &flags, &env)?;
     refuse_complete(&config.files)?;
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     // Validate before any file is created.
-    member::check(&config, args)?;
+    member::check(&config, args, adopted.as_ref())?;
     let has_key = config.files.signer().exists() || args.signer_from.is_some();
     let has_key = has_key || config.raft.witness || !config.node.aggregator;
     if config.passphrase_file.is_none() && !has_key {
@@ -138,7 +151,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<Config, ExitError> {
     let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
     files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
-    Ok(config)
+    Ok((config, adopted))
 }
 
 fn refuse_complete(files: &Home) -> Result<(), ExitError> {

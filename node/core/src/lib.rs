@@ -15,6 +15,7 @@ pub mod keys;
 pub mod metrics_reference;
 pub mod namespaces;
 pub mod place;
+pub mod profile;
 pub mod recover;
 pub mod run;
 pub mod start;

@@ -7,7 +7,9 @@ mod catch_up;
 mod compared;
 mod execution;
 mod full;
+mod join_gate;
 mod members;
+mod newcomer;
 mod ports;
 mod resources;
 mod settings;
@@ -32,6 +34,7 @@ use baton_messages::relay::Acknowledge;
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
+use newcomer::Newcomer;
 use ports::Servers;
 use resources::{Resources, Running, rotation};
 use settings::settings;
@@ -124,6 +127,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let store = Store::open(open_options(&config.files, &genesis))?;
     let begins_after = check_store(&store, &config).await?;
     failpoints::pass("node.store_opened");
+    let mut newcomer = Newcomer::member(&config, &genesis, &store)?;
+    newcomer.compare().await?;
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
     let signer = match &key {
@@ -143,8 +148,11 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let certificate_expiry = cluster_metrics.certificate_expiry.clone();
     let world = World::bounded(clock, seed(), config.node.max_clock_drift);
     let refusals = journal.clone().recipient();
+    let responder = outside.publisher.responder();
     let transport =
-        members::listen(&config, &outside.genesis, &store, &world, cluster_metrics, refusals).await?;
+        members::listen(&config, &outside.genesis, &store, &world, cluster_metrics, refusals, responder)
+            .await?;
+    let (transport, refused) = join_gate::wrap(transport, newcomer.pending());
 
     let (alarm, alarmed) = Alarm::new();
     let mut settings = settings(&config, &outside.genesis, &store, &outside.signer, outside.app.as_ref());
@@ -171,6 +179,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.metrics.da.accounts = accounts;
     wiring.metrics.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
+    let executed = engine_metrics.height.clone();
     let socket = bind_admin(&config, &mut outside.registry)?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
@@ -213,7 +222,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let reports = outside.serve(ports, running, &mut servers);
 
-    let ended = signals.wait_for_stop(alarmed, &stop_requested).await;
+    let ended = signals.wait_for_stop(alarmed, &stop_requested, refused).await;
+    let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
     reports.stop();
     servers.close();
     stop(&node.shutdown).await;

@@ -60,6 +60,8 @@ pub enum Command {
     LogLevel(LogLevelArgs),
     /// Show the peers of a running node.
     NetInfo(Box<NetInfoArgs>),
+    /// Print the hash of the genesis files and settings that new nodes take from a running node.
+    Profile(Box<NodeArgs>),
     /// Post transactions to DA, so that the sequencer must include them.
     Force(Box<ForceArgs>),
     /// Show the cluster of a running node, and change its membership.

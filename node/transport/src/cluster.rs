@@ -22,6 +22,7 @@ mod gate;
 mod handshake;
 pub mod hello;
 mod inbound;
+pub mod inquiry;
 pub mod issuing;
 pub mod limits;
 mod link;
@@ -41,7 +42,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
@@ -64,6 +65,7 @@ use crate::cluster::net::Listen;
 use crate::cluster::refusals::Refusals;
 use crate::cluster::tls::{Tls, TlsError};
 use crate::exit::{ExitCode, ExitError};
+use crate::inquiry::Responder;
 
 pub use crate::cluster::boots::{FileBootStore, MemoryBootStore};
 #[doc(hidden)]
@@ -181,6 +183,7 @@ struct TransportState<N: Net> {
     /// runtime, which stops when that actor stops.
     runtime: Handle,
     serve: RwLock<Option<Serve>>,
+    responder: OnceLock<Responder>,
     rng: Mutex<StdRng>,
     contacts: Contacts,
 }
@@ -280,6 +283,7 @@ impl<N: Net> Cluster<N> {
             limits,
             runtime: Handle::current(),
             serve: RwLock::default(),
+            responder: OnceLock::new(),
             rng: Mutex::new(rng),
             contacts: Contacts::default(),
         });
@@ -294,6 +298,11 @@ impl<N: Net> Cluster<N> {
     #[must_use]
     pub const fn local_address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Sets the responder for [inquiries](crate::inquiry). Only the first call has an effect.
+    pub fn answer_inquiries(&self, responder: Responder) {
+        let _ = self.shared.responder.set(responder);
     }
 
     /// Closes all connections and stops accepting new ones. Later calls fail.

@@ -1,6 +1,7 @@
 //! Network transports: [`cluster`] connects the members of a Raft cluster, and [`p2p`] connects libp2p peers.
 
 pub mod cluster;
+pub mod inquiry;
 pub mod p2p;
 
 use baton_base::exit;

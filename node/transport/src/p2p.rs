@@ -11,6 +11,7 @@ mod behaviour;
 mod codec;
 mod gossip_budget;
 mod host;
+pub mod inquiry;
 #[cfg(test)]
 mod recorder;
 mod reply_budget;
@@ -28,6 +29,7 @@ use baton_messages::p2p::PeerId as Peer;
 use baton_messages::wire::p2p::Service;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
+use libp2p::swarm::NetworkBehaviour;
 use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -35,6 +37,8 @@ use tracing::warn;
 
 use behaviour::{Behaviour, services};
 use host::{COMMANDS, EVENTS, Handle, Host};
+
+use crate::inquiry::Responder;
 
 pub use host::Metrics;
 
@@ -168,6 +172,21 @@ fn keypair(key: &FileKey) -> Keypair {
 ///
 /// Returns an error if the swarm cannot be built, or if the listen address is in use or unsupported.
 pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metrics) -> Result<Parts, Error> {
+    open_with_responder(config, key, chain_id, metrics, None).await
+}
+
+/// Like [`open`], with a responder for [inquiries](crate::inquiry).
+///
+/// # Errors
+///
+/// Returns an error in the same cases as [`open`].
+pub async fn open_with_responder(
+    config: &Config,
+    key: &FileKey,
+    chain_id: &str,
+    metrics: Metrics,
+    responder: Option<Responder>,
+) -> Result<Parts, Error> {
     let services = services(config.headers_only);
     let mut swarm = swarm(chain_id, &keypair(key), config.discovers, services).map_err(Error::Host)?;
     let refused = |reason: String| Error::Listen { address: config.listen.clone(), reason };
@@ -175,7 +194,8 @@ pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metri
     swarm.listen_on(config.listen.clone()).map_err(|error| refused(innermost(&error)))?;
     let (command, commands) = mpsc::channel(COMMANDS);
     let (event, events) = mpsc::channel(EVENTS);
-    let host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
+    let mut host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
+    host.responder = responder;
     #[allow(clippy::disallowed_methods)]
     // Simulations do not run this adapter, so it may use `tokio::spawn`.
     tokio::spawn(host.run());
@@ -211,7 +231,10 @@ fn swarm(
     discovers: bool,
     services: &[Service],
 ) -> Result<Swarm<Behaviour>, String> {
-    let behaviour = Behaviour::new(chain_id, keypair, discovers, services)?;
+    swarm_with(keypair, Behaviour::new(chain_id, keypair, discovers, services)?)
+}
+
+fn swarm_with<B: NetworkBehaviour>(keypair: &Keypair, behaviour: B) -> Result<Swarm<B>, String> {
     let transport = || {
         SwarmBuilder::with_existing_identity(keypair.clone())
             .with_tokio()

@@ -39,7 +39,7 @@ use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tower_http::timeout::TimeoutLayer;
 
-pub use about::About;
+pub use about::{About, ProfileSource};
 pub use health::{Condition, NO_QUORUM, Report, is_eligible};
 pub use serve::{BindError, Limits};
 pub use service::Chain;
@@ -187,6 +187,7 @@ fn router(parts: Parts) -> Router {
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
         .route("/health/leader", get(is_leader))
+        .route("/profile", get(profile))
         .route("/raft/node", get(raft_node))
         .route("/status", get(status))
         .with_state(state)
@@ -340,6 +341,14 @@ async fn is_leader(State(plain): State<StatusState>) -> Response {
             let one_line = why.to_string().replace(['\r', '\n'], " ");
             (StatusCode::SERVICE_UNAVAILABLE, headers, format!("NOT LEADER: {one_line}\n")).into_response()
         }
+    }
+}
+
+/// Handles `/profile`, which returns what a new node receives from this one.
+async fn profile(State(plain): State<StatusState>) -> Response {
+    match plain.about.profile.as_ref().map_or_else(|| Err("not found".to_owned()), |profile| profile()) {
+        Ok(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
+        Err(reason) => (StatusCode::NOT_FOUND, format!("{reason}\n")).into_response(),
     }
 }
 

@@ -145,7 +145,8 @@ impl App for EngineApi {
         false
     }
 
-    fn check_home(&self, _: &Home, settings: &Settings) -> Result<(), ExitError> {
+    fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
+        address(settings, &config(files, settings)?.eth_url)?;
         super::eth_server::config(settings).map(drop)
     }
 

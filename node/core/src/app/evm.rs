@@ -1,5 +1,6 @@
 //! The built-in EVM as an app: its genesis file, settings and JSON-RPC server.
 
+mod chain_file;
 mod explorer;
 mod genesis;
 mod member;
@@ -24,6 +25,7 @@ use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::InitArgs;
+use crate::profile::ChainFile;
 
 /// Maximum fee per gas of generated transactions, in wei.
 const MAX_FEE: u128 = 10_000_000_000;
@@ -37,7 +39,12 @@ impl App for EvmApp {
         "evm"
     }
 
-    fn check_home(&self, _: &Home, settings: &Settings) -> Result<(), ExitError> {
+    fn chain_file(&self) -> Option<&dyn ChainFile> {
+        Some(&chain_file::EthereumGenesis)
+    }
+
+    fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
+        genesis::check(&genesis::path(files, settings))?;
         super::eth_server::config(settings).map(drop)
     }
 

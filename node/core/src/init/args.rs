@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use baton_messages::types::Hash;
 use clap::Args;
 
 use crate::place::NodeArgs;
@@ -18,9 +19,14 @@ pub struct InitArgs {
     #[arg(long)]
     pub member: bool,
 
-    /// Copy the genesis from this file.
+    /// Copy the genesis from this file. Without it, a member takes the genesis files and the chain's settings from
+    /// `--join` or `--raft.peers`, and a full or light node from `--p2p.peers`.
     #[arg(long, value_name = "FILE")]
     pub genesis: Option<PathBuf>,
+
+    /// Take genesis files and settings from another node only if they have this hash, which `baton profile` prints.
+    #[arg(long, value_name = "HASH", conflicts_with = "genesis", value_parser = hash)]
+    pub profile_hash: Option<Hash>,
 
     /// Confirm that the chain of this genesis and key has no block yet. Otherwise the key signs a second chain.
     #[arg(long, conflicts_with = "member")]
@@ -55,4 +61,10 @@ pub struct InitArgs {
     /// The home, and settings for its new configuration.
     #[command(flatten)]
     pub node: NodeArgs,
+}
+
+fn hash(text: &str) -> Result<Hash, &'static str> {
+    let mut hash = Hash::default();
+    hex::decode_to_slice(text.trim(), &mut hash.0).map_err(|_| "it must be 64 hexadecimal digits")?;
+    Ok(hash)
 }

@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::record::Record;
+use crate::init::adopt::Adopted;
 use crate::init::args::InitArgs;
 use crate::logging::note;
 use crate::place::put_file;
@@ -26,8 +27,9 @@ use crate::{genesis, keys};
 const LIMIT: u64 = 64 << 10;
 
 /// Checks that the arguments and settings fit the kind of node, before any file is created.
-pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+pub(super) fn check(config: &Config, args: &InitArgs, adopted: Option<&Adopted>) -> Result<(), ExitError> {
     let files = &config.files;
+    let has_genesis = adopted.is_some() || args.genesis.is_some() || files.genesis().exists();
     if config.raft.witness && !args.member {
         return Err(ExitError::usage("a witness must join a cluster: add --member"));
     }
@@ -38,14 +40,15 @@ pub(super) fn check(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
         crate::import::refuse_init(files)?;
     }
     if !config.node.aggregator {
-        return check_follows(config, args);
+        return check_follows(config, args, has_genesis);
     }
     if !args.member {
         return refuse_used_key(config, args);
     }
-    if args.genesis.is_none() && !files.genesis().exists() {
+    if !has_genesis {
         return Err(ExitError::usage(format!(
-            "a member needs the chain's genesis: set --genesis to another member's config/genesis.json, or copy it to {}",
+            "a member needs the chain's genesis: set --join to a running member or --genesis to a member's \
+             config/genesis.json, or copy that file to {}",
             files.genesis().display()
         )));
     }
@@ -133,17 +136,17 @@ fn guard_at(path: &Path, genesis: &Genesis) -> Result<Option<Guard>, ExitError> 
 }
 
 /// Checks the arguments and settings of a full or light node.
-fn check_follows(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+fn check_follows(config: &Config, args: &InitArgs, has_genesis: bool) -> Result<(), ExitError> {
     if args.member || args.signer_from.is_some() {
         return Err(ExitError::usage(
             "node.aggregator is false, and a full node has no key and is not a cluster member: remove --member and \
              --signer-from",
         ));
     }
-    if args.genesis.is_none() && !config.files.genesis().exists() {
+    if !has_genesis {
         return Err(ExitError::usage(format!(
-            "a full node needs the chain's genesis: set --genesis to config/genesis.json of one of its nodes, or copy it \
-             to {}",
+            "a full node needs the chain's genesis: set --p2p.peers to one of its nodes or --genesis to such a node's \
+             config/genesis.json, or copy that file to {}",
             config.files.genesis().display()
         )));
     }

@@ -3,11 +3,10 @@
 //! A new chain gets all recommended values. A node of an existing chain gets the recommended limits, but copies the
 //! order and the minimum tip from the home that provides its genesis or key.
 
-use std::path::PathBuf;
-
 use crate::config::recommended::{self, Recommendation, Scope};
-use crate::config::{Config, Env, Flags, Settings};
+use crate::config::{Config, Flags};
 use crate::init::args::InitArgs;
+use crate::init::copied::chain_settings;
 use crate::logging::note;
 
 /// Returns `flags` with values for the recommended settings that `config` leaves unset.
@@ -37,15 +36,4 @@ pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
         }
     }
     flags
-}
-
-/// Reads the configuration file of the home from which the genesis or the key is copied.
-fn chain_settings(args: &InitArgs) -> Option<(PathBuf, Settings)> {
-    let beside_genesis = args.genesis.iter().map(|genesis| genesis.with_file_name("evnode.yaml"));
-    let beside_key =
-        args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), from.join("config/evnode.yaml")]);
-    beside_genesis.chain(beside_key).find_map(|path| {
-        let settings = Settings::gather(Some(&path), &Flags::default(), &Env::default()).ok()?;
-        Some((path, settings))
-    })
 }

@@ -18,6 +18,7 @@ use baton_storage::{FollowError, Store};
 use tokio::sync::Notify;
 use tracing::info;
 
+use super::newcomer::Newcomer;
 use super::ports::Servers;
 use super::resources::{Resources, Running};
 use super::settings::largest_forced;
@@ -42,7 +43,7 @@ use crate::{failpoints, p2p};
 /// A sequencer that has lost its store also follows the chain, until it has caught up. In that case this
 /// function returns `true`, and the node must restart to produce blocks.
 pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
-    let Start { config, genesis, .. } = start;
+    let Start { mut config, genesis, .. } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let mode = if config.node.aggregator { "catch-up" } else { config.node.mode() };
@@ -59,6 +60,11 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     info!(chain = %identity.chain_id, storage = %identity.storage, boot = identity.boot,
         tip = store.reader().tip().height.0, mode, "opened the store to follow the chain");
     failpoints::pass("node.store_opened");
+    let mut newcomer = Newcomer::follower(&config, &genesis, &store)?;
+    if let Some(snapshot) = newcomer.compare().await? {
+        // The blocks below this snapshot are gone, so it is worth a download however low it is.
+        config.snapshot.join_blocks = config.snapshot.join_blocks.min(snapshot.0);
+    }
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
     let (signer, catches_up) = (signer(&store, &genesis), config.node.aggregator);
@@ -87,6 +93,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     };
     following.metrics.register(outside.registry.registry());
     let engine_metrics = following.metrics.engine.clone();
+    let executed = engine_metrics.height.clone();
     let ports = outside.bind().await?;
     let node = following.start().await.map_err(|error| match error {
         FollowError::HasLog | FollowError::HeadersOnly | FollowError::WholeBlocks => ExitError::config(error),
@@ -126,14 +133,16 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let reports = outside.serve(ports, running, &mut servers);
 
     let stop_requested = Notify::new();
+    let stopped = signals.wait_for_stop(alarmed, &stop_requested, newcomer.keep_comparing(store.reader()));
     let ended = match catch_up::begin(&config, &node, world)? {
-        None => signals.wait_for_stop(alarmed, &stop_requested).await.map(|()| None),
+        None => stopped.await.map(|()| None),
         Some(catch_up) => tokio::select! {
             biased;
-            ended = signals.wait_for_stop(alarmed, &stop_requested) => ended.map(|()| None),
+            ended = stopped => ended.map(|()| None),
             last = catch_up.done() => Ok(Some(last)),
         },
     };
+    let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
     reports.stop();
     servers.close();
     stop(&node.shutdown).await;

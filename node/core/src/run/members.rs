@@ -12,6 +12,7 @@ use baton_messages::cluster::HandshakeRefused;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Member, MemberId};
 use baton_storage::Store;
+use baton_transport::inquiry::Responder;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tracing::{info, warn};
@@ -59,6 +60,7 @@ pub(super) async fn listen(
     world: &World,
     metrics: cluster::Metrics,
     journal: Recipient<HandshakeRefused>,
+    responder: Responder,
 ) -> Result<Arc<dyn Transport>, ExitError> {
     let Some(settings) = &config.raft.cluster else { return Ok(Arc::new(NoTransport)) };
     let identity = store.identity();
@@ -91,6 +93,7 @@ pub(super) async fn listen(
         metrics,
     };
     let transport = cluster::Cluster::listen(transport_config, cluster::Tcp::default(), parts).await?;
+    transport.answer_inquiries(responder);
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
         BootstrapMode::Peers(peers) => {

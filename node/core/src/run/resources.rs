@@ -20,6 +20,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::p2p::GetNetInfo;
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_storage::{Reader, Snapshots, Store};
+use baton_transport::inquiry::Responder;
 use tracing::info;
 
 use super::execution::Engine;
@@ -31,6 +32,7 @@ use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::kv_http::{self, KvHttp, PostBatcher};
+use crate::profile::publish::Publisher;
 use crate::reports::Reports;
 use crate::rpc::{self, Limits};
 use crate::wiring::Make;
@@ -54,6 +56,7 @@ pub(super) struct Resources {
     /// The app that executes blocks. `None` if the node runs the built-in key-value app or has no engine.
     pub(super) app: Option<Opened>,
     pub(super) registry: metrics::Builder,
+    pub(super) publisher: Arc<Publisher>,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -114,14 +117,16 @@ impl Resources {
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) =
             open_journal(&config.files, rotation(&config), store.reader(), now.clone())?;
-        let network_metrics = p2p::Metrics::default();
-        let (network, network_config) =
-            open_network(&config, &genesis, &signer, network_metrics.clone()).await?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
         let snapshots = match state_in_store && has_engine && !catches_up {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
             false => None,
         };
+        let snapshot_files = snapshots.as_ref().map(|plan| plan.snapshots.clone());
+        let publisher = Publisher::open(&config, &genesis, &store, snapshot_files.clone())?;
+        let network_metrics = p2p::Metrics::default();
+        let (network, network_config) =
+            open_network(&config, &genesis, &signer, network_metrics.clone(), publisher.responder()).await?;
         let (kv_metrics, rpc_metrics, disk_metrics) =
             (kv_http::Metrics::default(), rpc::Metrics::default(), disk::Metrics::default());
         journal_metrics.register(registry.registry());
@@ -134,7 +139,8 @@ impl Resources {
         }
         let outside = Self {
             limits,
-            snapshot_files: snapshots.as_ref().map(|plan| plan.snapshots.clone()),
+            snapshot_files,
+            publisher,
             config,
             genesis,
             store,
@@ -173,6 +179,7 @@ impl Resources {
             disk_min_free: config.min_free_disk,
             recent: Some(self.journal.clone().recipient()),
             pool: self.app.as_ref().and_then(|app| app.pool_gauges.clone()),
+            profile: Some(self.publisher.source()),
             ..rpc::About::default()
         }
     }
@@ -242,6 +249,7 @@ async fn open_network(
     genesis: &Genesis,
     signer: &Signer,
     metrics: p2p::Metrics,
+    responder: Responder,
 ) -> Result<(Option<baton_actors::p2p::Parts>, Option<baton_actors::p2p::Config>), ExitError> {
     let Some(network) = p2p::Config::of(&config.p2p).map_err(ExitError::config)? else {
         info!("p2p is off: p2p.listen_address is empty");
@@ -249,8 +257,8 @@ async fn open_network(
     };
     let network = p2p::Config { headers_only: config.node.light, ..network };
     let key = keys::node_key(&config.files).map_err(ExitError::config)?;
-    let parts =
-        p2p::open(&network, &key, &genesis.chain_id, metrics).await.map_err(ExitError::retry_later)?;
+    let parts = p2p::open_with_responder(&network, &key, &genesis.chain_id, metrics, Some(responder));
+    let parts = parts.await.map_err(ExitError::retry_later)?;
     Ok((Some(parts), Some(network.for_actor(&key, signer.clone()))))
 }
 

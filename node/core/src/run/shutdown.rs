@@ -63,14 +63,16 @@ impl Signals {
         Ok(Self { terminate, interrupt })
     }
 
-    /// Waits for a signal, a stop command or an integrity error.
+    /// Waits for a signal, a stop command, an integrity error, or the refusal of a new node.
     pub(super) async fn wait_for_stop(
         mut self,
         alarmed: oneshot::Receiver<String>,
         stop_requested: &Notify,
+        refused: impl Future<Output = ExitError>,
     ) -> Result<(), ExitError> {
         tokio::select! {
             biased;
+            error = refused => Err(error),
             Ok(reason) = alarmed => Err(ExitError::integrity(reason)),
             _ = self.terminate.recv() => {
                 info!("received SIGTERM: stopping");

@@ -28,7 +28,7 @@ use crate::cluster::hello::{Cause, Expected, Hello, Refusal};
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::By;
 use crate::cluster::refusals::PeerInfo;
-use crate::cluster::tls;
+use crate::cluster::{inquiry, tls};
 
 /// How long a connection stays open after a refusal. Closing at once could discard the refusal before the
 /// peer reads it.
@@ -113,6 +113,14 @@ fn failed_in_tls<S: Wire + 'static>((error, stream): (io::Error, S)) -> Failure 
         }
         broken @ Failure::Broken(_) => broken,
     }
+}
+
+/// An inbound connection that has completed its handshake.
+pub(super) enum Accepted {
+    /// A connection from a node with an identity.
+    Calls(Box<Connection>),
+    /// A connection for [inquiries](crate::inquiry).
+    Inquiries(Box<(Reader, Writer)>),
 }
 
 /// A handshake in progress.
@@ -219,7 +227,7 @@ impl Handshake<'_> {
     }
 
     /// Runs the handshake on an inbound connection.
-    pub(super) async fn accept<S: Wire + 'static>(self, stream: S) -> Result<Connection, Failure> {
+    pub(super) async fn accept<S: Wire + 'static>(self, stream: S) -> Result<Accepted, Failure> {
         let mut halves = match &self.gate.tls {
             Some(tls) => {
                 let accepting = tls.acceptor().accept(stream).into_fallible();
@@ -233,6 +241,9 @@ impl Handshake<'_> {
         };
         self.peer_info.name = Some(peer.name.clone());
         self.peer_info.storage = Some(peer.storage);
+        if peer.class == inquiry::CLASS {
+            return Ok(Accepted::Inquiries(Box::new((halves.reader, halves.writer))));
+        }
         let Some(class) = peer.class() else {
             return Err(halves.refuse(Refusal::new(Cause::Malformed, "unknown connection class")));
         };
@@ -251,7 +262,7 @@ impl Handshake<'_> {
             }
         }
         match self.gate.admit(&peer, &halves.liveness).await {
-            Ok(admission) => Ok(self.begin(halves, &peer, &own, admission)),
+            Ok(admission) => Ok(Accepted::Calls(Box::new(self.begin(halves, &peer, &own, admission)))),
             Err(refusal) => Err(halves.refuse(refusal)),
         }
     }

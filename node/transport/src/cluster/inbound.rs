@@ -16,8 +16,9 @@ use tracing::{debug, warn};
 use crate::cluster::TransportState;
 use crate::cluster::connection::{AbortOnDrop, Connection, Item, write_all};
 use crate::cluster::frame::Frame;
-use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
+use crate::cluster::handshake::{Accepted, Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
+use crate::cluster::inquiry;
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::{By, GaugeGuard, Metrics};
 use crate::cluster::net::{Listen, Net};
@@ -95,9 +96,16 @@ async fn handle_connection<N: Net>(
         }
     };
     let (by, refusal, graceful_close) = match outcome {
-        Ok(Ok(connection)) => {
+        Ok(Ok(Accepted::Calls(connection))) => {
             place.keep();
-            return answer_all(shared, connection).await;
+            return answer_all(shared, *connection).await;
+        }
+        Ok(Ok(Accepted::Inquiries(halves))) => {
+            place.keep();
+            let (reader, writer) = *halves;
+            let answering = inquiry::answer_all(reader, writer, shared.responder.get().cloned());
+            gate.closing.run_until_cancelled(answering).await;
+            return;
         }
         Ok(Err(Failure::Refused(by, refusal, graceful_close))) => (by, refusal, graceful_close),
         Ok(Err(Failure::Broken(reason))) => (By::Them, Refusal::new(Cause::Closed, reason), None),

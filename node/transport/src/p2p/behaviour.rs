@@ -1,5 +1,5 @@
-//! The swarm's protocols: ev-node-compatible gossip, header and data exchange, snapshots, identify, ping and
-//! the DHT.
+//! The swarm's protocols: ev-node-compatible gossip, header and data exchange, snapshots, inquiries,
+//! identify, ping and the DHT.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{StreamProtocol, allow_block_list, connection_limits, identify, kad, ping, request_response};
 
 use super::codec::Codec;
-use super::snapshots;
+use super::{inquiry, snapshots};
 
 /// Timeout for inbound and outbound exchange requests.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,6 +53,7 @@ pub(super) struct Behaviour {
     pub(super) data: Toggle<request_response::Behaviour<Codec>>,
     /// Disabled on light nodes, which have no state.
     pub(super) snapshots: Toggle<snapshots::Behaviour>,
+    pub(super) inquiries: inquiry::Behaviour,
     pub(super) kad: Toggle<kad::Behaviour<MemoryStore>>,
 }
 
@@ -165,6 +166,7 @@ impl Behaviour {
             headers: exchange(Service::Headers, chain_id)?,
             data: Toggle::from(data),
             snapshots: Toggle::from(snapshots),
+            inquiries: inquiry::behaviour(request_response::ProtocolSupport::Inbound),
             kad: Toggle::from(discovers.then(|| dht(keypair))),
         })
     }

@@ -30,7 +30,9 @@ use tracing::{debug, warn};
 
 use super::behaviour::{Behaviour, BehaviourEvent, Tokens, acceptance, evict_if_full, protocol, topic};
 use super::gossip_budget::GossipBudget;
+use super::inquiry;
 use super::reply_budget::ReplyBudget;
+use crate::inquiry::Responder;
 use crate::p2p::peer_of;
 
 /// Capacity of the command channel.
@@ -98,6 +100,7 @@ pub(super) struct Host {
     pub(super) commands: mpsc::Receiver<Command>,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) metrics: Metrics,
+    pub(super) responder: Option<Responder>,
     /// Events that did not fit into the channel and must not be dropped.
     backlog: VecDeque<Event>,
     topics: BTreeMap<TopicHash, Service>,
@@ -130,6 +133,7 @@ impl Host {
             events,
             waiting: GossipBudget::with_gauge(metrics.waiting_bytes.clone()),
             metrics,
+            responder: None,
             backlog: VecDeque::new(),
             topics,
             tokens: Tokens::default(),
@@ -441,6 +445,9 @@ impl Host {
             BehaviourEvent::Headers(event) => self.on_exchange_event(Service::Headers, event),
             BehaviourEvent::Data(event) => self.on_exchange_event(Service::Data, event),
             BehaviourEvent::Snapshots(event) => self.on_snapshot_event(event),
+            BehaviourEvent::Inquiries(event) => {
+                inquiry::answer(&mut self.swarm.behaviour_mut().inquiries, self.responder.as_ref(), event);
+            }
             BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 self.on_identify(peer_id, info);
             }

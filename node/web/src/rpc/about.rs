@@ -49,7 +49,12 @@ pub struct About {
     pub explorer: Option<Arc<dyn Explorer>>,
     /// The gauges of the app's pool, if it has one.
     pub pool: Option<PoolGauges>,
+    /// The source of `/profile`.
+    pub profile: Option<ProfileSource>,
 }
+
+/// Returns the chain's profile as JSON, or the reason why this node publishes none.
+pub type ProfileSource = Arc<dyn Fn() -> Result<String, String> + Send + Sync>;
 
 impl fmt::Debug for About {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -45,6 +45,14 @@ pub(super) fn read(path: &Path) -> Result<Chain, ExitError> {
     Ok(read_with(path, Reading::for_existing_chain)?.chain)
 }
 
+/// Reads the genesis file for `baton config check`, and prints the result.
+pub(super) fn check(path: &Path) -> Result<(), ExitError> {
+    let reading = read_with(path, Reading::for_existing_chain)?;
+    note(&format!("read the Ethereum genesis {}", path.display()));
+    show(&reading);
+    Ok(())
+}
+
 /// Returns whether the store holds engine state or blocks. After a crash it can hold blocks only.
 fn has_chain(store: &dyn Backend) -> Result<bool, ExitError> {
     let all = (Bound::Unbounded, Bound::Unbounded);

@@ -1,0 +1,92 @@
+//! The Ethereum genesis as the file that new nodes receive with the chain's profile.
+
+use std::path::PathBuf;
+
+use baton_actors::world::Clock;
+use baton_evm::Chain;
+use baton_evm::chain::Reading;
+
+use crate::clock::SystemClock;
+use crate::config::Settings;
+use crate::home::Home;
+use crate::profile::ChainFile;
+
+/// Fields in which geth's and Besu's genesis files may hold the key of an account.
+const KEY_FIELDS: [&[u8]; 2] = [b"secretKey", b"privateKey"];
+
+pub(super) struct EthereumGenesis;
+
+impl ChainFile for EthereumGenesis {
+    fn name(&self) -> &'static str {
+        "the Ethereum genesis"
+    }
+
+    fn path(&self, files: &Home, settings: &Settings) -> PathBuf {
+        super::genesis::path(files, settings)
+    }
+
+    fn has_secret(&self, bytes: &[u8]) -> bool {
+        let mut strings = bytes.split(|byte| *byte == b'"');
+        strings.any(|string| KEY_FIELDS.iter().any(|field| string.eq_ignore_ascii_case(field)))
+    }
+
+    fn check(&self, bytes: &[u8]) -> Result<(), String> {
+        let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+        Reading::for_empty_store(text).map(drop).map_err(|error| error.to_string())
+    }
+
+    /// A file that cannot be read is no difference: opening the engine reports the reason.
+    fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String> {
+        let read = |bytes| Some(Reading::for_existing_chain(std::str::from_utf8(bytes).ok()?).ok()?.chain);
+        difference(&read(own)?, &read(chain)?, SystemClock(0).now().0 / 1_000_000_000)
+    }
+}
+
+/// Compares everything that affects blocks up to the time `now`. Later forks may differ, because members receive a
+/// new schedule one after the other.
+fn difference(own: &Chain, chain: &Chain, now: u64) -> Option<String> {
+    if own.id() != chain.id() {
+        return Some(format!("has chain id {}, but the chain has {}", own.id(), chain.id()));
+    }
+    if own.fingerprint() != chain.fingerprint() {
+        return Some("has other accounts or another block 0 than the chain's".to_owned());
+    }
+    let differs = own.rules_until(now) != chain.rules_until(now);
+    differs.then(|| "has other past forks or another deposit contract than the chain's".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_evm::genesis;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn edited(edit: impl FnOnce(&mut Value)) -> String {
+        let mut file: Value = serde_json::from_str(&genesis::new(4242, &genesis::dev_accounts())).unwrap();
+        file["timestamp"] = json!("0x0");
+        file["config"]["osakaTime"] = Value::Null;
+        edit(&mut file);
+        file.to_string()
+    }
+
+    #[test]
+    fn only_differences_in_existing_blocks_count() {
+        let chain = Chain::read(&edited(|_| {})).unwrap();
+        let found =
+            |text: String| difference(&Chain::read(&text).unwrap(), &chain, 1_000).unwrap_or_default();
+        assert_eq!(found(edited(|file| file["config"]["osakaTime"] = json!(1_001))), "");
+        assert!(found(edited(|file| file["config"]["osakaTime"] = json!(1_000))).contains("past forks"));
+        assert!(found(edited(|file| file["config"]["chainId"] = json!(7))).contains("chain id 7"));
+        assert!(found(edited(|file| file["extraData"] = json!("0x01"))).contains("block 0"));
+    }
+
+    #[test]
+    fn a_file_with_a_private_key_is_a_secret() {
+        assert!(!EthereumGenesis.has_secret(edited(|_| {}).as_bytes()));
+        for field in ["secretKey", "privatekey"] {
+            let file = edited(|file| file["alloc"]["0x01"] = json!({ field: "0x02" }));
+            assert!(EthereumGenesis.has_secret(file.as_bytes()), "{field}");
+        }
+    }
+}

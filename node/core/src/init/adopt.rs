@@ -1,0 +1,231 @@
+//! Takes the genesis files and settings of a new home from a running node of its chain.
+//!
+//! Everything is fetched and validated before the first file is written. A profile contains no paths: the files go
+//! where the home's own settings place them.
+
+use std::path::Path;
+
+use baton_messages::types::Hash;
+use baton_transport::inquiry::InquiryError;
+
+use crate::config::{Config, Env, Flags, Settings, table};
+use crate::exit::{ExitCode, ExitError};
+use crate::init::args::InitArgs;
+use crate::logging::note;
+use crate::place::put_file;
+use crate::profile::fetch::{self, Fetched, Route, Session, quoted};
+use crate::profile::judge::{self, Needs};
+use crate::profile::keys::{self, Binding, KEYS};
+use crate::profile::{FileDigest, Role, Standing, chain_file};
+use crate::this_thread;
+
+/// The settings with which `init` was called.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Given<'a> {
+    /// The home has a configuration file, which `init` never changes.
+    File(&'a Config),
+    /// The configuration file will be written from these values.
+    Values { root: &'a Path, flags: &'a Flags, env: &'a Env },
+}
+
+/// A profile that fits the new home.
+#[derive(Debug)]
+pub(super) struct Adopted {
+    address: String,
+    fetched: Fetched,
+    /// The values of the settings that were not given.
+    pub(super) flags: Flags,
+    /// The engine's file, unless the home has it or needs none.
+    file: Option<Vec<u8>>,
+}
+
+/// Fetches the profile from the first source that has a fitting one. Returns `None` if the home gets its genesis in
+/// another way.
+pub(super) fn fetch(given: Given<'_>, args: &InitArgs) -> Result<Option<Adopted>, ExitError> {
+    if args.genesis.is_some() {
+        return Ok(None);
+    }
+    let local = given.local()?;
+    let joins = args.member || !local.node.aggregator;
+    let wanted = joins && (args.profile_hash.is_some() || !local.files.genesis().exists());
+    let mut failures = vec![];
+    if wanted {
+        super::refuse_complete(&local.files)?;
+        let ((route, sources), runtime) = (Route::of(&local)?, this_thread()?);
+        for source in sources {
+            match runtime.block_on(from(&route, &source.address, given, Role::of(&local), args.profile_hash))
+            {
+                Ok(adopted) => return Ok(Some(adopted)),
+                Err(error) => failures.push((source.address, error)),
+            }
+        }
+    }
+    if failures.is_empty() {
+        return match args.profile_hash {
+            None => Ok(None),
+            Some(_) => Err(ExitError::usage(
+                "--profile-hash needs a node to ask: add --member and --join, or --node.aggregator=false and --p2p.peers",
+            )),
+        };
+    }
+    let is_temporary = failures.iter().all(|(_, error)| error.code == ExitCode::RetryLater);
+    let reasons: Vec<_> = failures.iter().map(|(address, error)| format!("{address}: {error}")).collect();
+    let code = if is_temporary { ExitCode::RetryLater } else { ExitCode::Config };
+    Err(ExitError::new(
+        code,
+        format!("cannot take the chain's genesis and settings from {}", reasons.join("; from ")),
+    ))
+}
+
+async fn from(
+    route: &Route,
+    address: &str,
+    given: Given<'_>,
+    role: Role,
+    pin: Option<Hash>,
+) -> Result<Adopted, ExitError> {
+    let (fetched, mut session) = route.fetch(address).await.map_err(failed)?;
+    if let Some(pin) = pin.filter(|pin| *pin != fetched.hash) {
+        return Err(ExitError::config(format!(
+            "its profile has the hash {}, not {pin} (--profile-hash): compare `baton profile` there and on a node that \
+             you trust",
+            fetched.hash
+        )));
+    }
+    if fetched.standing == Standing::New {
+        return Err(ExitError::retry_later(
+            "that node is new itself: wait until it has joined, or use another node",
+        ));
+    }
+    let (flags, config) = given.completed(&fetched, role)?;
+    let own = keys::values(&config.settings, role);
+    if let Some(difference) = judge::differences(Binding::Fixed, role, &own, &fetched.settings).first() {
+        let source = &config.settings.get(difference.key).source;
+        return Err(ExitError::config(format!("{difference}: correct or remove the value ({source})")));
+    }
+    if let Some(shortage) = judge::shortage(Needs::of(&config), fetched.history, &fetched.settings) {
+        return Err(ExitError::config(shortage));
+    }
+    let file = download(&mut session, &config, &fetched).await?;
+    for difference in judge::differences(Binding::Shared, role, &own, &fetched.settings) {
+        note(&format!("warning: {difference}"));
+    }
+    Ok(Adopted { address: address.to_owned(), fetched, flags, file })
+}
+
+fn failed(error: fetch::Error) -> ExitError {
+    const COPY: &str = "copy the files and set --genesis";
+    match error {
+        fetch::Error::Inquiry(InquiryError::Unreachable(_)) => {
+            ExitError::retry_later(format!("{error} (start that node, or {COPY})"))
+        }
+        fetch::Error::Inquiry(InquiryError::Unsupported) => ExitError::config(format!(
+            "that node runs ev-node or an earlier version, which sends neither: {COPY}"
+        )),
+        fetch::Error::Inquiry(InquiryError::Refused(_)) | fetch::Error::Invalid(_) => {
+            ExitError::config(error)
+        }
+    }
+}
+
+async fn download(
+    session: &mut Session,
+    config: &Config,
+    fetched: &Fetched,
+) -> Result<Option<Vec<u8>>, ExitError> {
+    let Some(kind) = chain_file(config) else { return Ok(None) };
+    let (name, path) = (kind.name(), kind.path(&config.files, &config.settings));
+    let Some(digest) = &fetched.file else {
+        let lacks = format!("its profile lacks {name}: copy it to {}", path.display());
+        return if path.exists() { Ok(None) } else { Err(ExitError::config(lacks)) };
+    };
+    if let Ok(there) = std::fs::read(&path) {
+        let differs = format!("{} differs from {name} of that node: remove the wrong one", path.display());
+        return if FileDigest::of(&there) == *digest { Ok(None) } else { Err(ExitError::config(differs)) };
+    }
+    let bytes = session.file(digest).await.map_err(|error| match error {
+        fetch::Error::Inquiry(InquiryError::Refused(_)) => {
+            ExitError::config(format!("{error}: copy it to {}, then run this command again", path.display()))
+        }
+        error => failed(error),
+    })?;
+    kind.check(&bytes).map_err(|reason| ExitError::config(format!("{name}: {}", quoted(&reason))))?;
+    Ok(Some(bytes))
+}
+
+impl Given<'_> {
+    /// Returns a configuration for reaching the sources. It omits the settings of a profile, because their
+    /// combination can be judged only once the profile has completed them.
+    fn local(self) -> Result<Config, ExitError> {
+        let (root, mut flags, mut env) = match self {
+            Self::File(config) => return Ok(config.clone()),
+            Self::Values { root, flags, env } => (root, flags.clone(), env.clone()),
+        };
+        for key in KEYS.iter().filter_map(|key| table::find(key.name)) {
+            flags.0.remove(key.name);
+            env.0.remove(&key.env());
+        }
+        Ok(Config::without_file(root, &flags, &env)?.0)
+    }
+
+    /// Returns the profile's values for the settings that were not given, and the resulting configuration.
+    fn completed(self, fetched: &Fetched, role: Role) -> Result<(Flags, Config), ExitError> {
+        let (root, flags, env) = match self {
+            Self::File(config) => return Ok((Flags::default(), config.clone())),
+            Self::Values { root, flags, env } => (root, flags, env),
+        };
+        let given = Settings::gather(None, flags, env)?;
+        let engine = &fetched.settings[table::ENGINE_KIND.name];
+        let unset = KEYS.iter().filter(|key| key.applies_to(role, engine) && !given.get(key.name).is_set());
+        let values = unset.filter_map(|key| Some((key.name, fetched.settings.get(key.name)?.clone())));
+        let mut adopted = Flags(values.collect());
+        let with = |adopted: &Flags| Flags(flags.0.clone().into_iter().chain(adopted.0.clone()).collect());
+        let settings = Settings::gather(None, &with(&adopted), env)?;
+        let window = table::NODE_READINESS_WINDOW_SECONDS;
+        // With the default window, a node that follows a lazy chain would not be ready between two blocks.
+        if matches!(role, Role::Full | Role::Light)
+            && settings.value(table::NODE_LAZY_MODE)
+            && !given.setting(window).is_set()
+        {
+            let seconds = settings.value(table::NODE_LAZY_BLOCK_INTERVAL).as_secs().saturating_mul(2);
+            adopted.0.insert(window.name, seconds.max(given.value(window)).to_string());
+        }
+        let (config, _) = Config::without_file(root, &with(&adopted), env)?;
+        Ok((adopted, config))
+    }
+}
+
+impl Adopted {
+    /// Writes the files and reports what was taken. The genesis comes last, so that an interrupted `init` fetches
+    /// the profile again.
+    pub(super) fn write(&self, config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+        let Self { address, fetched, flags, file } = self;
+        let from = Path::new(address);
+        if let Some((kind, bytes)) = chain_file(config).zip(file.as_ref()) {
+            put_file(&kind.path(&config.files, &config.settings), bytes, from)?;
+        }
+        let genesis = fetched.genesis.to_json().map_err(ExitError::config)?;
+        put_file(&config.files.genesis(), genesis.as_bytes(), from)?;
+        note(&format!(
+            "took the profile {} of chain {} from {address}",
+            fetched.hash, fetched.genesis.chain_id
+        ));
+        for setting in flags.0.keys().map(|name| config.settings.get(name)) {
+            if setting.value != setting.key.default_value() {
+                note(&format!("  {}: {}", setting.key.name, setting.shown()));
+            }
+        }
+        if !fetched.ignored.is_empty() {
+            note(&format!(
+                "warning: ignored settings in the profile: {}",
+                quoted(&fetched.ignored.join(", "))
+            ));
+        }
+        if args.profile_hash.is_none() {
+            note(
+                "without --profile-hash, that node was trusted: `baton profile` on the chain's nodes prints their hash",
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Answers requests for a running node's profile.
+
+use std::sync::Arc;
+
+use baton_actors::signer::files::read_public;
+use baton_messages::genesis::Genesis;
+use baton_storage::{Snapshots, Store};
+use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
+use bytes::Bytes;
+
+use super::keys::{self, Values};
+use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Role, Standing, chain_file};
+use crate::config::Config;
+use crate::exit::ExitError;
+use crate::rpc::ProfileSource;
+
+/// The source of a node's profile.
+pub(crate) struct Publisher {
+    role: Role,
+    /// The standing until the node is established.
+    first_standing: Standing,
+    genesis: String,
+    settings: Values,
+    digest: Option<FileDigest>,
+    /// The engine's file as of the node's start, or the reason why it is not sent.
+    file: Result<Bytes, String>,
+    store: Store,
+    snapshots: Option<Snapshots>,
+}
+
+impl Publisher {
+    /// Reads the engine's file. Later edits of it are not published, as they take effect only after a restart.
+    pub(crate) fn open(
+        config: &Config,
+        genesis: &Genesis,
+        store: &Store,
+        snapshots: Option<Snapshots>,
+    ) -> Result<Arc<Self>, ExitError> {
+        let (mut digest, mut file) = (None, Err("the engine has no file".to_owned()));
+        if let Some(kind) = chain_file(config) {
+            let path = kind.path(&config.files, &config.settings);
+            let bytes = read_public(&path, MAX_FILE_BYTES).map_err(ExitError::config)?;
+            digest = Some(FileDigest::of(&bytes));
+            file = match kind.has_secret(&bytes) {
+                true => Err(format!("{} contains a private key, so it is not sent", kind.name())),
+                false => Ok(bytes.into()),
+            };
+        }
+        let role = Role::of(config);
+        let is_founder =
+            role == Role::Member && config.node.catch_up.is_none() && !config.files.member_mark().exists();
+        Ok(Arc::new(Self {
+            role,
+            first_standing: if is_founder { Standing::Founder } else { Standing::New },
+            genesis: genesis.to_json().map_err(ExitError::config)?,
+            settings: keys::values(&config.settings, role),
+            digest,
+            file,
+            store: store.clone(),
+            snapshots,
+        }))
+    }
+
+    /// Returns the handler for inquiries.
+    pub(crate) fn responder(self: &Arc<Self>) -> Responder {
+        let this = Arc::clone(self);
+        Arc::new(move |request| this.respond(request))
+    }
+
+    /// Returns the source of the HTTP route `/profile`.
+    pub(crate) fn source(self: &Arc<Self>) -> ProfileSource {
+        let this = Arc::clone(self);
+        Arc::new(move || this.profile())
+    }
+
+    fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
+        match serde_json::from_slice(request).map_err(|_| "unknown request".to_owned())? {
+            Request::Profile => {
+                let reply =
+                    Reply { profile: self.profile()?, standing: self.standing(), history: self.history() };
+                Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON").into())
+            }
+            Request::File { offset } => {
+                let file = self.file.clone()?;
+                let from = usize::try_from(offset).unwrap_or(usize::MAX).min(file.len());
+                Ok(file.slice(from..file.len().min(from + MAX_REPLY_BYTES)))
+            }
+        }
+    }
+
+    fn profile(&self) -> Result<String, String> {
+        if !self.role.has_engine() {
+            return Err(
+                "a witness or light node does not know the chain's settings: use another node".to_owned()
+            );
+        }
+        let profile = Profile {
+            genesis: self.genesis.clone(),
+            settings: self.settings.clone(),
+            file: self.digest.clone(),
+        };
+        Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))
+    }
+
+    fn standing(&self) -> Standing {
+        let reader = self.store.reader();
+        // A full node stores a block only if its own state root before that block is right.
+        let follows = reader.follow().is_some() && reader.tip().height > reader.initial_height();
+        if follows || self.store.cluster().is_some() { Standing::Established } else { self.first_standing }
+    }
+
+    fn history(&self) -> History {
+        let reader = self.store.reader();
+        History {
+            tip: reader.tip().height.0,
+            pruned: reader.pruned().0,
+            snapshot: self.snapshots.as_ref().and_then(Snapshots::newest).map(|height| height.0),
+        }
+    }
+}

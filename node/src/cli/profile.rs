@@ -1,0 +1,40 @@
+//! `baton profile` shows what new nodes receive from a running node, and the hash that `baton init` can pin.
+
+use std::time::Duration;
+
+use baton_core::profile::Profile;
+use baton_messages::types::Hash;
+
+use crate::cli::place::{NodeArgs, StoppedNode};
+use crate::config::table;
+use crate::config::value::reachable;
+use crate::exit::ExitError;
+use crate::logging::{note, print};
+
+/// Timeout of the request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Prints the profile's hash to stdout, and its settings to stderr.
+///
+/// # Errors
+///
+/// Returns an error if the node does not respond or publishes no profile.
+pub async fn run(args: &NodeArgs) -> Result<(), ExitError> {
+    let address = StoppedNode::of(args)?.settings.value(table::RPC_ADDRESS);
+    let url = format!("http://{}/profile", reachable(&address));
+    let failed = |error| ExitError::retry_later(format!("{url}: {error}; is the node running?"));
+    let client =
+        reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
+    let answer = client.get(&url).send().await.map_err(failed)?;
+    let (status, text) = (answer.status(), answer.text().await.map_err(failed)?);
+    if !status.is_success() {
+        return Err(ExitError::other(format!("{url}: no profile: {}", text.trim())));
+    }
+    let profile: Profile = serde_json::from_str(&text)
+        .map_err(|error| ExitError::other(format!("{url}: unexpected reply: {error}")))?;
+    profile.settings.iter().for_each(|(name, value)| note(&format!("{name}: {value:?}")));
+    if let Some(file) = profile.file {
+        note(&format!("the engine's genesis: {} bytes, SHA-256 {}", file.bytes, file.sha256));
+    }
+    print(&format!("{}\n", Hash::of(text.as_bytes())))
+}

@@ -1,0 +1,99 @@
+//! `baton init` with a source that runs an earlier version, or whose replies are wrong.
+
+use std::fs;
+use std::sync::{Arc, Mutex};
+
+use baton::cluster::hello::{Cause, Refusal};
+use baton::inquiry::Responder;
+use baton::p2p;
+use baton::profile::{FileDigest, History, Profile, Reply, Request, Standing};
+use bytes::Bytes;
+use tokio::net::TcpListener;
+
+use super::{FOUNDER, Homes};
+
+#[tokio::test]
+async fn a_member_of_an_earlier_version_is_named_as_such() {
+    let homes = Homes::new();
+    homes.init(0, &format!("{FOUNDER} {}", homes.member(0))).await;
+    let listener = TcpListener::bind(homes.cluster_address(0)).await.unwrap();
+    let earlier = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        Refusal::new(Cause::Malformed, "unknown connection class").frame().write(&mut stream).await.unwrap();
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.ok();
+    };
+    let joiner = homes.joiner(1);
+    tokio::join!(
+        earlier,
+        homes.init_refuses(1, &joiner, 78, "earlier version, which sends neither: copy the files")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
+    let homes = Homes::new();
+    homes.init(0, &format!("{FOUNDER} {}", homes.member(0))).await;
+    let honest = Profile {
+        genesis: fs::read_to_string(homes.home(0).genesis()).unwrap(),
+        settings: [("engine.kind".into(), "kv".into())].into(),
+        file: None,
+    };
+    let served = Arc::new(Mutex::new(honest.clone()));
+    let responder: Responder = {
+        let served = Arc::clone(&served);
+        Arc::new(move |request| match serde_json::from_slice(request).unwrap() {
+            Request::File { .. } => Ok(Bytes::from_static(b"{}")),
+            Request::Profile => {
+                let profile = serde_json::to_string(&*served.lock().unwrap()).unwrap();
+                let reply = Reply { profile, standing: Standing::Established, history: History::default() };
+                Ok(serde_json::to_vec(&reply).unwrap().into())
+            }
+        })
+    };
+    let config = p2p::Config {
+        listen: format!("/ip4/127.0.0.1/tcp/{}", homes.port(0, 2)).parse().unwrap(),
+        peers: vec![],
+        blocked: Default::default(),
+        discovers: false,
+        headers_only: false,
+    };
+    let key = baton::keys::node_key(&homes.home(0)).unwrap();
+    let _peer =
+        p2p::open_with_responder(&config, &key, "joined", Default::default(), Some(responder)).await.unwrap();
+
+    let with = |settings: &[(&str, &str)]| {
+        let mut profile = honest.clone();
+        profile
+            .settings
+            .extend(settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+        profile
+    };
+    let ethereum = |file| Profile { file, ..with(&[("engine.kind", "evm")]) };
+    let mut wrong = vec![
+        (Profile { genesis: "{}".to_owned(), ..honest.clone() }, 78, "invalid reply"),
+        (with(&[("da.namespace", "a\"\ndb_path: \"x")]), 78, "da.namespace"),
+        (with(&[("node.block_time", "soon")]), 78, "node.block_time"),
+        (with(&[("engine.kind", "abacus")]), 78, "abacus"),
+        (with(&[("padding", &"x".repeat(1 << 20))]), 75, "more than"),
+    ];
+    if cfg!(feature = "evm") {
+        wrong.extend([
+            (ethereum(None), 78, "lacks the Ethereum genesis"),
+            (ethereum(Some(FileDigest { bytes: u64::MAX, ..FileDigest::of(b"") })), 78, "more than"),
+            (ethereum(Some(FileDigest::of(b"longer"))), 78, "wrong size"),
+            (ethereum(Some(FileDigest::of(b"[]"))), 78, "does not have its hash"),
+            (ethereum(Some(FileDigest::of(b"{}"))), 78, "the Ethereum genesis: "),
+        ]);
+    }
+    for (profile, code, cause) in wrong {
+        *served.lock().unwrap() = profile;
+        homes.init_refuses(1, &homes.follower(), code, cause).await;
+    }
+
+    let outside = homes.path("outside").display().to_string();
+    let local = ["db_path", "eth.genesis", "audit.path", "da.address", "node.aggregator"];
+    *served.lock().unwrap() = with(&local.map(|name| (name, outside.as_str())));
+    assert!(homes.init(1, &homes.follower()).await.contains("ignored settings"));
+    assert_eq!(homes.settings(1, local), ["data", "", "audit.jsonl", "", "false"]);
+    assert!(!homes.path("outside").exists());
+}
