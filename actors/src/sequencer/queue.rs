@@ -1,7 +1,7 @@
 //! The in-memory queue of accepted transactions, in arrival order.
 //!
-//! Each transaction has a sequence number, `order`, which is also its key on disk. Local transactions precede
-//! shared ones, whose numbers begin at `FIRST_SHARED`.
+//! Each transaction has a sequence number, `order`, which is also its key on disk. The numbers of shared
+//! transactions begin at `FIRST_SHARED`.
 
 mod entries;
 
@@ -188,6 +188,14 @@ impl Queue {
         }
     }
 
+    /// Returns the lowest sequence number that a block may take.
+    ///
+    /// While there are shared transactions, the leader appends its local ones to them. A local transaction must not
+    /// overtake those, because an earlier transaction of the same client may be among them (hazard B7).
+    fn first_candidate(&self) -> u64 {
+        self.first_order_from(FIRST_SHARED).unwrap_or(0)
+    }
+
     /// Returns the candidates for the next block, in arrival order.
     ///
     /// Up to a quarter of the space is reserved for held transactions. They also get any space that the other
@@ -205,8 +213,12 @@ impl Queue {
         };
         let kept = (max_bytes / 4).min(self.held_bytes + 8 * self.held.len());
         let mut room = max_bytes - kept;
-        let fresh =
-            || self.by_order.from(0).map(|(order, _)| order).filter(|order| !self.held.contains(order));
+        let fresh = || {
+            self.by_order
+                .from(self.first_candidate())
+                .map(|(order, _)| order)
+                .filter(|order| !self.held.contains(order))
+        };
         let mut shown = fit(&mut fresh(), &mut room, MAX_TXS - MAX_TXS / 4);
         room += kept;
         let mut in_turn =
@@ -226,7 +238,7 @@ impl Queue {
     pub fn first(&self, max_bytes: usize) -> Vec<Tx> {
         let mut room = max_bytes;
         self.by_order
-            .from(0)
+            .from(self.first_candidate())
             .take(MAX_TXS)
             .map_while(|(_, Queued { tx, .. })| {
                 room = room.checked_sub(tx.encoded_len())?;
@@ -273,6 +285,16 @@ mod tests {
             assert!(queue.insert(order as u64, tx(text).hash(), tx(text), Instant::now()));
         }
         queue
+    }
+
+    #[test]
+    fn a_local_transaction_does_not_overtake_shared_ones() {
+        let (mut queue, [local, shared]) = (Queue::default(), [1, 2].map(|byte| Tx(vec![byte].into())));
+        queue.insert(0, local.hash(), local.clone(), Instant::now());
+        queue.insert(FIRST_SHARED, shared.hash(), shared.clone(), Instant::now());
+        assert_eq!(queue.next(100), [shared]);
+        queue.clear_shared();
+        assert_eq!(queue.next(100), [local]);
     }
 
     #[test]
