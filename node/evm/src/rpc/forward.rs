@@ -2,11 +2,17 @@
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::error::RpcError;
+
+/// Time without a response after which a request is also sent to the next member.
+const HEDGE_AFTER: Duration = Duration::from_millis(400);
 
 /// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,8 +58,8 @@ impl std::fmt::Debug for Forward {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) result: Result<Value, RpcError>,
-    /// Whether the response to an earlier attempt was lost. If so, another member may already have processed
-    /// the request.
+    /// Whether the response to another attempt was lost or is outstanding. If so, another member may already
+    /// have processed the request.
     pub(super) repeated: bool,
 }
 
@@ -97,6 +103,9 @@ impl Forward {
 
     /// Sends a request to each member in turn until one responds.
     ///
+    /// A slow member cannot be told from a frozen one. Its attempt therefore continues while the next member is
+    /// tried, and the first response counts.
+    ///
     /// A member that replies with the error code `RpcError::UNAVAILABLE` is skipped. Any other JSON-RPC error
     /// is returned as the member's response.
     ///
@@ -114,13 +123,24 @@ impl Forward {
         let request = request.to_string().into_bytes();
         let first = self.preferred.load(Ordering::Relaxed);
         let (mut repeated, mut refused) = (false, None);
-        for index in (first..first + self.members.len()).map(|index| index % self.members.len()) {
+        let mut untried = (first..first + self.members.len()).map(|index| index % self.members.len());
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            attempts.extend(untried.next().map(|index| {
+                let posted = self.members[index].post(request.clone());
+                async move { (index, posted.await) }
+            }));
+            let (index, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
+                Ok(Some(attempt)) => attempt,
+                Ok(None) => break,
+                Err(_) => continue,
+            };
             let member = &self.members[index];
-            match member.post(request.clone()).await.and_then(|body| read(&body)) {
+            match response.and_then(|body| read(&body)) {
                 Ok(Err(error)) if error.code == RpcError::UNAVAILABLE => refused = Some(error),
                 Ok(result) => {
                     self.mark_reachable(index);
-                    return Ok(Answer { result, repeated });
+                    return Ok(Answer { result, repeated: repeated || !attempts.is_empty() });
                 }
                 Err(error) => {
                     tracing::debug!(member = member.name(), %error, "no reply from a member: trying the next one");
@@ -226,6 +246,38 @@ mod tests {
         assert_eq!(answer, Answer { result: Err(RpcError::server("already known")), repeated: true });
         scripts[1].lock().unwrap().answer = Ok(json!("no JSON-RPC"));
         assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
+    }
+
+    /// A member that responds with its delay in seconds, after that delay.
+    struct Slow(u64);
+
+    impl Member for Slow {
+        fn name(&self) -> &str {
+            "slow"
+        }
+
+        fn post(&self, _: Vec<u8>) -> Posted<'_> {
+            Box::pin(async {
+                tokio::time::sleep(Duration::from_secs(self.0)).await;
+                Ok(json!({ "result": self.0 }).to_string().into_bytes())
+            })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frozen_member_is_left_but_a_slow_one_may_finish() {
+        // The members' delays, the one that responds, and the times of two consecutive requests in milliseconds.
+        for (delays, responder, times) in
+            [([999, 0, 0], 0, [400, 0]), ([999, 999, 0], 0, [800, 0]), ([8, 9, 999], 8, [8_000, 8_000])]
+        {
+            let forward = Forward::new(delays.map(|delay| Box::new(Slow(delay)) as Box<dyn Member>).into());
+            for millis in times {
+                let start = tokio::time::Instant::now();
+                let answer = forward.send_request("m", json!([])).await;
+                assert_eq!(answer, Ok(Answer { result: Ok(json!(responder)), repeated: millis > 0 }));
+                assert_eq!(start.elapsed().as_millis(), millis, "{delays:?}");
+            }
+        }
     }
 
     #[tokio::test]

@@ -12,7 +12,7 @@ use reqwest::{Client, Url};
 
 use crate::exit::ExitError;
 
-/// Timeouts for connecting and for the whole request. After a timeout, the next member is tried.
+/// Timeouts for connecting and for the whole request. The next member is tried long before either expires.
 const DIAL_WITHIN: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
