@@ -5,6 +5,7 @@
 //! request has its own submodule.
 
 pub mod admit;
+mod app_calls;
 mod compare_settings;
 mod da_heads;
 pub(crate) mod disk_rollback;

@@ -4,6 +4,7 @@
 //! Codes in parentheses refer to the promises in `docs/architecture.md` (P1 to P10) and to the failure modes
 //! in `docs/hazards.md` (such as A6).
 
+pub mod app_calls;
 pub mod chain;
 pub mod cluster;
 pub mod codec;

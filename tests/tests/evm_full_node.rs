@@ -62,6 +62,12 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
         let host = HeaderMap::from_iter([(HOST, HeaderValue::from_static(host))]);
         assert_eq!(self::ask(&url, host, "eth_chainId", json!([])).await.0, status);
     }
+    let probe = async || {
+        let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let answer = client.get(format!("{url}/health/ready")).header(HOST, "balancer.example").send().await;
+        answer.expect("the node answers").status().is_success()
+    };
+    full.until("a passing health check on the Ethereum port", probe).await;
     full.terminate().await;
     node.terminate().await;
 }

@@ -142,6 +142,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Pause { .. }
         | Request::Peer { .. }
         | Request::Admit(_)
+        | Request::App(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
@@ -180,6 +181,7 @@ pub fn admit(
         | Request::Pause { .. }
         | Request::Peer { .. }
         | Request::Admit(_)
+        | Request::App(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }

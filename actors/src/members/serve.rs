@@ -139,6 +139,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             shared.reported(caller.id, report);
             Ok(Answer::Taken)
         }
+        Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
+        Request::App(request) => Ok(super::app_calls::answer(shared, request).await?),
         Request::Reserved => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             shared.hinted(caller.id, hint);
@@ -191,6 +193,7 @@ fn admit_disk(
         Request::Identify
         | Request::Join { .. }
         | Request::Peer { .. }
+        | Request::App(_)
         | Request::DaHead
         | Request::Report(_)
         | Request::Reserved

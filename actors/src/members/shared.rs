@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
+use baton_messages::app_calls::AppHandler;
 use baton_messages::cluster::{
     ClusterView, Condition, ConditionReceived, ForwardedTxs, LeaderHint, MemberSettings, MemberView,
 };
@@ -54,6 +55,8 @@ pub struct ClusterState {
     reports: Vec<Recipient<DaReported>>,
     /// Receives the blocks that the leader's engine built.
     hints: Option<Recipient<HintShared>>,
+    /// Serves the requests that other members delegate to the app's server.
+    pub(crate) app_handler: OnceLock<AppHandler>,
     /// Limits the DA reports in flight to other members.
     pub(crate) reporting: Arc<tokio::sync::Semaphore>,
     /// The member names of the cluster that this node wants to form.
@@ -199,6 +202,7 @@ impl ClusterState {
             da_query_permit: tokio::sync::Semaphore::new(1),
             reports,
             hints,
+            app_handler: OnceLock::new(),
             reporting: Arc::new(tokio::sync::Semaphore::new(MAX_REPORTS_IN_FLIGHT)),
             forming,
             changing: tokio::sync::Mutex::default(),

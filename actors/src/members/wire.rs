@@ -107,6 +107,8 @@ pub enum Request {
     Hint(BuildHint),
     /// Clients' posts for the shared queue. Requires command version 4.
     Admit(AdmitPosts),
+    /// A request from the app's server to the receiver's. Sent only from `SHARED_VERSION` on.
+    App(Bytes),
 }
 
 impl Request {
@@ -131,6 +133,7 @@ impl Request {
             Self::Reserved => "reserved",
             Self::Hint(_) => "hint",
             Self::Admit(_) => "admit",
+            Self::App(_) => "app",
         }
     }
 }
@@ -284,6 +287,8 @@ pub enum Answer {
     Chunk(Option<Bytes>),
     /// Reply to relayed posts.
     Admit(Result<Admitted, RelayError>),
+    /// The response of the app's server.
+    App(Bytes),
 }
 
 /// The result of an append.
@@ -664,6 +669,7 @@ mod tests {
         let report = DaReport { trouble: Some("t".into()), submission: Some(submission) };
         golden(&Request::Report(report), "010a010174010101020304050136010172016d");
         golden(&Request::Settings, "010b");
+        golden(&Request::App(Bytes::from_static(&[7])), "01110107");
         golden(&Request::Offers { from: Height(7) }, "010c07");
         let chunk = Request::Chunk { height: Height(7), index: 2, hash: Hash([9; 32]) };
         golden(&chunk, &format!("010d0702{nines}"));
@@ -704,6 +710,7 @@ mod tests {
         golden(&Answer::DaHead(Some(DaHeight(7))), "010b0107");
         let settings = MemberSettings::from([("k".to_owned(), "v".to_owned())]);
         golden(&Answer::Settings(settings), "010c01016b0176");
+        golden(&Answer::App(Bytes::from_static(&[7])), "01100107");
         golden(&Answer::Offers(vec![]), "010d00");
         golden(&Answer::Chunk(None), "010e00");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");

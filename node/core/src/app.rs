@@ -22,6 +22,7 @@ use axum::Router;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 pub use baton_base::engines::KV;
+use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
 use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::status::GetNodeStatus;
@@ -232,6 +233,10 @@ pub struct Intake {
     pub which_wait: Option<Recipient<CheckQueued>>,
     /// Reports the node's role and sync progress.
     pub status: Recipient<GetNodeStatus>,
+    /// The routes `/health/live` and `/health/ready`, for an app's own server.
+    pub probes: Router,
+    /// Carries requests to the app's server on another member. `None` on a full node.
+    pub app_calls: Option<AppCalls>,
     /// Read access to the chain.
     pub reader: Reader,
 }

@@ -20,7 +20,7 @@ use std::mem::ManuallyDrop;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{Actor, Addr, Recipient};
+use actix::{Actor, Addr};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da::{self, DaLayer};
 use baton_actors::journal::{self, Journal};
@@ -31,7 +31,6 @@ use baton_actors::signer::{self, FileGuard};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
 use baton_messages::relay::Acknowledge;
-use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use newcomer::Newcomer;
@@ -203,7 +202,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     servers.add(|closed| socket.serve(desk, closed));
     // The engine's pool is in one node's memory, so it cannot acknowledge for a quorum.
     let posts_to_engine = config.engine.kv_pool && config.acknowledge == Acknowledge::Local;
-    let intake = intake(&node, posts_to_engine, condition.node_status.clone());
+    let intake = intake(&node, posts_to_engine, &condition);
     let running = Running {
         condition,
         position: node.engine.position.clone(),
@@ -290,7 +289,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
 }
 
 /// Builds the intake, which sends transactions to the sequencer's queue or to the key-value app's pool.
-fn intake(node: &Node, has_pool: bool, status: Recipient<GetNodeStatus>) -> Intake {
+fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
     let pool = node.engine.pool.clone().filter(|_| has_pool);
     let post = match pool {
         None => node.sequencer.post_txs.clone(),
@@ -305,7 +304,9 @@ fn intake(node: &Node, has_pool: bool, status: Recipient<GetNodeStatus>) -> Inta
         post,
         await_tx: node.sequencer.await_tx.clone(),
         which_wait: Some(node.which_wait.clone()),
-        status,
+        status: condition.node_status.clone(),
+        probes: condition.probes(),
+        app_calls: Some(node.app_calls.clone()),
         reader: node.reader.clone(),
     }
 }

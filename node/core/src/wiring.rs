@@ -26,6 +26,7 @@ use baton_actors::raft::transport::Transport;
 use baton_actors::supervisor::{self, Producer};
 use baton_actors::world::World;
 use baton_actors::{da_submitter, executor, inbox, p2p, raft, reaper, sequencer, signer, syncer, timekeeper};
+use baton_messages::app_calls::AppCalls;
 use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume,
 };
@@ -231,6 +232,8 @@ pub struct Node {
     pub supervisor: Recipient<GetSupervisorView>,
     /// Transfers leadership to another member.
     pub hand_off: Recipient<HandOff>,
+    /// Carries requests between the app's servers on different members.
+    pub app_calls: AppCalls,
     /// Reposts blobs that the DA layer has lost.
     pub repost: Recipient<Repost>,
     /// Stops production until it is resumed.

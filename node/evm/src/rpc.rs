@@ -23,6 +23,7 @@ mod fees;
 mod fill;
 mod filters;
 pub mod forward;
+pub mod front;
 mod hardhat;
 pub mod history;
 mod hosts;
@@ -167,6 +168,7 @@ pub struct Api {
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
     filters: Arc<filters::Filters>,
+    front: front::Front,
     block_cache: Arc<indexed::BlockCache>,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     opened_states: history::OpenedStates,
@@ -205,6 +207,7 @@ impl Api {
             next_block: Arc::default(),
             tips: Arc::default(),
             filters,
+            front: front::Front::default(),
             block_cache: Arc::default(),
             horizon: Default::default(),
             opened_states: Default::default(),

@@ -11,6 +11,7 @@ mod da;
 mod health;
 mod index;
 mod page;
+mod probes;
 pub mod serve;
 mod service;
 mod slots;

@@ -127,11 +127,11 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 /// Builds the JSON-RPC server for wallets.
 fn serve(config: &remote::Config, rpc: rpc::Config, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
     let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
-    Box::new(move |_| {
+    Box::new(move |intake| {
         let client = client.expect("the engine has made such a client");
         let gateway = Gateway::new(rpc, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
-        Server::External(gateway).router()
+        super::eth_server::router(Server::External(gateway), intake)
     })
 }
 

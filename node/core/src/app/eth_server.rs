@@ -1,8 +1,10 @@
-//! The settings of the Ethereum JSON-RPC server that apply to both of its back ends.
+//! The settings and routes of the Ethereum JSON-RPC server that apply to both of its back ends.
 
-use baton_evm::rpc::Config;
+use axum::Router;
 use baton_evm::rpc::clients::{ClientLimits, Network};
+use baton_evm::rpc::{Config, Server, history};
 
+use super::Intake;
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
@@ -33,7 +35,15 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
             .map_err(|_| ExitError::config(format!("{key}: must be the name of an HTTP header")))?,
     };
     let (origins, hosts) = (settings.value(table::ETH_ORIGINS), settings.value(table::ETH_HOSTS));
-    Ok(Config { origins, hosts, namespaces, clients, ..Config::default() })
+    let filters_per_client = settings.value(table::ETH_CLIENT_FILTERS).try_into().unwrap_or(usize::MAX);
+    let history = history::Config { filters_per_client, ..history::Config::default() };
+    Ok(Config { origins, hosts, history, namespaces, clients, ..Config::default() })
+}
+
+/// Returns the routes of the Ethereum port. Neither `eth.hosts` nor the limits per client apply to the health
+/// checks.
+pub(super) fn router(server: Server, intake: &Intake) -> Router {
+    server.sharing_filters(intake.app_calls.clone()).router().merge(intake.probes.clone())
 }
 
 #[cfg(test)]

@@ -81,14 +81,10 @@ impl App for EvmApp {
             },
             log_blocks: settings.value(table::ETH_LOG_BLOCKS),
             history: rpc::history::Config {
-                filters_per_client: settings
-                    .value(table::ETH_CLIENT_FILTERS)
-                    .try_into()
-                    .unwrap_or(usize::MAX),
                 strict_lookups: settings.value(table::ETH_STRICT_LOOKUPS),
                 keep_blocks: settings.value(table::NODE_KEEP_BLOCKS),
                 keep_states: config.keep_states,
-                ..rpc::history::Config::default()
+                ..super::eth_server::config(settings)?.history
             },
             ..super::eth_server::config(settings)?
         };
@@ -126,7 +122,7 @@ impl App for EvmApp {
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));
                 tokio::spawn(api.track_sync(intake.status.clone()));
-                rpc::Server::Embedded(api).router()
+                super::eth_server::router(rpc::Server::Embedded(api), intake)
             })
         };
         let server = server.map(|address| (address, serve(Arc::clone(store))));

@@ -187,7 +187,7 @@ settings! {
     ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero.");
     ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit.");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
-    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address, with `evm`; 0: no limit.");
+    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit.");
     ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
     // evm
     EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");

@@ -108,12 +108,13 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     };
     let board = board::Board::new(board, node.observer.clone(), node.sync.clone(), store.clone()).start();
     let no_intake = NoIntake.start();
+    let condition = rpc::Condition {
+        node_status: board.clone().recipient(),
+        now: outside.now.clone(),
+        stale_after: None,
+    };
     let running = Running {
-        condition: rpc::Condition {
-            node_status: board.clone().recipient(),
-            now: outside.now.clone(),
-            stale_after: None,
-        },
+        condition: condition.clone(),
         position: node.engine.position.clone(),
         net_info: node.net_info.clone(),
         about: outside.about(),
@@ -122,6 +123,8 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             await_tx: no_intake.recipient(),
             which_wait: None,
             status: board.recipient(),
+            probes: condition.probes(),
+            app_calls: None,
             reader: store.reader(),
         },
         gather: None,

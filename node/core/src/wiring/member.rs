@@ -15,7 +15,9 @@ use baton_actors::signer::Signer;
 use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::Timekeeper;
+use baton_messages::app_calls::AppCalls;
 use baton_messages::relay::Acknowledge;
+use baton_messages::types::MemberId;
 
 use super::ports::PoolPorts;
 use super::producers::Producers;
@@ -325,6 +327,11 @@ impl Wiring {
         let Actors { raft, supervisor, sequencer_events: sequencer, engine, .. } = actors;
         Node {
             raft: actors.raft_ports.clone(),
+            app_calls: AppCalls {
+                own: MemberId::of(self.settings.raft.member.storage),
+                send: port(raft),
+                serve: port(raft),
+            },
             repost: port(raft),
             cluster: ClusterPorts::of(raft),
             pause: port(raft),

@@ -20,6 +20,7 @@ use super::code_limit;
 use crate::rpc::Config;
 use crate::rpc::capacity::{Capacity, Cost, Slots};
 use crate::rpc::error::RpcError;
+use crate::rpc::front::Front;
 use crate::rpc::table::Answer;
 
 /// The server's back end for an external Ethereum client. Clones share their state.
@@ -27,6 +28,7 @@ use crate::rpc::table::Answer;
 pub struct Gateway {
     pub(crate) config: Arc<Config>,
     pub(crate) capacity: Capacity,
+    pub(crate) front: Front,
     eth: Client,
     pub(crate) shared: RemoteHandle,
 }
@@ -92,7 +94,7 @@ impl Gateway {
     pub fn new(config: Config, eth: Client, shared: RemoteHandle) -> Self {
         let config = Arc::new(config);
         let capacity = Capacity::new(Arc::clone(&config), Slots::EXTERNAL);
-        Self { config, capacity, eth, shared }
+        Self { config, capacity, front: Front::default(), eth, shared }
     }
 
     /// Sends a request to the Ethereum client in a slot of its cost class, and returns the result as text.

@@ -12,15 +12,15 @@ use alloy_rpc_types_eth::{FilterChanges, Log};
 use serde::{Serialize, Serializer};
 use tokio::time::{Duration, Instant};
 
-use super::Api;
 use super::cursor::{Budget, Cursor, REPLACED};
 use super::error::RpcError;
 use super::history::PRUNED;
 use super::logs::LogQuery;
 use super::watch::{LogWatch, PendingWatch, TermBudget};
+use super::{Api, Config};
 
 /// Time after which a filter that is not polled expires. Matches geth.
-const FILTER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+pub(super) const FILTER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum number of installed filters.
 const MAX_FILTERS: usize = 10_000;
@@ -127,13 +127,7 @@ impl Filters {
 impl Api {
     fn install_filter(&self, client: IpAddr, kind: FilterKind) -> Result<U256, RpcError> {
         let mut filters = self.filters.lock();
-        if filters.len() >= MAX_FILTERS {
-            return Err(RpcError::limit("too many filters"));
-        }
-        let limit = self.config.history.filters_per_client;
-        if limit > 0 && filters.values().filter(|installed| installed.client == client).count() >= limit {
-            return Err(RpcError::limit(format!("too many filters: at most {limit} per client")));
-        }
+        check_count(&self.config, client, filters.values().map(|installed| installed.client))?;
         let id = loop {
             // Ids are random, so that clients cannot guess each other's filters.
             let id = U256::from_be_slice(uuid::Uuid::new_v4().as_bytes());
@@ -219,6 +213,22 @@ impl Api {
     }
 }
 
-fn not_found() -> RpcError {
+/// Checks that `client` may install another filter. `installed` yields the client of each existing filter.
+pub(super) fn check_count(
+    config: &Config,
+    client: IpAddr,
+    installed: impl ExactSizeIterator<Item = IpAddr>,
+) -> Result<(), RpcError> {
+    if installed.len() >= MAX_FILTERS {
+        return Err(RpcError::limit("too many filters"));
+    }
+    let limit = config.history.filters_per_client;
+    if limit > 0 && installed.filter(|other| *other == client).count() >= limit {
+        return Err(RpcError::limit(format!("too many filters: at most {limit} per client")));
+    }
+    Ok(())
+}
+
+pub(super) fn not_found() -> RpcError {
     RpcError::server("filter not found")
 }

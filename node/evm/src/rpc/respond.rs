@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
+use super::front::FilterMethod;
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
 use super::params::Params;
@@ -69,6 +70,10 @@ impl Server {
                 Ok(_) if out.len() > self.config().answer_bytes => Err(RpcError::too_large()),
                 cost => cost,
             };
+            if cost.is_ok() && self.respond_to_filter(&request, left.len(), &mut out).await {
+                tokio::task::consume_budget().await;
+                continue;
+            }
             match (cost, request.method.as_str(), subscriptions.as_deref_mut()) {
                 (Err(error), ..) => out.fail(id, error),
                 (_, "eth_subscribe", Some(subscriptions)) => out.add(id, subscriptions.begin(self, params)),
@@ -202,6 +207,8 @@ impl Api {
                 return;
             }
             let next = left.front().filter(|(_, next)| *next == Ok(cost));
+            // A filter may belong to another member.
+            let next = next.filter(|(request, _)| FilterMethod::named(&request.method).is_none());
             let method = next.and_then(|(request, _)| table::find(&request.method));
             let Some(Handler::Local(next)) = method.map(|method| method.handler) else { return };
             (request, handler) = (left.pop_front().expect("it was just seen").0, next);

@@ -197,7 +197,7 @@ async fn preflight(State(server): State<Server>, headers: HeaderMap) -> Response
 
 async fn post(State(server): State<Server>, request: Request) -> Response {
     let (request, body) = request.into_parts();
-    let (server, headers) = (server.for_request(&request), &request.headers);
+    let (server, headers) = (server.for_request(&request).stamped(&request.headers), &request.headers);
     // Accept only JSON. A browser sends cross-origin JSON only after a CORS preflight, so a page from a
     // forbidden origin cannot post requests.
     let is_json = headers.get(header::CONTENT_TYPE).is_some_and(|kind| {
@@ -216,7 +216,8 @@ async fn post(State(server): State<Server>, request: Request) -> Response {
     let (body, mut reservation) = body.into_parts();
     let incoming = server.parse(body, &mut reservation).await;
     let answer = server.respond(incoming, None).await.unwrap_or_default();
-    server.with_cors(headers, ([(header::CONTENT_TYPE, "application/json")], answer))
+    server
+        .with_cors(headers, (server.status_of(&answer), [(header::CONTENT_TYPE, "application/json")], answer))
 }
 
 /// Returns the `Sec-WebSocket-Accept` value if the request is a WebSocket handshake (RFC 6455).

@@ -36,14 +36,27 @@ impl Server {
         let (senders, count) = (self.senders().clone(), raw.len());
         let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
         let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
-        let mut txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
+        let txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
             Ok(txs) => txs,
             Err(error) => return vec![Err(error); count],
         };
+        let hashes: Vec<Option<B256>> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| tx.hash)).collect();
+        let mut answers = self.send_verified(txs).await;
+        for (answer, hash) in answers.iter_mut().zip(hashes) {
+            if let (Err(refusal), Some(hash)) = (&*answer, hash)
+                && self.was_sent_before(hash, refusal).await
+            {
+                *answer = Ok(hash);
+            }
+        }
+        answers
+    }
+
+    async fn send_verified(&self, mut txs: Vec<Result<PendingTx, RpcError>>) -> Vec<Result<B256, RpcError>> {
         match self {
             Self::Embedded(api) => {
                 if let Submission::Forward(members) = &*api.submission {
-                    let mut answers = Vec::with_capacity(count);
+                    let mut answers = Vec::with_capacity(txs.len());
                     for tx in txs {
                         answers.push(async { api.forward(members, tx?).await }.await);
                     }

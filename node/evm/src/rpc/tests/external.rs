@@ -38,13 +38,15 @@ fn answer(method: &str, params: &Value) -> Value {
             json!({ "number": params[0], "hash": B256::ZERO, "transactions": [] })
         }
         "eth_getLogs" => json!(vec![json!({ "blockHash": params[0]["blockHash"] }); 1_100]),
+        "eth_newFilter" => json!("0xf1"),
+        "eth_getFilterChanges" => params.clone(),
         "trace_block" => json!("a".repeat(1_000)),
         _ => Value::Null,
     };
     json!({ "result": result })
 }
 
-async fn external(config: Config, shared: RemoteHandle) -> (Server, Received) {
+pub(super) async fn external(config: Config, shared: RemoteHandle) -> (Server, Received) {
     let received = Received::default();
     let log = Arc::clone(&received);
     let handler = async move |Json(request): Json<Value>| {
