@@ -10,7 +10,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 url=${1:-}
-[ -n "$url" ] || die "usage: $0 URL, such as http://127.0.0.1:27014, or $0 --devnet"
+[ -n "$url" ] || die "usage: $0 URL, such as http://127.0.0.1:27001, or $0 --devnet"
 command -v npm >/dev/null || die "Node.js is missing: install it with npm"
 command -v python3 >/dev/null || die "Python is missing"
 

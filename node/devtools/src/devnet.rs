@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a tool around processes, outside of the simulation")]
 
 mod fleet;
+mod front;
 pub mod home;
 pub mod member_state;
 pub mod plan;
@@ -27,9 +28,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::devnet::fleet::Fleet;
+use crate::devnet::front::Front;
 use crate::devnet::plan::{Member, Options, Role, http_url, loopback};
 use crate::devnet::printer::Printer;
 use crate::devnet::probe::Probe;
+use crate::devnet::report::Detail;
 use crate::exit::{ExitCode, ExitError};
 
 pub use crate::devnet::process::die_with_parent;
@@ -64,7 +67,7 @@ pub struct Args {
     #[arg(long, value_name = "DIR")]
     pub home: Option<PathBuf>,
 
-    /// Port of the DA server. Node 1 uses four ports from this one plus 10, node 2 from this one plus 20, and so on.
+    /// Port of the DA server; the next one is the URL of the whole devnet. Node 1 uses four ports from this one plus 10, node 2 from this one plus 20, and so on.
     #[arg(long, value_name = "P", default_value_t = 27000)]
     pub base_port: u16,
 
@@ -243,11 +246,13 @@ fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
     let executable = std::env::current_exe()
         .map_err(|source| Error::System { what: "cannot find this program", source })?;
     let probe = Probe::new().map_err(Error::Client)?;
+    let nodes = members.iter().filter(|member| member.role == Role::Node).map(|node| node.ports).collect();
+    let front = Front::start(options.base_port + 1, nodes)
+        .map_err(|source| Error::System { what: "cannot open the devnet's URL", source })?;
     let mut printer = Printer::new(args.json);
-    if let Some(node) = members.iter().find(|member| member.role == Role::Node) {
-        printer.page(&http_url(node.ports.rpc));
-    }
-    Ok(Fleet::new(executable, members, printer, probe, args.sample))
+    let ws = (options.engine == plan::EVM).then(|| format!("ws://{}", loopback(front.port)));
+    printer.event("url", "devnet", Detail::Url { url: http_url(front.port), ws });
+    Ok(Fleet::new(executable, members, printer, probe, front, args.sample))
 }
 
 /// The signals that stop a devnet.

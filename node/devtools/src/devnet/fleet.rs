@@ -14,8 +14,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use tracing::warn;
 
+use crate::devnet::front::Front;
 use crate::devnet::member_state::{Change, Seen, State};
-use crate::devnet::plan::{Member, Role};
+use crate::devnet::plan::{Member, Role, http_url};
 use crate::devnet::printer::{self, Printer};
 use crate::devnet::probe::{NodeView, Probe};
 use crate::devnet::report::{Detail, Event, Listening};
@@ -92,6 +93,7 @@ pub(super) struct Fleet {
     running: Vec<Running>,
     printer: Printer,
     probe: Probe,
+    front: Front,
     sample: Sample,
     succession: Succession,
 }
@@ -110,12 +112,13 @@ impl Fleet {
         mut members: Vec<Member>,
         printer: Printer,
         probe: Probe,
+        front: Front,
         sample: bool,
     ) -> Self {
         members.reverse();
         let sample = if sample { Sample::Wanted } else { Sample::Done };
         let succession = Succession::default();
-        Self { executable, waiting: members, running: vec![], printer, probe, sample, succession }
+        Self { executable, waiting: members, running: vec![], printer, probe, front, sample, succession }
     }
 
     /// Starts and monitors all processes until the devnet should stop. Returns the stop reason.
@@ -147,6 +150,8 @@ impl Fleet {
             self.poll_process(index).await?;
             self.poll_status(index).await?;
         }
+        let nodes = self.running.iter().filter(|running| running.member.role == Role::Node);
+        self.front.observe(nodes.map(|node| node.view.as_ref()));
         self.sample().await;
         self.printer.table(|| {
             let mut rows: Vec<_> = self.running.iter().map(row).collect();
@@ -197,7 +202,8 @@ impl Fleet {
             Sample::Wanted if self.waiting.is_empty() => {
                 let up = |running: &&Running| running.member.role == Role::Node && running.is_up();
                 if let Some(node) = self.running.iter().find(up) {
-                    self.sample = Sample::InFlight(tokio::spawn(sample::follow(node.member.clone())));
+                    let followed = sample::follow(node.member.clone(), http_url(self.front.port));
+                    self.sample = Sample::InFlight(tokio::spawn(followed));
                 }
             }
             Sample::InFlight(task) if task.is_finished() => {

@@ -50,14 +50,6 @@ impl<W: Write> Printer<W> {
         self.closed
     }
 
-    /// Prints the URL of the cluster's web page. JSON output omits this line, because the JSON description of
-    /// each node has the URL in its `http` field.
-    pub fn page(&mut self, url: &str) {
-        if self.style != Style::Json {
-            self.line(&format!("the cluster in a browser, once node1 listens: {url}"));
-        }
-    }
-
     /// Prints that a process is listening.
     pub fn listening(&mut self, listening: &Listening) {
         match self.style {

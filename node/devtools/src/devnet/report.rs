@@ -70,6 +70,13 @@ pub struct Event {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Detail {
+    /// The address that passes requests to a running node.
+    Url {
+        url: String,
+        /// The same address for web sockets, on an Ethereum chain.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        ws: Option<String>,
+    },
     /// A node's home directory was created.
     Initialised { home: String },
     /// A process was started or restarted.
@@ -169,7 +176,7 @@ pub fn listening_text(listening: &Listening) -> String {
 /// Returns the wallet setup instructions for an Ethereum chain.
 fn wallets_text(chain_id: u64) -> String {
     format!(
-        "wallets: any of the addresses above, chain id {chain_id}; the accounts of the mnemonic \"test test test \
+        "wallets: the same URL, chain id {chain_id}; the accounts of the mnemonic \"test test test \
          test test test test test test test test junk\" have 10 000 ether each; their keys are public"
     )
 }
@@ -178,6 +185,10 @@ fn wallets_text(chain_id: u64) -> String {
 pub fn event_text(event: &Event) -> String {
     let name = &event.name;
     match &event.detail {
+        Detail::Url { url, ws } => {
+            let users = if ws.is_some() { "wallets (also as ws://)" } else { "transactions" };
+            format!("one URL for browsers and {users}, whichever node fails: {url}")
+        }
         Detail::Initialised { home } => format!("{name}: created its home {home}"),
         Detail::Process { pid, log } if event.event == "restarted" => {
             format!("{name} was restarted by hand: pid {pid} (its log is where it was started, not in {log})")

@@ -47,12 +47,13 @@ pub enum Error {
     NotIncluded(u64),
 }
 
-/// Posts the sample to a node and waits until its block is on the DA layer.
-pub async fn follow(node: Member) -> Result<Detail, Error> {
+/// Posts the sample to a node and waits until its block is on the DA layer. The suggested command uses `front`,
+/// the URL of the whole devnet.
+pub async fn follow(node: Member, front: String) -> Result<Detail, Error> {
     let client = Client::builder().no_proxy().timeout(EXECUTION_TIMEOUT).build()?;
     #[cfg(feature = "evm")]
     if let Some(eth) = node.ports.eth {
-        return transfer::follow(&client, &node, &http_url(eth)).await;
+        return transfer::follow(&client, &node, &http_url(eth), &front).await;
     }
     let kv = http_url(node.ports.kv.expect("a node has a port for the key-value app"));
     let url = format!("{kv}/tx?wait=executed");
@@ -71,7 +72,7 @@ pub async fn follow(node: Member) -> Result<Detail, Error> {
     }
     let height = height(&body).ok_or(Error::NoHeight(body))?;
     let da_height = da_height(&client, &node, height).await?;
-    let curl = format!("curl -X POST --data 'key=value' '{kv}/tx?wait=executed'");
+    let curl = format!("curl -X POST --data 'key=value' '{front}/tx?wait=executed'");
     Ok(Detail::Sample {
         tx: SAMPLE.to_owned(),
         height,

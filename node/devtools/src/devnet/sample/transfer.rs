@@ -16,7 +16,7 @@ use crate::devnet::report::Detail;
 const MAX_FEE: u128 = 10_000_000_000;
 
 /// Sends the transfer and waits until its block is on the DA layer.
-pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<Detail, Error> {
+pub(super) async fn follow(client: &Client, node: &Member, eth: &str, front: &str) -> Result<Detail, Error> {
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
     let to: Address = dev_accounts()[1].address;
     let ether = U256::from(10).pow(U256::from(18));
@@ -43,7 +43,7 @@ pub(super) async fn follow(client: &Client, node: &Member, eth: &str) -> Result<
     let hash = receipt["transactionHash"].as_str().unwrap_or_default();
     let request =
         json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_getTransactionReceipt", "params": [hash] });
-    let curl = format!("curl -H 'content-type: application/json' --data '{request}' {eth}");
+    let curl = format!("curl -H 'content-type: application/json' --data '{request}' {front}");
     Ok(Detail::Sample {
         tx: format!("1 ether to {to}"),
         height,
