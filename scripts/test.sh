@@ -64,6 +64,7 @@ has_capability() {
         mount) unshare --mount mount -t tmpfs none /mnt 2>/dev/null || unshare --user --map-root-user --mount mount -t tmpfs none /mnt 2>/dev/null ;;
         go) command -v go >/dev/null ;;
         chromium) command -v chromium >/dev/null ;;
+        haproxy) command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] ;;
         ev-node) [ -x "${BATON_EVNODE:-}" ] ;;
         ev-node-evm) [ -x "${BATON_EVNODE_EVM:-}" ] ;;
         geth) [ -x "${BATON_GETH:-}" ] ;;

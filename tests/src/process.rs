@@ -23,6 +23,8 @@ mod evnode;
 mod follower;
 mod footprint;
 mod geth;
+#[cfg(feature = "evm")]
+mod haproxy;
 mod link;
 mod load;
 mod log;
@@ -49,6 +51,8 @@ pub use evnode::{EvNode, peer_address};
 pub use follower::{Follower, hashes};
 pub use footprint::Footprint;
 pub use geth::{FEES, Geth};
+#[cfg(feature = "evm")]
+pub use haproxy::Haproxy;
 pub use link::{Link, Weather};
 pub use load::Load;
 pub use log::{is_logged, last_line};

@@ -29,6 +29,7 @@ mod kill;
 mod light_node;
 mod malformed_input;
 mod metrics;
+mod one_url;
 mod operator;
 mod page;
 mod soak;
