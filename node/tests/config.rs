@@ -607,3 +607,22 @@ fn an_empty_or_misnamed_config_file_is_reported() {
         "{refused}"
     );
 }
+
+#[test]
+fn one_setting_makes_an_archive_node() {
+    // `baton init` writes the defaults into the file.
+    let home =
+        Home::with("node:\n  archive: true\neth:\n  keep_states: 90000\nsnapshot:\n  join_blocks: 2000\n");
+    let states = |config: &Config| config.settings.history_limit(baton::config::table::ETH_KEEP_STATES);
+    let limits = |flags: &[(&'static str, &str)]| {
+        let (config, _) = home.load(flags, &[]).unwrap();
+        (config.node.keep_blocks, states(&config), config.snapshot.join_blocks)
+    };
+    assert_eq!(limits(&[]), (None, 0, 0));
+    assert_eq!(limits(&[("eth.keep_states", "0")]), (None, 0, 0));
+    assert_eq!(limits(&[("node.archive", "false")]), (None, 90_000, 2_000));
+    for key in ["node.keep_blocks", "eth.keep_states", "snapshot.join_blocks"] {
+        assert_eq!(home.conflict(&[(key, "500000")]), ["node.archive", key]);
+    }
+    assert_eq!(home.conflict(&[("node.light", "true")]), ["node.archive", "node.light"]);
+}

@@ -3,6 +3,7 @@
 //! All settings are validated before the node opens its store or a port. An error names the key, the value,
 //! the violated rule and the source of the value.
 
+mod archive;
 pub(crate) mod celestia;
 pub mod cluster;
 mod file;

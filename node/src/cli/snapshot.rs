@@ -145,6 +145,9 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
         let message = format!("engine.kind {kind} keeps its state outside the store: restore it there");
         return Err(ExitError::config(message));
     }
+    if place.settings.value(table::NODE_ARCHIVE) {
+        return Err(ExitError::config("a snapshot has no earlier states: unset node.archive to restore it"));
+    }
     let genesis = place.genesis()?;
     let folder =
         Folder::open(from).map_err(|error| ExitError::config(format!("{}: {error}", from.display())))?;

@@ -67,11 +67,18 @@ impl App for EvmApp {
         shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
         let ledger = || StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store));
         let (pool, pool_ledger) = (shared.pool.clone(), ledger());
-        let config = Config { keep_states: settings.value(table::ETH_KEEP_STATES) };
+        let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine = Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| match error {
             OpenError::Store(error) => error.into(),
             error @ OpenError::OtherChain(_) => ExitError::config(format!("{}: {error}", path.display())),
         })?;
+        let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
+        if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
+            tracing::warn!(
+                oldest,
+                "node.archive does not restore earlier states: start with an empty store to get them"
+            );
+        }
         let rpc = rpc::Config {
             call_gas: settings.value(table::ETH_CALL_GAS),
             execution: rpc::CallLimits {

@@ -36,6 +36,7 @@ const BLOB_OVERHEAD: usize = 64 << 10;
 pub(super) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
     let warnings = treat(&settings)?;
     check_app(&settings)?;
+    super::archive::check(&settings)?;
     cluster::check(&settings)?;
     let config = typed(home, settings);
     check(&config)?;
@@ -183,7 +184,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
         snapshot: SnapshotSettings {
             interval: s.value(table::SNAPSHOT_INTERVAL),
             keep: s.size(table::SNAPSHOT_KEEP),
-            join_blocks: s.value(table::SNAPSHOT_JOIN_BLOCKS),
+            join_blocks: s.history_limit(table::SNAPSHOT_JOIN_BLOCKS),
         },
         metrics: s.value(table::INSTRUMENTATION_PROMETHEUS).then(|| Metrics {
             address: bindable(s.value(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR)),

@@ -87,6 +87,8 @@ settings! {
         "when it expires, the node logs an error and does not start producing (`docs/guides/full-node.md`)",
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
+    NODE_ARCHIVE = own("node.archive", Bool, "false")
+        .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
         .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay.");
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
