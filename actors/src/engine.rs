@@ -23,6 +23,7 @@ use baton_messages::engine::{
     ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs, TxResult,
 };
 use baton_messages::hint::ShareHint;
+use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Receipt, SubmitError};
 use baton_messages::types::{Height, StateRoot, Tx};
@@ -38,6 +39,7 @@ mod exporting;
 mod handlers;
 mod health;
 mod hints;
+mod history;
 mod importing;
 pub mod kv;
 mod metrics;
@@ -156,6 +158,21 @@ pub trait Execution: 'static {
     ) -> Result<ImportProgress, EngineError> {
         import_records(store, step)
     }
+
+    /// Returns read access to the engine's records of old blocks, such as receipts. Called once.
+    ///
+    /// If the engine provides it, the node serves these records, and fetches those that a snapshot left out. The
+    /// default is `None`, for engines without such records.
+    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
+        None
+    }
+
+    /// Stores the output of [`EngineHistory::verify`], unless it no longer adjoins the engine's first record. The
+    /// default does nothing.
+    async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {
+        let _ = verified;
+        Ok(())
+    }
 }
 
 /// Name of the call that submits clients' transactions. Such calls have a lower priority than the node's own
@@ -204,6 +221,8 @@ pub struct Engine {
     running: Option<Running>,
     record: ResultCache,
     hints: Hints,
+    /// Read access to the adapter's history, which does not wait for a running call.
+    history: Option<Arc<dyn EngineHistory>>,
     health: Health,
     /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
@@ -278,6 +297,7 @@ impl Engine {
             config,
             links,
             metrics,
+            history: execution.history(),
             execution: Some(execution),
             waiting: VecDeque::new(),
             running: None,

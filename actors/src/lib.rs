@@ -14,6 +14,7 @@ pub mod da_retriever;
 pub mod da_submitter;
 pub mod engine;
 pub mod executor;
+pub mod history;
 pub mod inbox;
 pub mod journal;
 #[cfg(test)]

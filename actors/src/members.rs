@@ -12,6 +12,7 @@ pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
 pub mod head_parts;
 pub(crate) mod hints;
+pub mod history;
 pub(crate) mod joining;
 pub mod pausing;
 mod peer_addresses;

@@ -18,6 +18,7 @@ pub mod follow;
 pub mod forced;
 pub mod genesis;
 pub mod hint;
+pub mod history;
 pub mod mutation;
 pub mod p2p;
 pub mod raft;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::chain::SignedHeader;
 use crate::codec;
 use crate::engine::{EngineError, EnginePosition};
+use crate::history::{HistoryItem, ReadHistory};
 use crate::types::{Hash, Height, StateRoot};
 
 /// The description of a snapshot. Nodes that take a snapshot at the same height produce the same manifest.
@@ -134,6 +135,8 @@ pub enum SnapshotRequest {
         /// The SHA-256 of the chunk.
         hash: Hash,
     },
+    /// Requests the engine's history. A peer whose version lacks this request closes the stream.
+    History(ReadHistory),
 }
 
 /// The reply to a [`SnapshotRequest`].
@@ -145,6 +148,8 @@ pub enum SnapshotAnswer {
     Chunk(Option<Bytes>),
     /// The node is busy serving other peers or producing blocks. Retry later, or try another peer.
     Busy,
+    /// The requested history, newest first. Empty if the node does not have it.
+    History(Vec<HistoryItem>),
 }
 
 /// Import a snapshot into the engine, one step per message.

@@ -5,6 +5,7 @@ use actix::Message;
 use crate::cluster::ClusterView;
 use crate::command::DaProgress;
 use crate::follow::FollowView;
+use crate::history::HistoryView;
 use crate::raft::RaftView;
 use crate::sequencer::QueueView;
 use crate::signer::SignerView;
@@ -44,4 +45,6 @@ pub struct NodeStatus {
     pub cluster: Option<ClusterView>,
     /// The status of a full, light or other following node. `None` on cluster members.
     pub follow: Option<FollowView>,
+    /// The extent of the engine's history. `None` if the engine keeps none.
+    pub history: Option<HistoryView>,
 }

@@ -39,6 +39,16 @@ impl Filler {
         self.writer.prune(up_to).await
     }
 
+    /// Stores pruned blocks again, highest first. Returns `false` if they do not adjoin the stored ones. See
+    /// `Writer::restore`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a block is not the parent of the block above it, or the store fails.
+    pub fn restore(&self, blocks: &[Backfill]) -> Result<bool, BackfillError> {
+        self.writer.restore(blocks)
+    }
+
     /// Durably stores the signature of a committed header. See `Writer::note_signature`.
     ///
     /// # Errors

@@ -26,6 +26,7 @@ mod reader;
 mod records;
 mod recover;
 mod replicated;
+mod restore;
 pub mod rocks;
 pub mod runtime;
 mod shared_queue;

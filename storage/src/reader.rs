@@ -259,10 +259,21 @@ impl Reader {
         self.chain().missing.last().map_or(self.initial_height(), |(_, last)| last.next())
     }
 
-    /// Returns the height up to which bodies are permanently removed, or zero if none are.
+    /// Returns the height up to which bodies are removed, or zero if none are. Only `Filler::restore` lowers it.
     #[must_use]
     pub fn pruned(&self) -> Height {
         self.chain().pruned
+    }
+
+    /// Returns `true` if the store has ever pruned blocks or resumed from a base, even if it has restored all
+    /// blocks since.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    pub fn has_lacked_blocks(&self) -> Result<bool, StoreError> {
+        let noted = || self.inner.report_err(self.inner.backend.get(Family::Meta, meta::PRUNED_BODIES));
+        Ok(self.pruned() > Height(0) || noted()?.is_some())
     }
 
     /// Returns the height and hash of the highest missing block, which `Writer::backfill` expects next.

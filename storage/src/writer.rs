@@ -666,7 +666,7 @@ fn check_consecutive(applied: Option<LogIdRecord>, entries: &[Entry]) -> Result<
     Ok(())
 }
 
-fn parent_of(block: &Block) -> Result<Hash, StoreError> {
+pub(crate) fn parent_of(block: &Block) -> Result<Hash, StoreError> {
     <[u8; 32]>::try_from(&block.header().last_header_hash[..])
         .map(Hash)
         .map_err(|_| StoreError::Corrupt(format!("the header at {} has no parent hash", block.height())))
@@ -684,7 +684,7 @@ fn put_pause(batch: &mut Batch, pause: Option<&str>) {
     batch.put(Family::Meta, meta::PAUSE, encode(&pause));
 }
 
-fn put_range(batch: &mut Batch, range: &Submitted) {
+pub(crate) fn put_range(batch: &mut Batch, range: &Submitted) {
     let record = RangeRecord { from: range.from, da_height: range.da_height };
     batch.put(Family::DaHeights, range_key(range.lane, range.to), encode(&record));
 }

@@ -761,7 +761,12 @@ impl Cluster {
     /// Posts a transaction to a node, and waits for its outcome in the background. The replies are recorded
     /// for the final checks.
     pub fn submit(&mut self, index: usize, text: &str) {
-        drop(self.post_tracked(index, Tx(Bytes::copy_from_slice(text.as_bytes())), None, None));
+        self.submit_tx(index, Tx(Bytes::copy_from_slice(text.as_bytes())));
+    }
+
+    /// Like [`Self::submit`], for a transaction that is not text.
+    pub fn submit_tx(&mut self, index: usize, tx: Tx) {
+        drop(self.post_tracked(index, tx, None, None));
     }
 
     /// Ends all faults, and checks that the cluster recovers.

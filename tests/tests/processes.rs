@@ -16,6 +16,7 @@ mod evm_acknowledge;
 mod evm_differential;
 mod evm_fates;
 mod evm_full_node;
+mod evm_history;
 mod evm_kill;
 mod follow;
 mod follow_p2p;

@@ -146,6 +146,8 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
+        | Request::History(_)
+        | Request::HistoryView
         | Request::DaHead
         | Request::Reserved
         | Request::Hint(_)
@@ -185,6 +187,8 @@ pub fn admit(
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
+        | Request::History(_)
+        | Request::HistoryView
         | Request::DaHead
         | Request::Reserved
         | Request::Hint(_)

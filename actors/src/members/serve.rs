@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::admit::{self, Denial, MemberStatus};
 use super::da_heads;
+use super::history;
 use super::pausing;
 use super::relaying;
 use super::shared::{ClusterState, View, record};
@@ -159,6 +160,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
         }
         Request::Offers { from } => Ok(snapshots::offers(shared, from).await?),
         Request::Chunk { height, index, hash } => Ok(snapshots::chunk(shared, height, index, hash).await?),
+        Request::History(wanted) => Ok(history::read(shared, wanted).await),
+        Request::HistoryView => Ok(Answer::HistoryView(history::view(shared).await)),
         Request::Accepted => {
             let count = shared.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
@@ -189,6 +192,8 @@ fn admit_disk(
         | Request::Offers { .. }
         | Request::Chunk { .. }
         | Request::Admit(_)
+        | Request::History(_)
+        | Request::HistoryView
         | Request::Accepted => rollbacks.check(caller.id, boot),
         Request::Identify
         | Request::Join { .. }

@@ -49,6 +49,8 @@ pub struct ClusterState {
     pub(crate) da: Option<Recipient<GetDaHead>>,
     /// The engine state snapshots that this node serves to other members.
     pub(crate) snapshots: Option<Snapshots>,
+    /// The engine's history that this node serves to other members.
+    pub(crate) history: std::sync::OnceLock<super::history::ServedHistory>,
     /// Allows one DA query at a time on behalf of other members.
     pub(crate) da_query_permit: tokio::sync::Semaphore,
     /// Local recipients of the members' reports about their DA submissions.
@@ -199,6 +201,7 @@ impl ClusterState {
             accepted,
             da,
             snapshots,
+            history: std::sync::OnceLock::new(),
             da_query_permit: tokio::sync::Semaphore::new(1),
             reports,
             hints,

@@ -23,7 +23,7 @@ use crate::raft::network::transfer_time;
 const MAX_OFFERS: usize = 4;
 
 /// Returns the other members in the order to try them. Each attempt starts with a different member.
-fn others(shared: &ClusterState, attempt: u32) -> Vec<Member> {
+pub(super) fn others(shared: &ClusterState, attempt: u32) -> Vec<Member> {
     let Some(view) = shared.view() else { return vec![] };
     let leader = view.current_leader;
     let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());

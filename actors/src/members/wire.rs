@@ -11,6 +11,7 @@ use baton_messages::cluster::{
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::Command;
 use baton_messages::hint::BuildHint;
+use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
@@ -109,6 +110,10 @@ pub enum Request {
     Admit(AdmitPosts),
     /// A request from the app's server to the receiver's. Sent only from `SHARED_VERSION` on.
     App(Bytes),
+    /// Requests the engine's records of old blocks.
+    History(ReadHistory),
+    /// Requests the extent of the receiver's history, for an operator to compare.
+    HistoryView,
 }
 
 impl Request {
@@ -134,6 +139,8 @@ impl Request {
             Self::Hint(_) => "hint",
             Self::Admit(_) => "admit",
             Self::App(_) => "app",
+            Self::History(_) => "history",
+            Self::HistoryView => "history_view",
         }
     }
 }
@@ -289,6 +296,10 @@ pub enum Answer {
     Admit(Result<Admitted, RelayError>),
     /// The response of the app's server.
     App(Bytes),
+    /// The requested history, newest first. Empty if the member does not have it.
+    History(Vec<HistoryItem>),
+    /// The extent of the member's history, or `None` if its engine keeps none.
+    HistoryView(Option<HistoryView>),
 }
 
 /// The result of an append.
@@ -785,5 +796,16 @@ mod tests {
             bytes[flipped] ^= 0xff;
             let _ = request(&bytes);
         }
+    }
+
+    #[test]
+    fn the_encoding_of_history_is_stable() {
+        let parts = baton_messages::history::Parts::Records;
+        golden(&Request::History(ReadHistory { from: Height(9), down_to: Height(7), parts }), "0112090700");
+        golden(&Request::HistoryView, "0113");
+        let item = HistoryItem { record: Bytes::from_static(&[5, 6]), block: None };
+        golden(&Answer::History(vec![item]), "01110102050600");
+        let view = HistoryView { first: Height(7), last: Height(9), wanted: Height(1), trouble: None };
+        golden(&Answer::HistoryView(Some(view)), "01120107090100");
     }
 }

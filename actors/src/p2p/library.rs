@@ -214,7 +214,7 @@ impl ServedBlocks {
         // Each block's data contains the hash of the previous block's data. On a full node that started from
         // a snapshot, this hash may be wrong. If a block has a wrong hash, omit that block and all later ones
         // from the reply.
-        let checks_links = self.reader.pruned() > Height(0) && self.reader.follow().is_some();
+        let checks_links = self.reader.follow().is_some() && self.reader.has_lacked_blocks()?;
         let mut before = None;
         while height <= last {
             let item = match service {

@@ -7,14 +7,18 @@
 //! and network capacity for block production, gossip and block requests. A request above these limits gets
 //! the reply `Busy`.
 
+mod history;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
 use std::time::Duration;
 
 use actix::{
-    ActorFutureExt, Addr, AsyncContext, Context, Handler, MailboxError, Message, MessageResult,
+    ActorFutureExt, Addr, AsyncContext, Context, Handler, MailboxError, Message, MessageResult, Recipient,
     ResponseFuture, WrapFuture,
 };
 use baton_messages::genesis::Genesis;
+use baton_messages::history::{HistoryItem, ReadHistory};
 use baton_messages::p2p::{Offence, PeerId, ReportPeer};
 use baton_messages::snapshot::{
     FetchChunk, FindSnapshots, MAX_SNAPSHOT_ANSWER, NoChunk, Offer, SnapshotAnswer, SnapshotRefused,
@@ -23,7 +27,8 @@ use baton_messages::snapshot::{
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::{Reader, Snapshots};
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::FutureExt as _;
+use futures::future::{LocalBoxFuture, join_all};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -122,11 +127,12 @@ pub(super) struct Exchange {
     began: Instant,
     reader: Reader,
     shelf: Option<ServedSnapshots>,
+    history: Option<Recipient<ReadHistory>>,
     budget: Budget,
     /// Number of running disk reads per peer.
     reading: BTreeMap<PeerId, usize>,
     ids: RequestIds,
-    in_flight: BTreeMap<AskId, (PeerId, oneshot::Sender<Outcome>)>,
+    in_flight: BTreeMap<AskId, (PeerId, SnapshotRequest, oneshot::Sender<Outcome>)>,
     /// Connected peers that do not support the protocol.
     unsupported: BTreeSet<PeerId>,
     offered: BTreeMap<Hash, Offered>,
@@ -139,6 +145,7 @@ impl Exchange {
             began: Instant::now(),
             reader,
             shelf: None,
+            history: None,
             budget: Budget { left: f64::from(config.bytes_per_second), at: Instant::now() },
             reading: BTreeMap::new(),
             ids: RequestIds::default(),
@@ -159,6 +166,22 @@ impl Exchange {
         let of_peer = self.reading.get(peer).copied().unwrap_or_default();
         let Config { reads, reads_of_one, bytes_per_second, .. } = self.config;
         all < reads && of_peer < reads_of_one && self.budget.has_some(bytes_per_second, now)
+    }
+
+    /// Returns a future that reads the reply to a request.
+    fn read(&self, request: SnapshotRequest) -> LocalBoxFuture<'static, SnapshotAnswer> {
+        match (request, self.shelf.clone()) {
+            (SnapshotRequest::History(wanted), _) => self.read_history(wanted),
+            (SnapshotRequest::Offers { from }, Some(shelf)) => {
+                blocking(shelf.completion, move || read_offers(&shelf.snapshots, from)).boxed_local()
+            }
+            (SnapshotRequest::Chunk { height, index, hash }, Some(shelf)) => {
+                blocking(shelf.completion, move || read_chunk(&shelf.snapshots, height, index, hash))
+                    .boxed_local()
+            }
+            (SnapshotRequest::Offers { .. }, None) => Box::pin(ready(SnapshotAnswer::Offers(vec![]))),
+            (SnapshotRequest::Chunk { .. }, None) => Box::pin(ready(SnapshotAnswer::Chunk(None))),
+        }
     }
 
     fn begin_read(&mut self, peer: &PeerId) {
@@ -209,31 +232,31 @@ fn bytes_of(answer: &SnapshotAnswer) -> usize {
         SnapshotAnswer::Offers(offers) => {
             offers.iter().map(|offer| offer.manifest.chunks.len() * size_of::<Hash>() + 1024).sum()
         }
+        SnapshotAnswer::History(items) => items.iter().map(HistoryItem::weight).sum(),
         SnapshotAnswer::Chunk(None) | SnapshotAnswer::Busy => 0,
     }
 }
 
-/// Reads the requested offers or chunk. Unreadable data is reported to the peer as missing.
-fn read(snapshots: &Snapshots, request: SnapshotRequest) -> SnapshotAnswer {
-    let answer = match request {
-        SnapshotRequest::Offers { from } => {
-            let offers = snapshots.offers(from).map(|mut offers| {
-                offers.truncate(MAX_OFFERS);
-                SnapshotAnswer::Offers(offers)
-            });
-            offers.unwrap_or_else(|error| {
-                warn!(%error, "cannot read this node's snapshots");
-                SnapshotAnswer::Offers(vec![])
-            })
-        }
-        SnapshotRequest::Chunk { height, index, hash } => {
-            let chunk = snapshots.chunk(height, index, hash).unwrap_or_else(|error| {
-                warn!(%error, height = height.0, index, "cannot read a chunk of a snapshot");
-                None
-            });
-            SnapshotAnswer::Chunk(chunk)
-        }
-    };
+/// Reads the newest offers. Unreadable snapshots are reported to the peer as missing.
+fn read_offers(snapshots: &Snapshots, from: Height) -> SnapshotAnswer {
+    let mut offers = snapshots.offers(from).unwrap_or_else(|error| {
+        warn!(%error, "cannot read this node's snapshots");
+        vec![]
+    });
+    offers.truncate(MAX_OFFERS);
+    SnapshotAnswer::Offers(offers)
+}
+
+/// Reads a chunk. An unreadable chunk is reported to the peer as missing.
+fn read_chunk(snapshots: &Snapshots, height: Height, index: u32, hash: Hash) -> SnapshotAnswer {
+    SnapshotAnswer::Chunk(snapshots.chunk(height, index, hash).unwrap_or_else(|error| {
+        warn!(%error, height = height.0, index, "cannot read a chunk of a snapshot");
+        None
+    }))
+}
+
+/// Replaces a reply that exceeds the protocol's size limit.
+fn within_limit(request: SnapshotRequest, answer: SnapshotAnswer) -> SnapshotAnswer {
     match bytes_of(&answer) > MAX_SNAPSHOT_ANSWER - 1024 {
         false => answer,
         true => {
@@ -296,22 +319,14 @@ impl P2p {
         if !may_ask {
             self.score_peer(&peer, PeerBehaviour::TooMuch);
         }
-        let Some(shelf) = self.snapshots.shelf.clone() else {
-            let answer = match request {
-                SnapshotRequest::Offers { .. } => SnapshotAnswer::Offers(vec![]),
-                SnapshotRequest::Chunk { .. } => SnapshotAnswer::Chunk(None),
-            };
-            self.send_command(Command::AnswerSnapshot { token, answer });
-            return;
-        };
         if !may_ask || !self.snapshots.has_room(&peer, now) {
             self.metrics.refused.get_or_create(&of).inc();
             self.send_command(Command::AnswerSnapshot { token, answer: SnapshotAnswer::Busy });
             return;
         }
         self.snapshots.begin_read(&peer);
-        let answer = blocking(shelf.completion, move || read(&shelf.snapshots, request));
-        ctx.spawn(answer.into_actor(self).map(move |answer, this, _| {
+        ctx.spawn(self.snapshots.read(request).into_actor(self).map(move |answer, this, _| {
+            let answer = within_limit(request, answer);
             this.snapshots.end_read(&peer, bytes_of(&answer));
             this.metrics.served.get_or_create(&of).inc();
             this.send_command(Command::AnswerSnapshot { token, answer });
@@ -319,9 +334,12 @@ impl P2p {
     }
 
     pub(super) fn on_snapshot_reply(&mut self, id: AskId, outcome: Outcome) {
-        let Some((peer, reply)) = self.snapshots.in_flight.remove(&id) else { return };
+        let Some((peer, request, reply)) = self.snapshots.in_flight.remove(&id) else { return };
         let name = match &outcome {
-            Ok(SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_)) => "items",
+            Ok(SnapshotAnswer::History(items)) if items.is_empty() => "nothing",
+            Ok(SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_) | SnapshotAnswer::History(_)) => {
+                "items"
+            }
             Ok(SnapshotAnswer::Chunk(None)) => "nothing",
             Ok(SnapshotAnswer::Busy) => "refused",
             Err(_) => "failed",
@@ -330,6 +348,8 @@ impl P2p {
         self.metrics.asked.get_or_create(&question).inc();
         match &outcome {
             Err(AskFailure::Unsupported) => drop(self.snapshots.unsupported.insert(peer)),
+            // A peer whose version lacks this request closes the stream, which is no fault.
+            Err(AskFailure::Closed) if matches!(request, SnapshotRequest::History(_)) => {}
             Err(AskFailure::Closed | AskFailure::Timeout) => self.score_peer(&peer, PeerBehaviour::Silent),
             Err(AskFailure::Malformed(reason)) => {
                 warn!(%peer, reason, "a peer has not responded to a request for a snapshot");
@@ -356,8 +376,8 @@ impl Handler<AskPeer> for P2p {
         let (reply, answer) = oneshot::channel();
         let id = self.snapshots.ids.next();
         let within = self.snapshots.config.answer_within;
-        self.snapshots.in_flight.retain(|_, (_, reply)| !reply.is_closed());
-        self.snapshots.in_flight.insert(id, (peer.clone(), reply));
+        self.snapshots.in_flight.retain(|_, (_, _, reply)| !reply.is_closed());
+        self.snapshots.in_flight.insert(id, (peer.clone(), request, reply));
         if !self.send_command(Command::AskSnapshot { id, peer, request }) {
             self.snapshots.in_flight.remove(&id);
         }
@@ -469,7 +489,9 @@ async fn fetch(
                     debug!(%peer, height = height.0, "a peer does not have this snapshot");
                 }
                 Ok(Ok(SnapshotAnswer::Busy)) => busy.push(peer),
-                Ok(Ok(SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_))) => {
+                Ok(Ok(
+                    SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_) | SnapshotAnswer::History(_),
+                )) => {
                     report(&own, &peer, format!("a wrong chunk {index} of the snapshot at height {height}"));
                 }
                 Ok(Err(failure)) => debug!(%peer, ?failure, "a peer sent no chunk"),

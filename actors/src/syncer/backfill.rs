@@ -275,7 +275,11 @@ impl Syncer {
         self.metrics.backfill.left.set(0);
         if let Some(progress) = self.fill.progress.take() {
             let (rate, _) = progress.rate(0, Instant::now());
-            info!(blocks = progress.left, blocks_per_second = rate.round(), "fetched all old blocks");
+            info!(
+                blocks = progress.left,
+                blocks_per_second = rate.round(),
+                "fetched the bodies of all old blocks"
+            );
         }
     }
 }

@@ -18,6 +18,7 @@ use baton_actors::syncer::{self, follow, forced};
 use baton_actors::world::World;
 use baton_actors::{da_retriever, p2p, peer_sync};
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
+use baton_messages::history::GetHistoryView;
 use baton_messages::p2p::{FetchHead, GetNetInfo, Gossiped, PeerChanged};
 use baton_messages::raft::Applied;
 use baton_messages::sequencer::{AwaitError, AwaitTx, PostTxs, SubmitError};
@@ -61,6 +62,7 @@ baton_actors::metrics! {
             pub da: da::Metrics;
             pub retriever: da_retriever::Metrics;
             pub syncer: syncer::Metrics;
+            pub history: baton_actors::history::Metrics;
             pub follow: follow::Metrics;
             pub gatherer: peer_sync::Metrics;
             pub p2p: p2p::Metrics;
@@ -119,6 +121,8 @@ pub struct FullNode {
     pub observer: Recipient<GetObserverView>,
     /// Reports the sync progress.
     pub sync: Recipient<GetSyncView>,
+    /// Reports the extent of the engine's history.
+    pub history: Recipient<GetHistoryView>,
     /// Accepts headers and data from any source.
     pub offer: Recipient<Offer>,
     /// Validates gossip from peers.

@@ -184,7 +184,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     failpoints::pass("node.before_actors");
     let node = wiring.start();
 
-    let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone()).start();
+    let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
+    let board = board.with_history(node.history.clone()).start();
     let condition = rpc::Condition {
         node_status: board.clone().recipient(),
         now: outside.now.clone(),
@@ -279,6 +280,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         resume: node.resume.clone(),
         prepare_stop: node.prepare_stop.clone(),
         settings: node.cluster.settings.clone(),
+        history: Some(node.compare_history.clone()),
         plan: node.cluster.plan.clone(),
         stop,
         change: node.cluster.change.clone(),

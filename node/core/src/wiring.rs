@@ -31,6 +31,7 @@ use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume,
 };
 use baton_messages::engine::Prune;
+use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::{CheckQueued, PostEach};
@@ -88,6 +89,7 @@ baton_actors::metrics! {
             pub da: da::Metrics;
             pub da_submitter: da_submitter::Metrics;
             pub syncer: syncer::Metrics;
+            pub history: baton_actors::history::Metrics;
             pub timekeeper: timekeeper::Metrics;
             pub supervisor: supervisor::Metrics;
             pub p2p: p2p::Metrics;
@@ -222,6 +224,10 @@ pub struct Node {
     pub engine: EnginePorts,
     /// The engine's snapshot and pruning operations.
     pub state: StatePorts,
+    /// Reports the extent of the engine's history.
+    pub history: Recipient<GetHistoryView>,
+    /// Collects the extent of each member's history.
+    pub compare_history: Recipient<CompareHistory>,
     pub signer: SignerPorts,
     pub da: DaPorts,
     /// The peer-to-peer actor; `None` if the network is disabled.

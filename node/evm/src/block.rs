@@ -264,11 +264,16 @@ impl ExecutionOutput {
                 .then(|| self.requests.requests_hash()),
             ..Header::default()
         };
-        let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
-        let txs = list(txs.iter().map(|tx| tx.network_len()).sum());
-        let no_uncles = 1;
-        let withdrawals = alloy_rlp::list_length::<Withdrawal, Withdrawal>(withdrawals);
-        let size = list(header.length() + txs + no_uncles + withdrawals);
-        (header, u64::try_from(size).unwrap_or(u64::MAX))
+        let size = encoded_size(&header, txs, withdrawals);
+        (header, size)
     }
+}
+
+/// Returns the size of the RLP-encoded Ethereum block, in bytes.
+pub(crate) fn encoded_size(header: &Header, txs: &[&TxEnvelope], withdrawals: &[Withdrawal]) -> u64 {
+    let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
+    let txs = list(txs.iter().map(|tx| tx.network_len()).sum());
+    let no_uncles = 1;
+    let withdrawals = alloy_rlp::list_length::<Withdrawal, Withdrawal>(withdrawals);
+    u64::try_from(list(header.length() + txs + no_uncles + withdrawals)).unwrap_or(u64::MAX)
 }

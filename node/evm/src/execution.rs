@@ -20,6 +20,7 @@ use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
     InitChain, PendingTxs, TxResult,
 };
+use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, Batch, Family, StateExport, StoreError};
@@ -32,6 +33,7 @@ use crate::filter::Filter;
 #[doc(hidden)]
 pub use crate::handle::EvmHandle as Shared;
 pub use crate::handle::EvmHandle;
+use crate::history::StoredHistory;
 use crate::snapshot::Import;
 use crate::state::{self, State};
 use crate::tables::{self, BlockRecord, Head, Key, PlaceRecord, ReceiptRecord, damaged};
@@ -479,5 +481,15 @@ impl Execution for Evm {
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
         self.import(store, step)
+    }
+
+    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
+        let (backend, chain) = (Arc::clone(&self.backend), Arc::clone(&self.shared.chain));
+        Some(Arc::new(StoredHistory { backend, chain }))
+    }
+
+    async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {
+        let answer = self.add_history(&verified);
+        self.retryable_if_reopened(answer)
     }
 }

@@ -16,6 +16,7 @@ mod fill;
 pub mod filter;
 pub mod genesis;
 mod handle;
+mod history;
 pub mod pool;
 pub mod proof;
 mod pruning;

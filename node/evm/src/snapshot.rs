@@ -3,8 +3,11 @@
 //! A snapshot holds code, storage, accounts, and recent blocks with their receipts. It omits the tries: the
 //! importing node rebuilds them and thereby verifies the state root.
 //!
-//! The recent blocks are those that the `BLOCKHASH` opcode can access. On the importing node, the RPC reports
-//! older blocks as pruned history.
+//! The recent blocks are those that the `BLOCKHASH` opcode can access. `recent.rs` verifies their headers and
+//! receipts. The RPC serves neither them nor older blocks until `history.rs` has verified them against the
+//! committed blocks.
+
+mod recent;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -17,8 +20,11 @@ use baton_messages::types::{Hash, Height};
 use baton_storage::{Backend, Batch, Direction, Family, KeyRange, Record, StateExport, StoreError};
 use bytes::Bytes;
 
+use self::recent::Recent;
 use crate::build::{Builder, store_block};
+use crate::chain::Chain;
 use crate::execution::{self, Evm, HEAD, failed, root};
+use crate::history::FIRST_VERIFIED;
 use crate::state::{self, AccountChange, State, set_slots};
 use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damaged};
 
@@ -37,12 +43,15 @@ const PENDING_ROOT: u8 = 0xfe;
 pub(crate) struct Import {
     accounts: State,
     state_root: B256,
-    last: Option<BlockRecord>,
+    recent: Recent,
+    /// The last key of each kind, by its first byte.
+    last_keys: BTreeMap<u8, Bytes>,
 }
 
 impl Default for Import {
     fn default() -> Self {
-        Self { accounts: State::new(EMPTY_ROOT_HASH), state_root: EMPTY_ROOT_HASH, last: None }
+        let (recent, last_keys) = Default::default();
+        Self { accounts: State::new(EMPTY_ROOT_HASH), state_root: EMPTY_ROOT_HASH, recent, last_keys }
     }
 }
 
@@ -97,7 +106,9 @@ impl Evm {
     ) -> Result<ImportProgress, EngineError> {
         match step {
             ImportStep::Begin => self.importing = Import::default(),
-            ImportStep::Records(records) => self.importing.take(store, records).map_err(failed)?,
+            ImportStep::Records(records) => {
+                self.importing.take(&self.shared.chain, store, records).map_err(failed)?
+            }
             ImportStep::Finish => {
                 let position = self.finish_import(store).map_err(failed)?;
                 return Ok(ImportProgress::Done(Some(position)));
@@ -118,16 +129,13 @@ impl Evm {
             return Err(wrong("there is storage of an account that is not there"));
         }
         let head = execution::head(store)?.ok_or_else(|| wrong("it has no position"))?;
-        let last = self.importing.last.take().ok_or_else(|| wrong("it has no block"))?;
+        let own = execution::head(self.backend.as_ref())?;
+        if own.is_some_and(|own| own.chain_id != head.chain_id) {
+            return Err(wrong("it belongs to another chain"));
+        }
         let (number, chain) = (head.number, &self.shared.chain);
-        if last.header.number != number || head.oldest != number || head.finalized != number {
-            return Err(wrong("its position is not that of its last block"));
-        }
-        if head.genesis != chain.fingerprint() || head.rules != chain.rules_until(last.header.timestamp) {
+        if head.genesis != chain.fingerprint() {
             return Err(wrong("its chain has another Ethereum genesis"));
-        }
-        if last.header.state_root != self.importing.state_root {
-            return Err(wrong("its accounts have another root than its last block"));
         }
         // Snapshots omit block 0, so take it from the local store.
         let first = execution::block_record(self.backend.as_ref(), 0)?;
@@ -140,7 +148,19 @@ impl Evm {
                 Builder { chain, backend, state: &mut state, batch }.genesis()?
             }
         };
+        let (lowest, last) = self.importing.recent.finish(chain, &first, store)?;
+        if last.header.number != number || head.oldest != number || head.finalized != number {
+            return Err(wrong("its position is not that of its last block"));
+        }
+        if head.rules != chain.rules_until(last.header.timestamp) {
+            return Err(wrong("its chain has another Ethereum genesis"));
+        }
+        if last.header.state_root != self.importing.state_root {
+            return Err(wrong("its accounts have another root than its last block"));
+        }
         let mut batch = Batch::default();
+        batch.put(Family::KvMeta, execution::FIRST_BLOCK, lowest.to_be_bytes().to_vec());
+        batch.put(Family::KvMeta, FIRST_VERIFIED, (number + 1).to_be_bytes().to_vec());
         store_block(&mut batch, &first);
         let nothing = tables::encode(&Vec::<ReceiptRecord>::new());
         batch.put(Family::KvState, Key::Receipts(0).bytes(), nothing);
@@ -152,13 +172,14 @@ impl Evm {
 }
 
 impl Import {
-    fn take(&mut self, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
+    fn take(&mut self, chain: &Chain, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
         // Import in three steps: first code and blocks, then slots, then accounts. Each step writes its own
         // batch, so that the next step can read the results from the store.
         let mut batch = Batch::default();
         let mut sorted = ChunkState::default();
         for record in records {
-            self.sort(&mut batch, &mut sorted, record)?;
+            self.expect_ascending(&record)?;
+            self.sort(chain, &mut batch, &mut sorted, record)?;
         }
         store.write(batch)?;
         let mut batch = Batch::default();
@@ -185,7 +206,23 @@ impl Import {
         store.write(batch)
     }
 
-    fn sort(&mut self, batch: &mut Batch, sorted: &mut ChunkState, record: Record) -> Result<(), StoreError> {
+    /// Checks that the keys of each kind ascend. A repeated account would drop its slots from the state root,
+    /// but not from the state.
+    fn expect_ascending(&mut self, record: &Record) -> Result<(), StoreError> {
+        let kind = record.key.first().copied().unwrap_or_default();
+        match self.last_keys.insert(kind, record.key.clone()) {
+            Some(last) if last >= record.key => Err(damaged("a snapshot", &"its records are out of order")),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn sort(
+        &mut self,
+        chain: &Chain,
+        batch: &mut Batch,
+        sorted: &mut ChunkState,
+        record: Record,
+    ) -> Result<(), StoreError> {
         let Record { family, key, value } = record;
         let unknown = || damaged("a snapshot", &"it has records of another engine");
         let number = || Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?));
@@ -206,31 +243,17 @@ impl Import {
                 sorted.accounts.insert(Address::from_slice(&key[1..]), account);
             }
             (Family::KvState, Some(b'b'), 9) => {
-                self.block(batch, number().ok_or_else(unknown)?, tables::decode("a block", &value)?)?;
+                let block: BlockRecord = tables::decode("a block", &value)?;
+                self.recent.add_block(chain, number().ok_or_else(unknown)?, &block)?;
+                store_block(batch, &block);
             }
             (Family::KvState, Some(b'r'), 9) => {
-                tables::decode::<Vec<ReceiptRecord>>("receipts", &value)?;
+                self.recent
+                    .add_receipts(number().ok_or_else(unknown)?, tables::decode("receipts", &value)?)?;
                 batch.put(family, key, value);
             }
             _ => return Err(unknown()),
         }
-        Ok(())
-    }
-
-    /// Verifies a block and adds it to `batch`, with its block and transaction index entries.
-    fn block(&mut self, batch: &mut Batch, number: u64, block: BlockRecord) -> Result<(), StoreError> {
-        let wrong = |what: &str| Err(damaged("a snapshot", &format!("block {number} {what}")));
-        if block.header.number != number || block.header.hash_slow() != block.hash {
-            return wrong("has another number or hash");
-        }
-        if self.last.as_ref().is_some_and(|last| last.hash != block.header.parent_hash) {
-            return wrong("does not follow the one before");
-        }
-        if self.last.is_none() {
-            batch.put(Family::KvMeta, execution::FIRST_BLOCK, Bytes::copy_from_slice(&number.to_be_bytes()));
-        }
-        store_block(batch, &block);
-        self.last = Some(block);
         Ok(())
     }
 }

@@ -304,7 +304,7 @@ impl Senders {
     }
 }
 
-fn recover(tx: &TxEnvelope) -> Result<Address, Refusal> {
+pub(crate) fn recover(tx: &TxEnvelope) -> Result<Address, Refusal> {
     signer(tx.signature(), tx.signature_hash()).ok_or_else(Refusal::bad_signature)
 }
 

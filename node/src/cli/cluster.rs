@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use baton_messages::cluster::PlannedChange;
 use clap::{Args, Subcommand};
 
+use crate::admin::history::{Histories, last_copy};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
@@ -12,7 +13,7 @@ use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
-use crate::logging::print;
+use crate::logging::{note, print};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -256,6 +257,11 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
         Change::Remove { name } => not_a_member_message(&node, name).await,
         _ => None,
     };
+    if let Change::Remove { name } | Change::Replace { old: name, .. } = &change
+        && let Some(warning) = last_copy(&histories(&node).await, name)
+    {
+        note(&format!("warning: {warning}; keep its disk until another node has them"));
+    }
     let done = done(&change);
     match ask(&node, Command::Change { change, version, force, dry_run }).await? {
         Answer::Changed { version } => match notice {
@@ -309,12 +315,22 @@ async fn not_a_member_message(node: &RunningNodeArgs, name: &str) -> Option<Stri
     is_unknown.then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
+/// Returns the extent of each member's history. The result is empty if the node's version lacks the command.
+async fn histories(node: &RunningNodeArgs) -> Histories {
+    match reply(node, Command::History).await {
+        Ok(Answer::History(histories)) => histories,
+        Ok(_) | Err(_) => Histories::new(),
+    }
+}
+
 async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };
+    let (settings, histories) = futures::join!(reply(node, Command::Settings), histories(node));
+    status.histories = histories;
     // Ignore a failure, because a node that runs an older version does not support `Command::Settings`.
-    if let Ok(Answer::Settings(settings)) = reply(node, Command::Settings).await {
+    if let Ok(Answer::Settings(settings)) = settings {
         status.differences = differences(&settings);
     }
     match json {

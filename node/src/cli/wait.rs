@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
+use crate::admin::history::describe;
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::admin::status::behind;
 use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
@@ -19,8 +20,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug, Args)]
 pub struct WaitArgs {
     /// Wait until this node has caught up: it receives heartbeats and could take over.
-    #[arg(long, required_unless_present = "can_stop")]
+    #[arg(long, required_unless_present_any = ["can_stop", "history"])]
     pub caught_up: bool,
+
+    /// Wait until this node has caught up, and has all receipts and logs within its retention limit.
+    #[arg(long)]
+    pub history: bool,
 
     /// Wait until this node can be stopped: enough other voters have caught up to continue the chain.
     #[arg(long)]
@@ -54,7 +59,7 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
         }
         sleep(POLL_INTERVAL).await;
     }
-    match (args.caught_up, args.can_stop) {
+    match (args.caught_up || args.history, args.can_stop) {
         (true, true) => print("caught up, and can stop\n"),
         (true, false) => print("caught up\n"),
         (false, _) => print("can stop\n"),
@@ -63,22 +68,26 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
 
 /// Returns the reason for the first unmet condition, if any.
 async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
-    if args.caught_up
-        && let Some(reason) = check(&args.node, Command::Status).await?
+    if (args.caught_up || args.history)
+        && let Some(reason) = check(args, Command::Status).await?
     {
         return Ok(Some(reason));
     }
     match args.can_stop {
-        true => check(&args.node, Command::CanStop).await,
+        true => check(args, Command::CanStop).await,
         false => Ok(None),
     }
 }
 
 /// Checks one condition, and returns the reason if it is unmet. An unreachable node counts as an unmet
 /// condition rather than an error, because the node may be restarting.
-async fn check(node: &RunningNodeArgs, command: Command) -> Result<Option<String>, ExitError> {
-    match reply(node, command).await {
-        Ok(Answer::Status(status)) => Ok(behind(&status).map(|behind| behind.to_string())),
+async fn check(args: &WaitArgs, command: Command) -> Result<Option<String>, ExitError> {
+    match reply(&args.node, command).await {
+        Ok(Answer::Status(status)) => {
+            let lacking = status.history.as_ref().filter(|view| args.history && view.left() > 0);
+            let lacking = lacking.map(|view| format!("history {}", describe(view)));
+            Ok(behind(&status).map(|behind| behind.to_string()).or(lacking))
+        }
         Ok(Answer::CanStop) => Ok(None),
         Ok(Answer::Refused(refusal)) => match refusal.kind {
             Kind::BadRequest | Kind::Forbidden => Err(ExitError::usage(refusal.message)),

@@ -6,6 +6,7 @@
 
 pub mod answer;
 pub mod client;
+pub mod history;
 pub mod protocol;
 pub mod show;
 pub mod socket;

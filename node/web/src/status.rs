@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::cluster::GetCluster;
+use baton_messages::history::{GetHistoryView, HistoryView};
 use baton_messages::raft::GetRaftView;
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::signer::GetSignerView;
@@ -56,6 +57,7 @@ pub struct Links {
 pub struct Board {
     config: Config,
     links: Links,
+    history: Option<Recipient<GetHistoryView>>,
     store: Store,
     /// The latest query of the actors: its start time, and a shared future for its result. The query may
     /// still be running.
@@ -72,7 +74,14 @@ impl Board {
     /// Creates a board that queries the given actors and store.
     #[must_use]
     pub fn new(config: Config, links: Links, store: Store) -> Self {
-        Self { config, links, store, last: None }
+        Self { config, links, history: None, store, last: None }
+    }
+
+    /// Adds the extent of the engine's history to the status.
+    #[must_use]
+    pub fn with_history(mut self, history: Recipient<GetHistoryView>) -> Self {
+        self.history = Some(history);
+        self
     }
 }
 
@@ -94,6 +103,7 @@ impl Handler<GetNodeStatus> for Board {
         let store_trouble = self.store.trouble().map(|trouble| trouble.to_string());
         let Links { raft_view, supervisor_view, queue_view, signer_view, cluster_view } = self.links.clone();
         let within = self.config.reply_within;
+        let history = ask_history(self.history.clone(), within);
         let answer = async move {
             let signer = async {
                 match signer_view {
@@ -107,14 +117,26 @@ impl Handler<GetNodeStatus> for Board {
                     None => None,
                 }
             };
-            let (raft, supervisor, queue, signer, cluster) = futures::join!(
+            let (raft, supervisor, queue, signer, cluster, history) = futures::join!(
                 ask("raft", &raft_view, GetRaftView, within),
                 ask("supervisor", &supervisor_view, GetSupervisorView, within),
                 ask("sequencer", &queue_view, GetQueueView, within),
                 signer,
                 cluster,
+                history,
             );
-            NodeStatus { tip, da, store_trouble, raft, supervisor, queue, signer, cluster, follow: None }
+            NodeStatus {
+                tip,
+                da,
+                store_trouble,
+                raft,
+                supervisor,
+                queue,
+                signer,
+                cluster,
+                follow: None,
+                history,
+            }
         };
         let answer = answer.boxed_local().shared();
         self.last = Some((now, answer.clone()));
@@ -128,6 +150,10 @@ impl Handler<NodeChanged> for Board {
     fn handle(&mut self, _: NodeChanged, _: &mut Self::Context) {
         self.last = None;
     }
+}
+
+async fn ask_history(link: Option<Recipient<GetHistoryView>>, within: Duration) -> Option<HistoryView> {
+    ask("history", &link?, GetHistoryView, within).await?
 }
 
 async fn ask<M>(who: &'static str, link: &Recipient<M>, question: M, within: Duration) -> Option<M::Result>

@@ -11,6 +11,7 @@ mod forced;
 mod gossip;
 mod handoff;
 mod hints;
+mod history;
 mod log;
 mod membership;
 mod pause;

@@ -275,7 +275,7 @@ fn a_snapshot_download_resumes_after_peer_and_node_failures() {
             for index in 0..2 {
                 let mut left = 2;
                 net.meddle(&name(index), move |request, answer| match request {
-                    SnapshotRequest::Offers { .. } => Some(answer),
+                    SnapshotRequest::Offers { .. } | SnapshotRequest::History(_) => Some(answer),
                     SnapshotRequest::Chunk { .. } if left > 0 => {
                         left -= 1;
                         Some(answer)

@@ -106,7 +106,8 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         max_behind: config.node.readiness_max_behind,
         readiness_window: config.node.readiness_window,
     };
-    let board = board::Board::new(board, node.observer.clone(), node.sync.clone(), store.clone()).start();
+    let board = board::Board::new(board, node.observer.clone(), node.sync.clone(), store.clone());
+    let board = board.with_history(node.history.clone()).start();
     let no_intake = NoIntake.start();
     let condition = rpc::Condition {
         node_status: board.clone().recipient(),

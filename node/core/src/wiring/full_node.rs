@@ -7,10 +7,12 @@ use baton_actors::checker::Checker;
 use baton_actors::da::Da;
 use baton_actors::da_retriever::{self, DaRetriever};
 use baton_actors::engine;
+use baton_actors::history::{self, History};
 use baton_actors::observer::{self, Observer};
 use baton_actors::p2p::{self, P2p};
 use baton_actors::peer_sync::{self, PeerSync};
 use baton_actors::syncer::{self, Syncer, follow, forced};
+use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::follow::DaHint;
 use baton_messages::types::DaHeight;
@@ -41,11 +43,13 @@ impl Following {
     ///
     /// Returns an error if the store fails or belongs to a different kind of node.
     pub async fn start(mut self) -> Result<FullNode, FollowError> {
+        let history_ctx = context::<History>();
         let builder = Builder {
             world: self.parts.world.clone(),
             store: self.parts.store.clone(),
             threads: self.parts.threads,
             snapshots: self.parts.snapshots.clone(),
+            history: history_ctx.address(),
         };
         let observer_ctx = context::<Observer>();
         let syncer_ctx = context::<Syncer>();
@@ -77,7 +81,19 @@ impl Following {
         if let Some(peers) = &actors.peers {
             peer_sync_ctx.run(self.peer_sync(&actors, peers));
         }
-        Ok(full_node(actors, engine, reader))
+        let history = history_ctx.run(self.history(&actors, &engine));
+        Ok(full_node(actors, engine, &history, reader))
+    }
+
+    fn history(&self, actors: &Actors, engine: &StartedEngine) -> History {
+        let config = history::Config { keep_blocks: self.settings.keep_blocks, signer: Signer::default() };
+        let links = history::Links {
+            engine: engine.history_links(),
+            fetch: actors.p2p.as_ref().map(port),
+            report: actors.p2p.as_ref().map(port),
+            integrity_stop: self.integrity_stop.clone(),
+        };
+        History::new(config, links, self.metrics.history.clone(), &self.parts.store)
     }
 
     fn start_p2p(
@@ -192,12 +208,13 @@ fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreErro
     Ok(reader.da_height(Lane::Header, included)?.zip(reader.hash(included)?))
 }
 
-fn full_node(actors: Actors, engine: StartedEngine, reader: Reader) -> FullNode {
+fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, reader: Reader) -> FullNode {
     let Actors { observer, syncer, peer_sync, p2p, peers, hint, .. } = actors;
     FullNode {
         engine: engine.ports,
         observer: port(&observer),
         sync: port(&syncer),
+        history: port(history),
         offer: port(&syncer),
         gossiped: port(&syncer),
         peers: peers.is_some().then(|| port(&peer_sync)),
@@ -205,7 +222,7 @@ fn full_node(actors: Actors, engine: StartedEngine, reader: Reader) -> FullNode 
         heads: peers.map(|peers| peers.head),
         waits: port(&observer),
         hint,
-        disk: vec![port(&observer)],
+        disk: vec![port(&observer), port(history)],
         shutdown: [Some(port(&syncer)), p2p.as_ref().map(port), engine.actor.as_ref().map(port)]
             .into_iter()
             .flatten()

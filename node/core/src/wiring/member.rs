@@ -5,7 +5,9 @@ use std::mem;
 use actix::{Actor, Addr, AsyncContext};
 use baton_actors::engine;
 use baton_actors::executor;
+use baton_actors::history::{self, History};
 use baton_actors::inbox::{self, Inbox};
+use baton_actors::members::history::ServedHistory;
 use baton_actors::notary::{self, Notary};
 use baton_actors::p2p::{self, P2p};
 use baton_actors::raft::{self, Raft};
@@ -52,11 +54,13 @@ impl Wiring {
     /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     #[must_use]
     pub fn start(mut self) -> Node {
+        let history_ctx = context::<History>();
         let builder = Builder {
             world: self.parts.world.clone(),
             store: self.parts.store.clone(),
             threads: self.parts.threads,
             snapshots: self.parts.snapshots.clone(),
+            history: history_ctx.address(),
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
@@ -89,8 +93,10 @@ impl Wiring {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
             syncer_ctx.run(Syncer::new(config, links.syncer, metrics, builder.store.reader()));
         }
-        let node = self.node(&actors, &producers);
-        raft_ctx.run(self.into_raft(actors, reads_da));
+        let history = history_ctx.run(self.history(&actors));
+        let node = self.node(&actors, &producers, &history);
+        let served = ServedHistory { read: port(&history), view: port(&history) };
+        raft_ctx.run(self.into_raft(actors, reads_da).serving_history(served));
         node
     }
 
@@ -323,7 +329,19 @@ impl Wiring {
         }
     }
 
-    fn node(&self, actors: &Actors, producers: &Producers) -> Node {
+    fn history(&self, actors: &Actors) -> History {
+        let signer = self.settings.da_submitter.signer.clone();
+        let config = history::Config { keep_blocks: self.settings.keep_blocks, signer };
+        let links = history::Links {
+            engine: actors.engine.history_links(),
+            fetch: Some(port(&actors.raft)),
+            report: None,
+            integrity_stop: self.integrity_stop.clone(),
+        };
+        History::new(config, links, self.metrics.history.clone(), &self.parts.store)
+    }
+
+    fn node(&self, actors: &Actors, producers: &Producers, history: &Addr<History>) -> Node {
         let Actors { raft, supervisor, sequencer_events: sequencer, engine, .. } = actors;
         Node {
             raft: actors.raft_ports.clone(),
@@ -341,6 +359,8 @@ impl Wiring {
             which_wait: sequencer.which_wait.clone(),
             engine: engine.ports.clone(),
             state: engine.state.clone(),
+            history: port(history),
+            compare_history: port(raft),
             signer: actors.signer.clone(),
             da: actors.da.clone(),
             p2p: producers.p2p.clone(),
@@ -358,7 +378,7 @@ impl Wiring {
             supervisor: supervisor.view.clone(),
             hand_off: supervisor.hand_off.clone(),
             prepare_stop: supervisor.prepare_stop.clone(),
-            disk: vec![sequencer.disk.clone(), supervisor.disk.clone(), port(&actors.relay)],
+            disk: vec![sequencer.disk.clone(), supervisor.disk.clone(), port(&actors.relay), port(history)],
             reader: self.parts.store.reader(),
         }
     }

@@ -7,6 +7,7 @@ use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::Arbiter;
 use baton_actors::da::{self, Da, DaLayer};
 use baton_actors::engine::{self, Engine, Execution, SnapshotPlan};
+use baton_actors::history::{self, History};
 use baton_actors::p2p::{self, P2p};
 use baton_actors::syncer::{self, pruning, snapshots};
 use baton_actors::world::World;
@@ -14,7 +15,7 @@ use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_storage::Store;
 
-use super::{EnginePorts, Make, StatePorts, Threads};
+use super::{EnginePorts, Make, StatePorts, Threads, port};
 use crate::witness::Absent;
 
 /// Mailbox capacity of the long-lived actors. The actors limit their queued work themselves, and do not rely
@@ -27,6 +28,7 @@ pub(super) struct Builder {
     pub(super) store: Store,
     pub(super) threads: Threads,
     pub(super) snapshots: Option<SnapshotPlan>,
+    pub(super) history: Addr<History>,
 }
 
 impl Builder {
@@ -52,7 +54,7 @@ impl Builder {
         StartedEngine { ports: EnginePorts::of(&engine), state: StatePorts::of(&engine), actor: Some(engine) }
     }
 
-    /// Starts the peer-to-peer actor, which also serves this node's snapshots.
+    /// Starts the peer-to-peer actor, which also serves this node's snapshots and history.
     pub(super) fn start_p2p(
         &self,
         parts: p2p::Parts,
@@ -61,9 +63,10 @@ impl Builder {
         metrics: p2p::Metrics,
     ) -> Addr<P2p> {
         let (world, reader) = (self.world.clone(), self.store.reader());
+        let history = port(&self.history);
         let shelf = self.snapshots.as_ref().map(SnapshotPlan::shelf);
         start_blocking(self.threads, move || {
-            P2p::new(config, links, metrics, world, reader, parts).serving(shelf)
+            P2p::new(config, links, metrics, world, reader, parts).serving(shelf).serving_history(history)
         })
     }
 
@@ -120,6 +123,11 @@ impl StartedEngine {
     /// Wraps the ports of an actor that runs instead of the engine actor.
     pub(super) fn substitute(ports: EnginePorts) -> Self {
         Self { ports, state: StatePorts::default(), actor: None }
+    }
+
+    /// Returns the history actor's links to the built-in engine actor.
+    pub(super) fn history_links(&self) -> Option<history::EngineLinks> {
+        self.actor.as_ref().map(|engine| history::EngineLinks { get: port(engine), store: port(engine) })
     }
 
     /// Returns the links of a syncer that drives this engine, without backfill, snapshots and pruning.

@@ -15,8 +15,8 @@ use baton_storage::Family;
 
 use super::Api;
 use super::error::RpcError;
-use crate::execution;
 use crate::tables::{BlockRecord, Head, Key, damaged};
+use crate::{execution, history};
 
 /// The code of the error for removed history (EIP-4444).
 pub(super) const PRUNED: i64 = 4444;
@@ -107,7 +107,7 @@ impl Api {
 
     /// Returns the oldest block from which this node has all headers and logs.
     pub(super) fn first_block(&self) -> Result<u64, RpcError> {
-        Ok(execution::first_block(self.backend.as_ref())?)
+        Ok(history::first_complete(self.backend.as_ref())?)
     }
 
     /// Returns the oldest block from which this node also has all transactions.
@@ -122,8 +122,11 @@ impl Api {
         Ok(self.number_by_hash(hash)?.is_some())
     }
 
-    /// Reads a block that this node has executed.
+    /// Reads a block that this node has executed, or has verified since a snapshot.
     pub(super) fn stored_block(&self, number: u64) -> Result<BlockRecord, RpcError> {
+        if history::first_verified(self.backend.as_ref())?.is_some_and(|first| (1..first).contains(&number)) {
+            return Err(self.missing_block(number));
+        }
         execution::block_record(self.backend.as_ref(), number)?.ok_or_else(|| self.missing_block(number))
     }
 
@@ -170,12 +173,22 @@ impl Api {
     /// Checks that `null` is a valid response for a transaction that is neither pending nor in a stored block.
     ///
     /// Wallets poll for transactions that they sent through other nodes, and give up on an error. A node that
-    /// lacks old blocks therefore responds with `null` too, unless [`Config::strict_lookups`] is set.
+    /// prunes old blocks therefore responds with `null` too, unless [`Config::strict_lookups`] is set. A node that
+    /// is still fetching history does not, because clients expect it to have those blocks.
     pub(super) fn expect_unknown_tx(&self) -> Result<(), RpcError> {
-        match self.config.history.strict_lookups {
+        match self.config.history.strict_lookups || self.is_fetching_history()? {
             true => self.expect_full_index(),
             false => self.position().map(drop),
         }
+    }
+
+    /// Returns whether a snapshot has left out blocks within the retention limit that are still missing.
+    fn is_fetching_history(&self) -> Result<bool, RpcError> {
+        let wanted = match self.config.history.keep_blocks {
+            0 => 1,
+            keep => self.reader.tip().height.0.saturating_sub(keep) + 1,
+        };
+        Ok(history::first_verified(self.backend.as_ref())?.is_some_and(|first| first > wanted))
     }
 }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use baton_actors::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
+use baton_messages::history::HistoryItem;
 use baton_messages::p2p::{PeerId as Peer, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::wire::exchange::HeaderResponse;
@@ -309,6 +310,7 @@ impl Host {
         let PendingSnapshot { id, peer, channel } = pending_snapshot;
         let bytes = match &answer {
             SnapshotAnswer::Chunk(Some(chunk)) => chunk.len(),
+            SnapshotAnswer::History(items) => items.iter().map(HistoryItem::weight).sum(),
             SnapshotAnswer::Chunk(None) | SnapshotAnswer::Offers(_) | SnapshotAnswer::Busy => 0,
         };
         let has_room = self.answering.begin((None, id), peer, bytes);

@@ -7,12 +7,14 @@ use actix::{Message, Recipient};
 use baton_messages::cluster::{
     ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop, Repost, Resume,
 };
+use baton_messages::history::CompareHistory;
 use baton_messages::snapshot::TakeSnapshot;
 use baton_messages::status::{GetNodeStatus, NodeChanged};
 use baton_messages::types::{Height, LogIndex};
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
+use crate::admin::history::Histories;
 use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::status::{Status, status};
 use crate::logging;
@@ -46,6 +48,8 @@ pub struct Links {
     pub prepare_stop: Recipient<PrepareStop>,
     /// Collects the settings of all members. Handled by Raft.
     pub settings: Recipient<CompareSettings>,
+    /// Collects the extent of each member's history. Handled by Raft.
+    pub history: Option<Recipient<CompareHistory>>,
     /// Validates a membership change without applying it. Handled by Raft.
     pub plan: Recipient<PlanChange>,
     /// Triggers the same graceful shutdown as SIGTERM.
@@ -155,6 +159,10 @@ impl AdminService {
                 Ok(Answer::Status(Box::new(Status { pool, ..status(&self.node, &found) })))
             }
             Command::Settings => Ok(Answer::Settings(ask("raft", settings, CompareSettings, look).await?)),
+            Command::History => Ok(Answer::History(match &self.links.history {
+                Some(history) => ask("raft", history, CompareHistory, look).await?,
+                None => Histories::new(),
+            })),
             Command::CanStop => {
                 ask("the supervisor", prepare_stop, PrepareStop { force: false }, look).await??;
                 Ok(Answer::CanStop)
@@ -242,6 +250,7 @@ fn check_limits(command: &Command) -> Result<(), Refusal> {
     let texts: Vec<&String> = match command {
         Command::Status
         | Command::Settings
+        | Command::History
         | Command::CanStop
         | Command::Resume
         | Command::Stop { .. }

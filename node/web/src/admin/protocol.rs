@@ -7,6 +7,7 @@ use baton_messages::cluster::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::admin::history::Histories;
 use crate::admin::status::Status;
 
 /// The protocol version. The node rejects a request with a different version, and states its own version in
@@ -36,6 +37,8 @@ pub enum Command {
     Status,
     /// Return the settings of all members.
     Settings,
+    /// Return the extent of each member's history.
+    History,
     /// Check whether the chain can continue without this node. Does not stop the node.
     CanStop,
     /// Return the log filter, or change it until the process exits.
@@ -129,7 +132,9 @@ impl Command {
     #[must_use]
     pub const fn is_mutating(&self) -> bool {
         match self {
-            Self::Status | Self::Settings | Self::CanStop | Self::LogLevel { to: None } => false,
+            Self::Status | Self::Settings | Self::History | Self::CanStop | Self::LogLevel { to: None } => {
+                false
+            }
             Self::Change { dry_run, .. } => !*dry_run,
             Self::LogLevel { to: Some(_) }
             | Self::HandOff { .. }
@@ -147,6 +152,7 @@ impl Command {
         match self {
             Self::Status => "status".to_owned(),
             Self::Settings => "settings".to_owned(),
+            Self::History => "history".to_owned(),
             Self::CanStop => "can stop".to_owned(),
             Self::LogLevel { to: None } => "log level".to_owned(),
             Self::LogLevel { to: Some(to) } => format!("log level {to}"),
@@ -191,6 +197,8 @@ pub enum Answer {
     Status(Box<Status>),
     /// The settings of each member that replied, keyed by member name.
     Settings(BTreeMap<String, MemberSettings>),
+    /// The extent of the history of each member that reported one.
+    History(Histories),
     /// The cluster can currently continue without this node.
     CanStop,
     /// The log filter after the command.
@@ -238,7 +246,7 @@ impl Answer {
     #[must_use]
     pub fn words(&self) -> String {
         match self {
-            Self::Status(_) | Self::Settings(_) => "answered".to_owned(),
+            Self::Status(_) | Self::Settings(_) | Self::History(_) => "answered".to_owned(),
             Self::CanStop => "it can stop".to_owned(),
             Self::LogLevel { now } => format!("logs {now}"),
             Self::WouldChange(_) => "not refused".to_owned(),

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use baton_actors::supervisor;
 use baton_messages::types::Role;
 
+use crate::admin::history;
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
 use crate::pool::PoolStatus;
 
@@ -50,6 +51,9 @@ fn head(status: &Status) -> String {
     {
         let ready = format!("{ready_txs} ready (oldest {oldest_ready_seconds} s)");
         let _ = writeln!(head, "pool     {ready}, {waiting_txs} waiting, {stuck_senders} stuck senders");
+    }
+    if let Some(view) = &status.history {
+        let _ = writeln!(head, "history  {}", history::describe(view));
     }
     let _ = writeln!(head, "asked    {}", status.node);
     head
@@ -124,6 +128,8 @@ enum Note {
     BareQuorum(usize),
     #[error("{node}: {warning}")]
     Pool { node: String, warning: String },
+    #[error("{0}")]
+    History(String),
     #[error("settings differ: {0}")]
     Difference(String),
     #[error("members differ in settings that must be the same: compare `baton config show`")]
@@ -155,6 +161,7 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     notes.extend(warnings.map(|warning| Note::Pool { node: node(), warning: warning.clone() }));
     if !status.differences.is_empty() {

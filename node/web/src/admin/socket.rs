@@ -168,6 +168,7 @@ async fn handle_connection(
             Answer::Refused(_) => metrics.refused.inc(),
             Answer::Status(_)
             | Answer::Settings(_)
+            | Answer::History(_)
             | Answer::CanStop
             | Answer::LogLevel { .. }
             | Answer::WouldChange(_) => 0,

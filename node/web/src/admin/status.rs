@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use baton_actors::supervisor::plan::is_advisory;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
+use baton_messages::history::HistoryView;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
 use serde::{Deserialize, Serialize};
 
+use crate::admin::history::Histories;
 use crate::pool::PoolStatus;
 
 /// One member's view of the cluster.
@@ -47,6 +49,12 @@ pub struct Status {
     /// Progress of DA inclusion.
     #[serde(default)]
     pub da: Da,
+    /// The extent of this node's history, if its engine keeps one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<HistoryView>,
+    /// The extent of each member's history. Filled in by `baton cluster status`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub histories: Histories,
     /// All members including this node, with voters first.
     pub members: Vec<Line>,
     /// Settings that differ between members. Filled in by `baton cluster status`.
@@ -191,6 +199,8 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
             waiting: status.tip.height.0.saturating_sub(status.da.included.0),
             trouble: supervisor.and_then(|supervisor| supervisor.da_trouble.clone()),
         },
+        history: status.history.clone(),
+        histories: Histories::new(),
         differences: vec![],
         pool: None,
         spare_voters: spare_voters(&members),

@@ -183,6 +183,7 @@ impl TestSocket {
             change: address.clone().recipient(),
             repost: address.clone().recipient(),
             snapshot: None,
+            history: None,
             journal: Some(address.recipient()),
         };
         let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default(), pool: None };

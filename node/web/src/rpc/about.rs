@@ -89,6 +89,7 @@ impl About {
             left => json!({ "seconds_left": left }),
         };
         body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
+        body["history"] = json!(status.history);
         // Prefer the supervisor's DA error. On the leader it is more current than the journal's copy.
         let own = status.supervisor.as_ref().and_then(|supervisor| supervisor.da_trouble.clone());
         let da = &mut body["da"];

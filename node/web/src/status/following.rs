@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
 use baton_messages::follow::{FollowView, GetObserverView, GetSyncView};
+use baton_messages::history::GetHistoryView;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_storage::Store;
 
-use super::ask;
+use super::{ask, ask_history};
 
 /// The board's configuration. All fields except the timeout are copied into the status.
 #[derive(Clone, Debug)]
@@ -29,6 +30,7 @@ pub struct Board {
     config: Config,
     observer: Recipient<GetObserverView>,
     sync: Recipient<GetSyncView>,
+    history: Option<Recipient<GetHistoryView>>,
     store: Store,
 }
 
@@ -41,7 +43,14 @@ impl Board {
         sync: Recipient<GetSyncView>,
         store: Store,
     ) -> Self {
-        Self { config, observer, sync, store }
+        Self { config, observer, sync, history: None, store }
+    }
+
+    /// Adds the extent of the engine's history to the status.
+    #[must_use]
+    pub fn with_history(mut self, history: Recipient<GetHistoryView>) -> Self {
+        self.history = Some(history);
+        self
     }
 }
 
@@ -57,14 +66,16 @@ impl Handler<GetNodeStatus> for Board {
         let (tip, da) = (reader.tip(), reader.da_progress());
         let store_trouble = self.store.trouble().map(|trouble| trouble.to_string());
         let (observer, sync, config) = (self.observer.clone(), self.sync.clone(), self.config.clone());
+        let history = ask_history(self.history.clone(), config.reply_within);
         Box::pin(async move {
-            let (observer, sync) = futures::join!(
+            let (observer, sync, history) = futures::join!(
                 ask("observer", &observer, GetObserverView, config.reply_within),
                 ask("syncer", &sync, GetSyncView, config.reply_within),
+                history,
             );
             let Config { mode, max_behind, readiness_window, .. } = config;
             let follow = Some(FollowView { mode, observer, sync, max_behind, readiness_window });
-            NodeStatus { tip, da, store_trouble, follow, ..NodeStatus::default() }
+            NodeStatus { tip, da, store_trouble, follow, history, ..NodeStatus::default() }
         })
     }
 }

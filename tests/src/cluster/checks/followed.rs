@@ -175,7 +175,9 @@ impl FullNodeChecks {
                 // snapshot. Such a node reads its first blocks from DA. DA holds no data for an empty block,
                 // so the node builds that data itself.
                 let is_same = *theirs == *block
-                    || (reader.pruned() > Height(0) && block.txs().is_empty() && theirs.txs().is_empty());
+                    || (reader.has_lacked_blocks() != Ok(false)
+                        && block.txs().is_empty()
+                        && theirs.txs().is_empty());
                 assert!(is_same, "P1: the full node has other data at height {height}");
             }
             done.insert(*height);

@@ -14,6 +14,7 @@ use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecuteBlock, Executed, ExecutionInfo, FilterStatus,
     FilterTxs, InitChain, PendingTxs, SetFinal,
 };
+use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
 use baton_messages::types::{Height, StateRoot, Tx};
 use baton_storage::{Backend, Reader, StateExport};
@@ -288,5 +289,13 @@ impl Execution for Observed {
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
         self.inner.import_state(store, step).await
+    }
+
+    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
+        self.inner.history()
+    }
+
+    async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {
+        self.inner.store_history(verified).await
     }
 }

@@ -362,3 +362,26 @@ fn later_lookups_in_a_block_do_not_read_the_block_again() {
         assert_eq!(api.transaction(&last).unwrap().unwrap().transaction_index, Some(2));
     }
 }
+
+#[tokio::test]
+async fn history_that_is_still_fetched_gets_code_4444() {
+    let mut node = Node::at(0);
+    grow(&mut node, 4);
+    // This is the state after a snapshot of block 2, whose records are stored but not verified.
+    let mut batch = Batch::default();
+    batch.put(Family::KvMeta, crate::history::FIRST_VERIFIED, 3_u64.to_be_bytes().to_vec());
+    node.store.backend().write(batch).unwrap();
+    let api = node.reads();
+    for (method, params) in [
+        ("eth_getTransactionReceipt", json!([B256::ZERO])),
+        ("eth_getTransactionByHash", json!([B256::ZERO])),
+        ("eth_getTransactionReceipt", json!([hash(&emit(1, 1, 0))])),
+        ("eth_getBlockByNumber", json!(["0x2", false])),
+        ("eth_getLogs", json!([range(2, 4)])),
+    ] {
+        assert_eq!(code(&api, method, params).await, Some(4444), "{method}");
+    }
+    assert_eq!(api.find_logs(&query(range(3, 4))).unwrap().len(), 2);
+    let at_its_limit = configured(&node, |config| config.history.keep_blocks = 2);
+    assert_eq!(at_its_limit.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+}

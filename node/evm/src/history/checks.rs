@@ -1,0 +1,78 @@
+//! Rules for headers and receipts that this node has not computed itself. This module does no I/O.
+
+use alloy_consensus::constants::EMPTY_WITHDRAWALS;
+use alloy_consensus::proofs::calculate_receipt_root;
+use alloy_consensus::{Header, Receipt, ReceiptEnvelope, TxType};
+use alloy_hardforks::EthereumHardforks;
+use alloy_primitives::{B256, Bloom, U256};
+
+use crate::chain::Chain;
+use crate::tables::ReceiptRecord;
+
+/// Returns `violation` as an error unless the rule holds.
+pub(crate) const fn require(holds: bool, violation: &'static str) -> Result<(), &'static str> {
+    if holds { Ok(()) } else { Err(violation) }
+}
+
+/// Checks the fields that the genesis determines, for any block but block 0.
+pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'static str> {
+    let (genesis, is_prague) = (chain.genesis(), chain.is_prague_active_at_timestamp(header.timestamp));
+    let expected = Header {
+        beneficiary: chain.fee_recipient(),
+        gas_limit: genesis.gas_limit,
+        mix_hash: B256::from(U256::from(header.number)),
+        withdrawals_root: Some(EMPTY_WITHDRAWALS),
+        blob_gas_used: Some(0),
+        parent_beacon_block_root: Some(B256::ZERO),
+        base_fee_per_gas: Some(header.base_fee_per_gas.unwrap_or_default()),
+        excess_blob_gas: Some(header.excess_blob_gas.unwrap_or_default()),
+        requests_hash: is_prague.then(|| header.requests_hash.unwrap_or_default()),
+        parent_hash: header.parent_hash,
+        state_root: header.state_root,
+        transactions_root: header.transactions_root,
+        receipts_root: header.receipts_root,
+        logs_bloom: header.logs_bloom,
+        number: header.number,
+        gas_used: header.gas_used,
+        timestamp: header.timestamp,
+        ..Header::default()
+    };
+    require(*header == expected, "a header field differs from the chain's rules")?;
+    require(header.gas_used <= header.gas_limit, "it uses more gas than its limit")?;
+    // The chain has no blob transactions, so the excess never rises above that of the genesis.
+    let most = genesis.excess_blob_gas.unwrap_or(0).saturating_add(genesis.blob_gas_used.unwrap_or(0));
+    require(header.excess_blob_gas <= Some(most), "its excess blob gas is too high")
+}
+
+/// Checks the fields that a block derives from its parent, except the parent hash. The parent must be block 0, or
+/// have passed [`fixed_fields`].
+pub(crate) fn succession(chain: &Chain, parent: &Header, child: &Header) -> Result<(), &'static str> {
+    require(parent.number.checked_add(1) == Some(child.number), "the numbers are not consecutive")?;
+    require(parent.timestamp <= child.timestamp, "the timestamp decreases")?;
+    // A rise from such a base fee may overflow, so the result is undefined.
+    if parent.base_fee_per_gas.is_some_and(|fee| fee.checked_add(fee / 4).is_none()) {
+        return Ok(());
+    }
+    let env = chain.next(parent, child.timestamp).block_env;
+    require(child.base_fee_per_gas == Some(env.basefee), "the base fee does not follow from the parent")?;
+    let excess = env.blob_excess_gas_and_price.map_or(0, |blobs| blobs.excess_blob_gas);
+    require(child.excess_blob_gas == Some(excess), "the excess blob gas does not follow from the parent")
+}
+
+/// Checks the receipts of a block with `txs` transactions against the header's root, bloom and gas.
+pub(crate) fn receipts(header: &Header, txs: usize, records: Vec<ReceiptRecord>) -> Result<(), &'static str> {
+    require(records.len() == txs, "it has not one receipt per transaction")?;
+    let (mut receipts, mut bloom, mut gas) = (Vec::with_capacity(txs), Bloom::ZERO, 0);
+    for ReceiptRecord { kind, success, cumulative_gas_used, logs } in records {
+        require(cumulative_gas_used > gas, "a receipt uses no gas")?;
+        gas = cumulative_gas_used;
+        let kind = TxType::try_from(kind).map_err(|_| "a receipt has an unknown type")?;
+        let receipt = Receipt { status: success.into(), cumulative_gas_used, logs }.with_bloom();
+        bloom.accrue_bloom(&receipt.logs_bloom);
+        receipts.push(ReceiptEnvelope::from_typed(kind, receipt));
+    }
+    let root = calculate_receipt_root(&receipts);
+    require(root == header.receipts_root, "its receipts do not match the receipts root")?;
+    require(bloom == header.logs_bloom, "its logs do not match the bloom filter")?;
+    require(gas == header.gas_used, "its receipts do not match the gas used")
+}

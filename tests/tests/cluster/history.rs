@@ -1,0 +1,145 @@
+//! Tests that nodes of an Ethereum chain fetch the history below their snapshot.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use baton_actors::history::Metrics;
+use baton_messages::cluster::MemberChange;
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::history::CompareHistory;
+use baton_messages::snapshot::SnapshotAnswer;
+use baton_messages::types::Height;
+use baton_storage::Snapshots;
+use baton_storage::memory::Keep;
+use sim::evm::EvmChain;
+use sim::{ChainApp, Cluster, ClusterPlan, P2pNet, Sender, SimApp, Sources, cluster_run, name};
+
+/// Height of the first snapshot. It leaves out blocks 1 to 24.
+const SNAPSHOT: u64 = 280;
+
+/// Starts three members with one transfer in an early block, and waits until all offer a snapshot.
+fn with_a_snapshot(seed: u64, plan: ClusterPlan) -> Cluster {
+    let plan = ClusterPlan {
+        app: ChainApp::new(EvmChain),
+        block_time: Duration::from_millis(20),
+        snapshot_after: 20,
+        keep_entries: 10,
+        snapshots_every: Some(SNAPSHOT),
+        ..plan
+    };
+    let mut cluster = Cluster::start_with(3, seed, plan);
+    cluster.reach_everywhere(1);
+    let leader = cluster.wait_for_leader();
+    cluster.submit_tx(leader, EvmChain.tx(Sender::Sitting(0), 0, String::new()));
+    cluster.reach(SNAPSHOT);
+    cluster.until("a snapshot on every member", |cluster| {
+        (0..3).map(|index| cluster.machine(index)).all(|machine| {
+            let snapshots = Snapshots::open(Arc::new(machine.snapshots.clone()), machine.genesis.hash(), 2);
+            snapshots.is_ok_and(|snapshots| snapshots.newest().is_some())
+        })
+    });
+    cluster
+}
+
+/// Adds a member, and waits until it has imported a snapshot.
+fn join(cluster: &mut Cluster) -> usize {
+    let late = cluster.join();
+    cluster.until("the new member to run", |cluster| cluster.heights()[late] > Height(0));
+    cluster.until("an imported snapshot", |cluster| cluster.metrics(late).syncer.snapshot.taken.get() > 0);
+    late
+}
+
+/// Waits until a member has fetched all history.
+fn wait_for_history(cluster: &mut Cluster, index: usize) {
+    cluster.until("fetched history", |cluster| is_complete(&cluster.metrics(index).history));
+}
+
+fn is_complete(metrics: &Metrics) -> bool {
+    metrics.blocks.get() > 0 && (metrics.first.get(), metrics.left.get()) == (1, 0)
+}
+
+/// The final check of the app reads every block record and index entry on every machine.
+#[test]
+fn history_outlives_the_members_that_executed_it() {
+    cluster_run(51, |seed| {
+        let mut cluster = with_a_snapshot(seed, ClusterPlan::default());
+        for (old, successor) in [(0, 1), (1, 3), (2, 3)] {
+            let new = join(&mut cluster);
+            wait_for_history(&mut cluster, new);
+            cluster.elect(successor);
+            cluster.change_at_leader(&MemberChange::Replace { old: name(old), new: name(new) });
+            cluster.kill(old);
+        }
+        let last = join(&mut cluster);
+        wait_for_history(&mut cluster, last);
+        cluster.check();
+    });
+}
+
+#[test]
+fn a_member_waits_for_a_release_that_serves_history() {
+    cluster_run(52, |seed| {
+        let command_versions = (0..3).map(|index| (index, SHARED_VERSION - 1)).collect();
+        let mut cluster = with_a_snapshot(seed, ClusterPlan { command_versions, ..ClusterPlan::default() });
+        let late = join(&mut cluster);
+        // The records in the snapshot need no other node.
+        let first = SNAPSHOT - 255;
+        cluster.until("verified records", |cluster| {
+            u64::try_from(cluster.metrics(late).history.left.get()) == Ok(first - 1)
+        });
+        cluster.crash(late, Keep::All);
+        cluster.restart(late);
+        cluster.pass(Duration::from_secs(1));
+        let views =
+            cluster.ask(late, |node| async move { node.ports().compare_history.send(CompareHistory).await });
+        let views = views.expect("it runs").expect("raft replies");
+        let firsts: Vec<_> = views.into_iter().map(|(name, view)| (name, view.first.0)).collect();
+        assert_eq!(firsts, [(name(late), first)], "earlier releases receive no request");
+
+        cluster.kill(1);
+        cluster.restart_knowing(1, SHARED_VERSION);
+        wait_for_history(&mut cluster, late);
+        assert_eq!(cluster.metrics(late).history.blocks.get(), first - 1, "the restart lost no progress");
+        cluster.come_to_rest();
+    });
+}
+
+/// One peer forges receipts, one has no history, and the third serves it only after the first is banned.
+#[test]
+fn a_full_node_passes_over_peers_with_false_history() {
+    cluster_run(53, |seed| {
+        let net = P2pNet::new(seed);
+        let mut cluster =
+            with_a_snapshot(seed, ClusterPlan { p2p: Some(net.clone()), ..ClusterPlan::default() });
+        net.meddle(&name(0), |_, mut answer| {
+            if let SnapshotAnswer::History(items) = &mut answer {
+                // The last byte belongs to the receipts.
+                let forge = |record: &[u8]| [&record[..record.len() - 1], &[0xc1]].concat().into();
+                items.iter_mut().for_each(|item| item.record = forge(&item.record));
+            }
+            Some(answer)
+        });
+        for index in [1, 2] {
+            net.meddle(&name(index), |_, answer| match answer {
+                SnapshotAnswer::History(_) => Some(SnapshotAnswer::History(vec![])),
+                answer => Some(answer),
+            });
+        }
+        cluster.add_full(Sources { peers: true, da: true }, false);
+        cluster.start_full();
+        let banned = || net.bans().into_iter().map(|(_, peer)| peer.to_string()).collect::<Vec<_>>();
+        cluster.until("a ban", |_| !banned().is_empty());
+        net.meddle(&name(2), |_, answer| Some(answer));
+        cluster.until("fetched history", |cluster| {
+            cluster.full_node().is_some_and(|node| is_complete(&node.metrics.history))
+        });
+        assert_eq!(banned(), [name(0)]);
+        let reader = cluster.full_node().expect("it runs").reader().clone();
+        assert_eq!(reader.pruned(), Height(0));
+        for height in (1..SNAPSHOT).map(Height) {
+            assert_eq!(reader.block(height), cluster.reader(1).block(height));
+            assert_eq!(reader.signature(height), cluster.reader(1).signature(height));
+        }
+        cluster.come_to_rest();
+    });
+}
