@@ -177,6 +177,9 @@ impl Given<'_> {
         let given = Settings::gather(None, flags, env)?;
         let engine = &fetched.settings[table::ENGINE_KIND.name];
         let unset = KEYS.iter().filter(|key| key.applies_to(role, engine) && !given.get(key.name).is_set());
+        // An archive node does not take the chain's retention limits, which would contradict it.
+        let limits = [table::NODE_KEEP_BLOCKS.name, table::ETH_KEEP_STATES.name];
+        let unset = unset.filter(|key| !(given.value(table::NODE_ARCHIVE) && limits.contains(&key.name)));
         let values = unset.filter_map(|key| Some((key.name, fetched.settings.get(key.name)?.clone())));
         let mut adopted = Flags(values.collect());
         let with = |adopted: &Flags| Flags(flags.0.clone().into_iter().chain(adopted.0.clone()).collect());
