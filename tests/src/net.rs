@@ -79,6 +79,8 @@ type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 struct Inner {
     random: StdRng,
     weather: Weather,
+    /// Maximum additional delay before a member notices closed connections, in milliseconds.
+    max_notice_ms: u64,
     /// Storage UUID and inbox of each listening member, by address.
     inboxes: BTreeMap<String, (Uuid, mpsc::UnboundedSender<Arrival>)>,
     /// Links that drop all messages, as (from, to).
@@ -114,6 +116,7 @@ impl Net {
         let inner = Inner {
             random: StdRng::seed_from_u64(seed ^ 0x6e65_7400),
             weather,
+            max_notice_ms: 0,
             inboxes: BTreeMap::new(),
             cuts: BTreeSet::new(),
             held: BTreeMap::new(),
@@ -133,6 +136,11 @@ impl Net {
     /// Changes the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.lock().weather = weather;
+    }
+
+    /// Delays each later notification of closed connections by a random time of up to `max_ms`.
+    pub fn delay_notices(&self, max_ms: u64) {
+        self.lock().max_notice_ms = max_ms;
     }
 
     /// Drops all future messages from `from` to `to`.
@@ -184,9 +192,13 @@ impl Net {
     /// Each member is notified after the maximum regular latency, so that earlier messages arrive first. No
     /// notification crosses a cut or held link.
     pub fn reset(&self, a: &str, b: &str) {
-        let inner = self.lock();
-        let after = Duration::from_millis(inner.weather.max_ms + 1);
+        let mut inner = self.lock();
         for (from, to) in [(a, b), (b, a)] {
+            let late_ms = match inner.max_notice_ms {
+                0 => 0,
+                max_ms => inner.random.next_u64() % (max_ms + 1),
+            };
+            let after = Duration::from_millis(inner.weather.max_ms + 1 + late_ms);
             let ends = inner.inboxes.get(from).zip(inner.inboxes.get(to));
             if let Some(((storage, _), (_, inbox))) = ends
                 && !inner.is_cut(from, to)
