@@ -37,6 +37,17 @@ const QUEUE_FOR: Duration = Duration::from_secs(5);
 /// duplicate may therefore arrive after its id has expired. If the original was validated, the p2p actor
 /// still recognises the duplicate by its content.
 const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(30);
+/// Time for which a peer must stay out of the gossip mesh after a prune or an unsubscription.
+///
+/// Baton's own nodes cannot honour gossipsub's defaults. Members unsubscribe and subscribe again as outside
+/// peers come and go. The two sides then record different backoffs (10 s and 60 s), and a restart erases one
+/// side's record. The next graft is refused and starts another 60 s.
+///
+/// A node still waits at least one gossip heartbeat before it grafts again, and honours the backoff that a
+/// peer requests.
+const PRUNE_BACKOFF: Duration = Duration::ZERO;
+/// The shortest value that gossipsub accepts. Peers receive it as zero seconds.
+const UNSUBSCRIBE_BACKOFF: Duration = Duration::from_millis(1);
 /// Connection limits. For comparison, ev-node keeps up to 192 connections.
 const MAX_INCOMING: u32 = 96;
 const MAX_OUTGOING: u32 = 64;
@@ -85,6 +96,8 @@ fn gossip(chain_id: &str, keypair: &Keypair, services: &[Service]) -> Result<Gos
         .message_id_fn(message_id)
         .max_transmit_size(MAX_RECEIVED)
         .duplicate_cache_time(DUPLICATE_CACHE_TIME)
+        .prune_backoff(PRUNE_BACKOFF)
+        .unsubscribe_backoff(UNSUBSCRIBE_BACKOFF)
         .connection_handler_queue_len(QUEUE)
         .publish_queue_duration(QUEUE_FOR)
         .forward_queue_duration(QUEUE_FOR)

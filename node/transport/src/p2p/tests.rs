@@ -1,5 +1,7 @@
 //! Tests of the network adapter with real swarms on the loopback interface.
 
+mod mesh;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
