@@ -1,11 +1,12 @@
 //! An append-only file of lines, with size-based rotation.
 //!
-//! Each append is a single write, so a line may be truncated but is never interleaved with another. Writes
-//! are not synced: they survive a process crash but not a power loss.
+//! Each append is a single write, so lines are never interleaved. If the disk accepts only part of an append,
+//! that part is removed again. Writes are not synced: they survive a process crash, but a power loss may
+//! truncate the last line.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use tracing::warn;
@@ -31,7 +32,7 @@ pub struct RecordFile {
     path: PathBuf,
     rotation: Rotation,
     file: File,
-    /// Whether the file ends in a partial line, after a crash or a full disk.
+    /// Whether the file ends in a partial line, for example after a power loss.
     torn: bool,
 }
 
@@ -56,9 +57,17 @@ impl RecordFile {
     ///
     /// # Errors
     ///
-    /// Returns an error if the file's size cannot be read or the write fails. The last line may then be
-    /// truncated.
+    /// Returns an error if the file's size cannot be read or the write fails. None of the lines is then
+    /// appended.
     pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+        self.append_with(lines, |mut file, bytes| file.write(bytes))
+    }
+
+    fn append_with(
+        &mut self,
+        lines: &[u8],
+        mut write: impl FnMut(&File, &[u8]) -> io::Result<usize>,
+    ) -> io::Result<()> {
         // Read the length from the file system, because other processes may append too.
         let length = self.file.metadata()?.len();
         if length > 0 && length.saturating_add(lines.len() as u64) > self.rotation.max_bytes {
@@ -69,12 +78,39 @@ impl RecordFile {
         }
         let mut bytes = if self.torn { b"\n".to_vec() } else { vec![] };
         bytes.extend_from_slice(lines);
-        // If the write fails, it may leave a partial line, so set `torn` until it has succeeded. Write all
-        // bytes at once, so that they do not interleave with the lines of other processes.
-        self.torn = true;
-        self.file.write_all(&bytes)?;
+        // Write all bytes at once, so that they do not interleave with the lines of other processes.
+        let mut written = 0;
+        while written < bytes.len() {
+            let error = match write(&self.file, &bytes[written..]) {
+                Ok(0) => io::ErrorKind::WriteZero.into(),
+                Ok(count) => {
+                    written += count;
+                    continue;
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) => error,
+            };
+            if written > 0 && !self.remove_end(&bytes[..written]).unwrap_or(false) {
+                self.torn = true;
+            }
+            return Err(error);
+        }
         self.torn = false;
         Ok(())
+    }
+
+    /// Removes `partial` from the end of the file, which needs no free space. Returns `false` if the file ends
+    /// differently, because another process has changed it.
+    fn remove_end(&self, partial: &[u8]) -> io::Result<bool> {
+        let Some(start) = self.file.metadata()?.len().checked_sub(partial.len() as u64) else {
+            return Ok(false);
+        };
+        let mut end = vec![0; partial.len()];
+        self.file.read_exact_at(&mut end, start)?;
+        if end == partial {
+            self.file.set_len(start)?;
+        }
+        Ok(end == partial)
     }
 
     /// Rotates the files. The new file is created before any existing file is renamed.
@@ -195,6 +231,42 @@ mod tests {
         fs::write(&path, "whole\ncut o").unwrap();
         RecordFile::open(&path, Rotation::NEVER).unwrap().append(b"next\n").unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "whole\ncut o\nnext\n");
+    }
+
+    /// Returns a write function for a disk with `free` bytes left.
+    fn disk_with(mut free: usize) -> impl FnMut(&File, &[u8]) -> io::Result<usize> {
+        move |mut file, bytes| match std::mem::take(&mut free).min(bytes.len()) {
+            0 => Err(io::ErrorKind::StorageFull.into()),
+            count => file.write(&bytes[..count]),
+        }
+    }
+
+    #[test]
+    fn a_full_disk_leaves_no_partial_or_empty_line() {
+        for (before, after) in [("", "next\n"), ("one\n", "one\nnext\n"), ("cut o", "cut o\nnext\n")] {
+            let (_directory, path) = place();
+            fs::write(&path, before).unwrap();
+            let mut file = RecordFile::open(&path, Rotation::NEVER).unwrap();
+            for free in 0..10 {
+                let error = file.append_with(b"two\nthree\n", disk_with(free)).unwrap_err();
+                assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+                assert_eq!(fs::read_to_string(&path).unwrap(), before, "{free} bytes free");
+            }
+            file.append(b"next\n").unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), after);
+        }
+    }
+
+    #[test]
+    fn a_failed_append_keeps_the_lines_of_other_processes() {
+        let (_directory, path) = place();
+        let mut file = RecordFile::open(&path, Rotation::NEVER).unwrap();
+        let mut disk = disk_with(2);
+        let interleaved = |mut file: &File, bytes: &[u8]| {
+            disk(file, bytes).inspect_err(|_| file.write_all(b"other\n").unwrap())
+        };
+        file.append_with(b"mine\n", interleaved).unwrap_err();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "miother\n");
     }
 
     #[test]

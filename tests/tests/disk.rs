@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use baton_actors::record_file::{RecordFile, Rotation};
 use baton_messages::supervisor::LOW_DISK_MARKER;
 use sim::process::{Load, Site, verify};
 
@@ -142,6 +143,9 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     let reserve = Path::new(&data).join("reserve");
     site.until("a reserve", || async { reserve.exists() }).await;
 
+    let mut record = RecordFile::open(&small.path().join("record.jsonl"), Rotation::NEVER).expect("a file");
+    record.append(b"first\n").expect("there is room");
+
     // Below `disk.min_free`, production stops.
     let filler = small.fill(12 << 20);
     site.until("the disk to be low", || async { site.unready().await.contains(LOW_DISK_MARKER) }).await;
@@ -165,6 +169,10 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
         assert!(site.unready().await.contains(LOW_DISK_MARKER));
     }
     assert_eq!(site.height().await, height, "a block was made on a full disk");
+
+    // Both audit files are a `RecordFile`. The second line fills the file's only page, and does not fit.
+    assert!(record.append(format!("{}\n", "x".repeat(1 << 17)).as_bytes()).is_err());
+    assert_eq!(fs::read_to_string(record.path()).expect("the file is there"), "first\n");
 
     fs::remove_file(filler).expect("the filler goes");
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
