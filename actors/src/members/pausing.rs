@@ -4,20 +4,24 @@
 //! changes, until another log entry resumes production.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::cluster::{ChangeError, Pause, Resume};
 use baton_messages::command::{Command, MAX_PAUSE_REASON, PAUSE_VERSION, Verdict};
 use baton_messages::raft::ProposeError;
 use baton_messages::types::{LogIndex, Term};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::shared::ClusterState;
+use super::shared::{ClusterState, View};
 use super::transport::{CallError, Class};
 use super::wire::{Answer, Request};
 use crate::raft::Raft;
 use crate::raft::change;
 use crate::raft::proposing::write;
+
+/// Interval between checks for missing status reports.
+const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Handler<Pause> for Raft {
     type Result = ResponseFuture<Result<LogIndex, ChangeError>>;
@@ -62,11 +66,22 @@ pub(crate) async fn record(
     reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
-    let reader = shared.reader();
-    let checked = check(reason.as_deref(), reader.command_version());
-    checked.map_err(|refusal| ChangeError::Refused(refusal.to_string()))?;
+    let refused = |refusal: Refusal| ChangeError::Refused(refusal.to_string());
+    let (term, active) = (Term(view.current_term), shared.reader().command_version());
+    // A new cluster activates its version only at the leader's next maintenance run. Do it now instead.
+    let supported = match active < PAUSE_VERSION {
+        true => supported_version(shared, &view).await.map_err(refused)?.max(active),
+        false => active,
+    };
+    check(reason.as_deref(), supported).map_err(refused)?;
+    let written = async {
+        if supported > active {
+            write(raft.clone(), term, Command::Activate(supported)).await?;
+        }
+        write(raft, term, Command::Pause(reason)).await
+    };
     let within = shared.times.request_timeout;
-    match timeout(within, write(raft, Term(view.current_term), Command::Pause(reason))).await {
+    match timeout(within, written).await {
         Ok(Ok((index, Verdict::Recorded))) => Ok(index),
         Ok(Ok((index, verdict))) => {
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))
@@ -77,15 +92,39 @@ pub(crate) async fn record(
     }
 }
 
+/// Returns the newest command version that every voter supports. Waits briefly for missing status reports.
+async fn supported_version(shared: &ClusterState, view: &View) -> Result<u8, Refusal> {
+    let deadline = Instant::now() + shared.silent_after().min(shared.times.request_timeout / 2);
+    loop {
+        let silent = shared.quorum(view).map(|quorum| quorum.silent).unwrap_or_default();
+        if silent.is_empty() {
+            break;
+        }
+        if Instant::now() >= deadline {
+            return Err(Refusal::Unreported(silent.join(", ")));
+        }
+        sleep(REPORT_POLL_INTERVAL).await;
+    }
+    let reports = shared.conditions();
+    let others = view.membership_config.membership().voter_ids().filter(|id| *id != shared.id());
+    let versions = others.map(|id| reports.get(&id).map_or(0, |(report, _)| report.command_version));
+    Ok(versions.fold(shared.store.known_command_version(), u8::min))
+}
+
 /// The reason why a pause or resume command is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The active command version does not support pausing.
+    /// A voter supports only this command version, which has no pauses.
     #[error(
-        "a pause requires log entries of version {PAUSE_VERSION}, but version {0} is in force: upgrade every voter, \
+        "a pause requires log entries of version {PAUSE_VERSION}, but a voter supports only version {0}: upgrade every voter, \
          then retry after a moment"
     )]
     Version(u8),
+    /// The command version of these voters is unknown.
+    #[error(
+        "a pause requires log entries of version {PAUSE_VERSION}, and {0} did not report a version: start every voter"
+    )]
+    Unreported(String),
     /// The reason text is too long.
     #[error("the reason is longer than {MAX_PAUSE_REASON} bytes")]
     TooLong,

@@ -196,3 +196,35 @@ fn a_pause_needs_a_quorum_and_support_by_every_voter() {
         cluster.heal();
     });
 }
+
+#[test]
+fn a_pause_right_after_the_first_start_succeeds() {
+    for (count, seed) in [(1, 57), (3, 58), (5, 59)] {
+        cluster_run(seed, move |seed| {
+            let mut cluster = Cluster::start(count, seed);
+            cluster.reach(1);
+            let leader = cluster.wait_for_leader();
+            assert!(cluster.reader(leader).command_version() < PAUSE_VERSION, "it is already active");
+            pause(&mut cluster, (leader + 1) % count).expect("every voter supports it");
+            assert_paused(&mut cluster);
+            resume(&mut cluster, leader).expect("it leads");
+            cluster.come_to_rest();
+        });
+    }
+}
+
+#[test]
+fn an_early_pause_names_a_voter_of_unknown_version() {
+    cluster_run(60, |seed| {
+        let command_versions = BTreeMap::from([(2, PAUSE_VERSION - 1)]);
+        let mut cluster =
+            Cluster::start_with(3, seed, ClusterPlan { command_versions, ..ClusterPlan::default() });
+        cluster.reach_everywhere(3);
+        cluster.kill(2);
+        cluster.pass(Duration::from_secs(2));
+        let leader = cluster.wait_for_leader();
+        let refusal = Refusal::Unreported("n2".to_owned());
+        assert_eq!(pause(&mut cluster, leader), Err(ChangeError::Refused(refusal.to_string())));
+        cluster.come_to_rest();
+    });
+}
