@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# geth abuse.
+# geth abuse elections.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -21,6 +21,7 @@ BATON_SEEDS=${SEEDS:-1000} night histories run simulated histories::
 BATON_SEEDS=${SEEDS:-200} night seeds run simulated --skip histories:: --skip trust::
 night mutations scripts/sim.sh mutations
 BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 night kills run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::
+night elections run processes elections:: --ignored --test-threads 1
 BATON_BIN=${CARGO_TARGET_DIR:-target}/ci/baton night memory scripts/soak.sh
 night wallets scripts/clients.sh --devnet
 your_app() { BATON_YOUR_APP=$(scripts/your-app.sh) run processes your_app::; }

@@ -175,7 +175,7 @@ pub struct Da {
 }
 
 /// Block times below this value indicate a development server: no public DA layer is that fast.
-const MIN_PUBLIC_BLOCK_TIME: Duration = Duration::from_millis(500);
+const MIN_PUBLIC_BLOCK_TIME: Duration = Duration::from_secs(1);
 
 impl Da {
     /// Creates the actor. Sends nothing to the DA layer until the first request.

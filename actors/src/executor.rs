@@ -500,11 +500,17 @@ impl Executor {
         self.metrics.failures.inc();
         self.executed = None;
         let reason = error.to_string();
-        match self.failure_log.should_log(&reason) {
-            true => warn!(%error, "failed to produce a block"),
-            false => debug!(%error, "failed to produce a block"),
+        // Raft logs a lasting loss of the quorum, and the supervisor logs a change of leader.
+        if matches!(error, Error::Propose(ProposeError::NoQuorum | ProposeError::NotLeader { .. })) {
+            debug!(%error, "failed to produce a block");
+            self.report_pause(Some(reason), true);
+        } else {
+            match self.failure_log.should_log(&reason) {
+                true => warn!(%error, "failed to produce a block"),
+                false => debug!(%error, "failed to produce a block"),
+            }
+            self.pause(Some(reason), true);
         }
-        self.pause(Some(reason), true);
         match error {
             // Nothing was appended and a retry is cheap, so let `check_again` start the next round early.
             Error::EngineNotLevel { .. } | Error::Propose(ProposeError::NoQuorum) => {
@@ -535,10 +541,8 @@ impl Executor {
         ctx.spawn(waiting.into_actor(self).map(|(), this, ctx| this.begin_round(ctx)));
     }
 
+    /// Logs and reports a change of the reason why production pauses.
     fn pause(&mut self, pause: Option<String>, due: bool) {
-        if self.pause == pause && self.due == due {
-            return;
-        }
         match &pause {
             _ if self.pause == pause => {}
             Some(reason) if self.pause_log.should_log(reason) => warn!(%reason, "block production pauses"),
@@ -547,6 +551,14 @@ impl Executor {
                 self.pause_log.is_over();
                 info!("block production resumes");
             }
+        }
+        self.report_pause(pause, due);
+    }
+
+    /// Reports a pause to the supervisor without logging it.
+    fn report_pause(&mut self, pause: Option<String>, due: bool) {
+        if self.pause == pause && self.due == due {
+            return;
         }
         self.pause.clone_from(&pause);
         self.due = due;

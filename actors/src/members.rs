@@ -14,6 +14,7 @@ pub mod head_parts;
 pub(crate) mod hints;
 pub mod history;
 pub(crate) mod joining;
+pub mod liveness;
 pub mod pausing;
 mod peer_addresses;
 mod relaying;

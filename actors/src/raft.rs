@@ -20,6 +20,7 @@ pub mod metrics;
 pub mod network;
 mod notify;
 mod opening;
+pub(crate) mod pledge;
 pub(crate) mod proposing;
 mod quorum_log;
 pub mod retention;
@@ -242,7 +243,11 @@ impl Raft {
             links.hints.clone(),
             links.snapshots.clone(),
             config.bootstrap.names(&config.member.name),
-            Times { election_max: config.election_timeout_max, request_timeout: config.question_within },
+            Times {
+                heartbeat: config.heartbeat_interval,
+                election_max: config.election_timeout_max,
+                request_timeout: config.question_within,
+            },
         ));
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
@@ -300,6 +305,7 @@ impl Raft {
             metrics: self.metrics.clone(),
             rollbacks: self.shared.rollbacks.clone(),
             moved: self.shared.moved.clone(),
+            pledges: self.shared.pledges.clone(),
             heartbeat: self.config.heartbeat_interval,
             append_within: self.config.election_timeout_max,
             snapshot_within: self.config.question_within,
@@ -434,6 +440,7 @@ impl Actor for Raft {
             this.pulse.beat();
             this.check_store(ctx);
             this.check_lease();
+            this.log_quorum();
             this.adjust_election_timeouts(ctx);
             this.run_maintenance(ctx);
         });
@@ -466,7 +473,7 @@ impl Handler<GetRaftView> for Raft {
             return MessageResult(RaftView { id, ..RaftView::default() });
         };
         let watch = raft.metrics();
-        let metrics = watch.borrow_watched();
+        let metrics = watch.borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let known = |id: MemberId| (id, membership.get_node(&id).cloned().unwrap_or_default());
         let index = |id: Option<_>| LogIndex(id.map_or(0, |id: baton_storage::raft_types::LogId| id.index));
@@ -474,7 +481,7 @@ impl Handler<GetRaftView> for Raft {
             id,
             role: role(metrics.state),
             term: Term(metrics.current_term),
-            leader: metrics.current_leader.map(known),
+            leader: self.shared.live_leader(&metrics).map(known),
             last_log: LogIndex(metrics.last_log_index.unwrap_or(0)),
             committed: index(metrics.local_committed),
             applied: index(metrics.last_applied),

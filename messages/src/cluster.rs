@@ -545,7 +545,7 @@ pub struct ClusterView {
     pub version: LogIndex,
     /// Whether a membership change is in progress.
     pub joint: bool,
-    /// The leader, if known.
+    /// The leader, if it is known and in contact with this node.
     pub leader: Option<LeaderHint>,
     /// The active command version (format of log entries).
     pub command_version: u8,
@@ -553,6 +553,12 @@ pub struct ClusterView {
     pub members: Vec<MemberView>,
     /// The reason why this node has not formed or joined a cluster yet. `None` once it has a membership.
     pub waits_for: Option<String>,
+    /// Age in milliseconds after which a member's last status report no longer counts towards the quorum.
+    #[serde(default)]
+    pub silent_after_ms: u64,
+    /// The reason why blocks do not reach DA, as reported by the leader.
+    #[serde(default)]
+    pub da_trouble: Option<String>,
 }
 
 /// One member's entry in a `ClusterView`.

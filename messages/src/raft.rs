@@ -160,7 +160,7 @@ pub struct RaftView {
     pub id: MemberId,
     pub role: Role,
     pub term: Term,
-    /// The leader, if known.
+    /// The leader, if it is known and in contact with this node.
     pub leader: Option<(MemberId, Member)>,
     /// The last index in this node's log.
     pub last_log: LogIndex,

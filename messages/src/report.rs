@@ -1,7 +1,8 @@
 //! Reports on the leader's DA submissions, so that every member can display them.
 //!
 //! The DA submitter sends reports to Raft, which forwards them to the other members. Each member's journal
-//! keeps the newest reports. Reports are only informational, so lost ones are not resent.
+//! keeps the newest reports. Reports are only informational, so lost ones are not resent. A lasting problem is
+//! repeated.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};

@@ -47,7 +47,7 @@ struct Net {
     processes: BTreeMap<String, Value>,
     again: Vec<Child>,
     http: reqwest::Client,
-    _home: tempfile::TempDir,
+    home: tempfile::TempDir,
 }
 
 impl Net {
@@ -62,7 +62,7 @@ impl Net {
         }
         devnet.event("producing").await;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client");
-        Self { devnet, processes, again: vec![], http, _home: home }
+        Self { devnet, processes, again: vec![], http, home }
     }
 
     fn nodes(&self) -> Vec<String> {
@@ -99,6 +99,14 @@ impl Net {
             assert!(since.elapsed() < PATIENCE, "{name} sees no leader after term {term}");
             sleep(Duration::from_millis(20)).await;
         }
+    }
+
+    /// Runs a `baton` command on a node's home. Returns the exit code and the error output.
+    async fn command(&self, name: &str, word: &str) -> (Option<i32>, String) {
+        let mut command = Command::new(sim::process::baton());
+        command.args([word, "--home"]).arg(self.home.path().join("net").join(name));
+        let output = command.output().await.expect("the program runs");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
     async fn kill(&mut self, name: &str) -> Value {
@@ -224,6 +232,17 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
     let back = "document.getElementById('state').className === 'good'";
     until(&mut browser, "DA is back", back).await;
 
+    let (code, output) = net.command(served, "pause").await;
+    assert_eq!(code, Some(0), "{output}");
+    for name in net.nodes() {
+        browser.open(&net.url(&name, "http")).await;
+        let paused = "document.getElementById('state')?.className === 'warn' \
+                      && document.getElementById('state').innerText.includes('Paused by an operator')";
+        until(&mut browser, &format!("{name} shows the pause"), paused).await;
+        assert_eq!(browser.evaluate("judge(known.status, 3600000).level").await, "warn", "an hour later");
+    }
+    assert_eq!(net.command(served, "resume").await.0, Some(0));
+
     // Check each member's page while the other members are down.
     for alone in net.nodes() {
         browser.open(&net.url(&alone, "http")).await;
@@ -239,6 +258,13 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
         println!("{alone}, alone, showed the lost quorum after {} ms", now() - at);
         let too_many = "document.getElementById('spare').classList.contains('bad')";
         until(&mut browser, &format!("{alone} shows that too many have failed"), too_many).await;
+        // Only a node that still leads may name a leader.
+        let named = format!("['none', '{alone}'].includes(document.getElementById('leader').textContent)");
+        until(&mut browser, &format!("{alone} names no dead leader"), &named).await;
+        assert_eq!(
+            browser.evaluate("document.querySelectorAll('#members .done, #node-ready .done').length").await,
+            0
+        );
         if alone == served {
             picture(&mut browser, "lost-quorum").await;
         }

@@ -10,6 +10,7 @@ mod da_outage;
 mod damaged;
 mod devnet;
 mod disk;
+mod elections;
 mod engine_api;
 mod evm_abuse;
 mod evm_acknowledge;

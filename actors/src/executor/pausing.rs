@@ -21,7 +21,7 @@ impl Executor {
     ///
     /// If a proposal has an unknown outcome, waits for Raft to decide it instead of proposing it again.
     pub(super) fn begin_paused_round(&mut self, reason: &str, ctx: &mut Context<Self>) {
-        self.pause(Some(format!("operator: paused: {reason}")), false);
+        self.report_pause(Some(format!("operator: paused: {reason}")), false);
         let Some(proposal) = self.in_doubt.clone() else { return self.wait(self.config.retry_after, ctx) };
         self.phase.enter(Phase::Proposing);
         let settled = self.links.settle.send(Settle).timeout(self.config.reply_within).into_actor(self);

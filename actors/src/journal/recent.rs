@@ -34,8 +34,6 @@ pub struct RecentView {
     pub version: u64,
     /// The last known leader.
     pub leadership: Option<Leadership>,
-    /// The DA problem in the leader's latest report, if any.
-    pub da_trouble: Option<String>,
     /// The lists, or `None` if the caller already has the current version.
     pub lists: Option<Lists>,
 }
@@ -93,7 +91,6 @@ pub(super) struct Recent {
     version: u64,
     events: VecDeque<Line>,
     submissions: VecDeque<Posted>,
-    da_trouble: Option<String>,
     leads: Option<Leadership>,
     takeover: Option<Takeover>,
     /// Term and time of the newest block.
@@ -166,22 +163,20 @@ impl Recent {
         }
     }
 
-    /// Records a member's DA report.
+    /// Records the submission in a member's DA report.
     pub(super) fn report(&mut self, by: String, report: DaReport) {
-        self.da_trouble = report.trouble;
-        if let Some(submission) = report.submission {
-            let failure = failure(&submission);
-            match self.submissions.front_mut() {
-                Some(last)
-                    if failure.is_some() && last.by == by && self::failure(&last.submission) == failure =>
-                {
-                    last.submission = submission;
-                    last.attempts += 1;
-                }
-                _ => self.submissions.push_front(Posted { by, submission, attempts: 1 }),
+        let Some(submission) = report.submission else { return };
+        let failure = failure(&submission);
+        match self.submissions.front_mut() {
+            Some(last)
+                if failure.is_some() && last.by == by && self::failure(&last.submission) == failure =>
+            {
+                last.submission = submission;
+                last.attempts += 1;
             }
-            self.submissions.truncate(MAX_SUBMISSIONS);
+            _ => self.submissions.push_front(Posted { by, submission, attempts: 1 }),
         }
+        self.submissions.truncate(MAX_SUBMISSIONS);
         self.version += 1;
     }
 
@@ -198,7 +193,7 @@ impl Recent {
             events: self.events.iter().cloned().collect(),
             submissions: self.submissions.iter().cloned().collect(),
         });
-        RecentView { version: self.version, leadership, da_trouble: self.da_trouble.clone(), lists }
+        RecentView { version: self.version, leadership, lists }
     }
 }
 

@@ -6,9 +6,20 @@
 use actix::{AsyncContext, Context, Handler, WrapFuture};
 use baton_messages::report::DaReport;
 
+use super::shared::View;
 use super::transport::Class;
 use super::wire::Request;
 use crate::raft::Raft;
+
+impl Raft {
+    /// On the leader, reports a lasting DA problem again, for members that have restarted or lost the report.
+    pub(crate) fn repeat_da_trouble(&mut self, view: &View, ctx: &mut Context<Self>) {
+        let trouble = self.shared.da_trouble(view);
+        if trouble.is_some() && view.current_leader == Some(self.shared.id()) {
+            self.handle(DaReport { trouble, submission: None }, ctx);
+        }
+    }
+}
 
 impl Handler<DaReport> for Raft {
     type Result = ();

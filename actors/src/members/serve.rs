@@ -240,7 +240,8 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
         }
         Call::PreVote(ballot) => {
             let mut answer = raft.pre_vote(ballot.into()).await?;
-            answer.vote_granted = succession::grants(&ballot, &answer, |leader| shared.is_gone(leader));
+            let is_valid = succession::grants(&ballot, &answer, |leader| shared.is_gone(leader));
+            answer.vote_granted = shared.pledges.on_pre_vote(&ballot, is_valid);
             Ok(answer.into())
         }
         Call::Append(append) => {

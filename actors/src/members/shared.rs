@@ -32,6 +32,7 @@ use super::transport::{CallError, Class, Transport};
 use super::wire::{self, Answer, Request};
 use crate::raft::Openraft;
 use crate::raft::metrics::Metrics;
+use crate::raft::pledge::Pledges;
 
 /// The state needed to send and serve requests between members.
 pub struct ClusterState {
@@ -74,6 +75,8 @@ pub struct ClusterState {
     pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
+    /// This node's support for a candidate.
+    pub(crate) pledges: Arc<Pledges>,
     state: Mutex<State>,
 }
 
@@ -83,6 +86,8 @@ const MAX_REPORTS_IN_FLIGHT: usize = 32;
 /// Timeouts for requests between members.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
+    /// Interval between heartbeats.
+    pub heartbeat: Duration,
     /// Maximum election timeout.
     pub election_max: Duration,
     /// Timeout for a request in `Class::Bulk`.
@@ -98,6 +103,8 @@ struct State {
     peers: BTreeMap<MemberId, String>,
     /// The last leader that contacted this node, and the time of that contact.
     led_by: Option<(MemberId, Instant)>,
+    /// The DA problem in the latest DA report, with the report's sender and this node's term at its arrival.
+    da_trouble: Option<(MemberId, u64, String)>,
     /// Members whose process ended. An entry is removed when the member contacts this node as leader.
     gone: BTreeSet<MemberId>,
     /// The member that was the leader when this node stopped. Waiting clients are redirected to that member.
@@ -214,6 +221,7 @@ impl ClusterState {
             largest_fetched: AtomicUsize::new(0),
             rollbacks: Arc::default(),
             moved: Arc::default(),
+            pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
             state: Mutex::default(),
         }
     }
@@ -307,8 +315,28 @@ impl ClusterState {
         self.state().conditions.insert(condition.member, (condition, Instant::now()));
     }
 
-    /// Forwards a member's DA report to the local recipients. The report is dropped if a recipient is busy.
+    /// Returns the age of a member's latest status report.
+    pub(crate) fn report_age(&self, member: MemberId) -> Option<Duration> {
+        self.state().conditions.get(&member).map(|(_, at)| at.elapsed())
+    }
+
+    /// Returns whether this node has reported that it is shutting down.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.state().conditions.get(&self.id()).is_some_and(|(report, _)| report.closing)
+    }
+
+    /// Returns the DA problem that the current leader has reported in its term.
+    pub(crate) fn da_trouble(&self, view: &View) -> Option<String> {
+        let (by, term, trouble) = self.state().da_trouble.clone()?;
+        (self.live_leader(view) == Some(by) && term == view.current_term).then_some(trouble)
+    }
+
+    /// Stores the DA problem in the leader's report, and forwards any member's report to the local recipients.
+    /// The report is dropped if a recipient is busy.
     pub(crate) fn reported(&self, by: MemberId, report: DaReport) {
+        if let Some(view) = self.view().filter(|view| view.current_leader == Some(by)) {
+            self.state().da_trouble = report.trouble.clone().map(|trouble| (by, view.current_term, trouble));
+        }
         for link in &self.reports {
             let _ = link.try_send(DaReported { by, report: report.clone() });
         }
@@ -496,10 +524,12 @@ impl ClusterState {
             cluster,
             version: version(&view),
             joint: membership.get_joint_config().len() > 1,
-            leader: self.hint(),
+            leader: self.live_leader(&view).and_then(|id| self.hint().filter(|hint| hint.id == id)),
             command_version,
             members: members.collect(),
             waits_for,
+            silent_after_ms: u64::try_from(self.silent_after().as_millis()).unwrap_or(u64::MAX),
+            da_trouble: self.da_trouble(&view),
         }
     }
 

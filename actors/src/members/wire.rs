@@ -218,7 +218,8 @@ pub struct Ballot {
     pub vote: VoteRecord,
     /// The candidate's last log entry.
     pub last: Option<LogIdRecord>,
-    /// Whether the leader chose this candidate in a transfer. If so, voters ignore the leader's lease.
+    /// In a vote, whether the leader chose this candidate in a transfer. If so, voters ignore the leader's
+    /// lease. In a pre-vote, whether the election is early (see `raft::pledge`); earlier versions ignore that.
     pub transfer: bool,
 }
 

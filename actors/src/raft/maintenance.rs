@@ -7,6 +7,7 @@
 //! - Activate a newer command version once all voters support it.
 //! - Complete interrupted membership changes.
 //! - Notify the leader if this node's address has changed.
+//! - Repeat the leader's report of a DA problem.
 //!
 //! A status report (`Condition`) describes this node's health and progress. The replies to it reveal whether
 //! the other members still accept this node as a member.
@@ -99,6 +100,7 @@ impl Raft {
             self.begin_purge(&view, ctx);
             self.begin_activation(&view, ctx);
             self.begin_announcing(&view, ctx);
+            self.repeat_da_trouble(&view, ctx);
             let leads = view.state == ServerState::Leader;
             let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);
             if leads && self.notified_term == Some(Term(view.current_term)) && unfinished {

@@ -31,12 +31,13 @@ use tracing::{debug, info};
 use super::coalescing::gathered;
 use super::metrics::Metrics;
 use super::opening::MAX_ENTRIES;
+use super::pledge::Pledges;
 use super::validate;
 use crate::members::disk_rollback::{Rollback, RollbackDetector};
 use crate::members::head_parts;
 use crate::members::shared::Moved;
 use crate::members::transport::{CallError, Class, Transport};
-use crate::members::wire::{self, Answer, Append, Appended, Call, RaftCall, Request};
+use crate::members::wire::{self, Answer, Append, Appended, Ballot, Call, RaftCall, Request};
 
 type SnapshotData = <StateMachine as RaftStateMachine<TypeConfig>>::SnapshotData;
 
@@ -87,6 +88,8 @@ pub struct Network {
     pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
+    /// This node's support for other candidates.
+    pub(crate) pledges: Arc<Pledges>,
     /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
     pub(crate) heartbeat: Duration,
     /// Timeout for an append, including the receiver's fsync.
@@ -415,12 +418,21 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
     }
 
     /// Overrides openraft's default implementation, which treats every pre-vote as granted.
+    ///
+    /// A node that supports another candidate neither requests nor counts pre-votes, to avoid a split vote.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ballot(Call::PreVote(request.into()), &option).await
+        let ballot = Ballot::from(request);
+        if !self.network.pledges.collect(&ballot) {
+            let deferred = CallError::Unreachable("this node supports another candidate".to_owned());
+            return Err(self.failed(RPCTypes::Vote, deferred));
+        }
+        let mut answer = self.ballot(Call::PreVote(ballot), &option).await?;
+        answer.vote_granted &= !self.network.pledges.has_yielded(&ballot);
+        Ok(answer)
     }
 
     async fn full_snapshot(

@@ -147,7 +147,6 @@ impl Raft {
             let change = if appends_paused { "paused" } else { "resumed" };
             debug!(?last_ack, "{change} heartbeats and log entries");
         }
-        self.quorum_log.update(last_ack, term, longest);
         if held != self.lease_held {
             self.lease_held = held;
             self.links.lease.do_send(LeaseChanged { term, held });

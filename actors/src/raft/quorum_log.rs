@@ -1,64 +1,82 @@
-//! Logs when a leader loses its quorum, when the loss persists, and when the quorum is restored.
+//! Logs one line when a member loses its quorum, and one when the quorum is restored.
 
 use std::time::Duration;
 
-use baton_messages::types::Term;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// Duration of a quorum loss after which a warning is logged. By then, members are probably down or
-/// partitioned.
-const WARN_AFTER: Duration = Duration::from_secs(5);
+use super::Raft;
+use crate::members::liveness::Quorum;
+
+/// Duration of a loss before it is logged. A node that was itself suspended needs this time to receive new
+/// status reports.
+const CONFIRM_AFTER: Duration = Duration::from_millis(500);
+/// The same for a node that has had no quorum since it started, because members start one after another.
+const CONFIRM_AFTER_START: Duration = Duration::from_secs(10);
 
 /// A quorum change to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum QuorumEvent {
     Lost,
-    StillLost,
-    Restored,
+    /// The quorum is back after this time.
+    Restored(Duration),
 }
 
-/// The last logged state of an ongoing quorum loss.
+/// The state of the quorum, and whether its loss was logged.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct QuorumLog(Option<QuorumEvent>);
+pub(crate) enum QuorumLog {
+    #[default]
+    Starting,
+    Held,
+    /// The quorum is missing. The loss is logged at `log_at`.
+    Missing {
+        since: Instant,
+        log_at: Instant,
+    },
+    Logged {
+        since: Instant,
+    },
+}
 
 impl QuorumLog {
-    /// Logs the quorum state if it has changed. `last_ack` is the time since a quorum last acknowledged this
-    /// leader, or `None` if this node is not the leader.
-    pub(crate) fn update(&mut self, last_ack: Option<Duration>, term: Term, lease: Duration) {
-        let Some(event) = self.event(last_ack, lease) else { return };
-        let (last_ack_ms, term) = (last_ack.unwrap_or_default().as_millis(), term.0);
-        match event {
-            QuorumEvent::Lost => {
-                info!(
-                    last_ack_ms,
-                    term, "quorum lost: pausing heartbeats, so that other voters can elect a leader"
-                );
+    fn update(&mut self, now: Instant, is_held: bool) -> Option<QuorumEvent> {
+        let missing = |delay| Self::Missing { since: now, log_at: now + delay };
+        let (next, event) = match (*self, is_held) {
+            (Self::Logged { since }, true) => (Self::Held, Some(QuorumEvent::Restored(now - since))),
+            (_, true) => (Self::Held, None),
+            (Self::Starting, false) => (missing(CONFIRM_AFTER_START), None),
+            (Self::Held, false) => (missing(CONFIRM_AFTER), None),
+            (Self::Missing { since, log_at }, false) if now >= log_at => {
+                (Self::Logged { since }, Some(QuorumEvent::Lost))
             }
-            QuorumEvent::StillLost => {
-                warn!(
-                    last_ack_ms,
-                    term, "quorum still lost: producing no blocks until a majority of voters replies"
-                );
-            }
-            QuorumEvent::Restored => info!(term, "quorum restored"),
-        }
-    }
-
-    fn event(&mut self, last_ack: Option<Duration>, lease: Duration) -> Option<QuorumEvent> {
-        let now = match last_ack {
-            // This node is not the leader. Log nothing, because leadership changes are logged elsewhere.
-            None => {
-                self.0 = None;
-                return None;
-            }
-            Some(age) if age < lease => None,
-            Some(age) if age < WARN_AFTER => Some(QuorumEvent::Lost),
-            Some(_) => Some(QuorumEvent::StillLost),
+            (state @ (Self::Missing { .. } | Self::Logged { .. }), false) => (state, None),
         };
-        let before = std::mem::replace(&mut self.0, now);
-        match now {
-            None => before.map(|_| QuorumEvent::Restored),
-            Some(event) => (before != now).then_some(event),
+        *self = next;
+        event
+    }
+}
+
+impl Raft {
+    /// Logs a change of the quorum. Called once per heartbeat interval.
+    pub(crate) fn log_quorum(&mut self) {
+        // A node that was removed or is stopping expects no reports.
+        if self.notified_denial.stranger_to.is_some() || self.shared.is_closing() {
+            return;
+        }
+        let Some(view) = self.shared.view() else { return };
+        let Some(Quorum { voters, silent }) = self.shared.quorum(&view) else { return };
+        // Voters with stalled disks still send status reports, but acknowledge nothing to the leader.
+        let last_ack = view.last_quorum_acked.as_ref().filter(|_| voters > 1);
+        let is_acknowledged =
+            last_ack.is_none_or(|at| openraft::Instant::elapsed(&**at) <= self.shared.silent_after());
+        match self.quorum_log.update(Instant::now(), silent.len() * 2 < voters && is_acknowledged) {
+            Some(QuorumEvent::Lost) => warn!(
+                voters,
+                silent = silent.join(" "),
+                "quorum lost: no majority of the voters replies. Check their machines and the network"
+            ),
+            Some(QuorumEvent::Restored(after)) => info!(after_ms = after.as_millis(), "quorum restored"),
+            None => {}
         }
     }
 }
@@ -68,19 +86,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_change_is_logged_once() {
-        let mut log = QuorumLog::default();
-        let mut event = |last_ack: Option<u64>| {
-            log.event(last_ack.map(Duration::from_millis), Duration::from_millis(250))
-        };
-        assert_eq!(event(Some(10)), None);
-        assert_eq!(event(Some(260)), Some(QuorumEvent::Lost));
-        assert_eq!(event(Some(900)), None);
-        assert_eq!(event(Some(5_000)), Some(QuorumEvent::StillLost));
-        assert_eq!(event(Some(60_000)), None);
-        assert_eq!(event(Some(20)), Some(QuorumEvent::Restored));
-        assert_eq!(event(Some(260)), Some(QuorumEvent::Lost));
-        assert_eq!(event(None), None, "it was succeeded");
-        assert_eq!(event(Some(10)), None);
+    fn a_lasting_loss_and_its_end_are_each_logged_once() {
+        let (mut log, start) = (QuorumLog::default(), Instant::now());
+        let mut update = |ms, is_held| log.update(start + Duration::from_millis(ms), is_held);
+        assert_eq!([update(0, false), update(9_000, false), update(9_050, true)], [None; 3], "a start");
+        assert_eq!([update(10_000, false), update(10_450, false), update(10_500, true)], [None; 3]);
+        assert_eq!([update(11_000, false), update(11_500, false)], [None, Some(QuorumEvent::Lost)]);
+        assert_eq!(update(60_000, false), None);
+        assert_eq!(update(71_000, true), Some(QuorumEvent::Restored(Duration::from_secs(60))));
+        assert_eq!(update(71_050, true), None);
+    }
+
+    #[test]
+    fn a_start_without_a_quorum_is_logged() {
+        let (mut log, start) = (QuorumLog::default(), Instant::now());
+        assert_eq!(log.update(start, false), None);
+        assert_eq!(log.update(start + CONFIRM_AFTER_START, false), Some(QuorumEvent::Lost));
     }
 }

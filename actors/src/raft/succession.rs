@@ -5,17 +5,21 @@
 //! the leader's lease to expire. A candidate needs a quorum of such voters, so a single broken link has no
 //! effect. If the leader was in fact still running, the only cost is one unnecessary election.
 //!
+//! Each voter supports one candidate (see `pledge`), and the early election is only for the term after the lost
+//! one. A slow candidate therefore cannot depose the winner.
+//!
 //! A machine that vanishes closes no connections. In that case, or if the early election fails, the normal
 //! election timeouts apply.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
-use baton_storage::VoteRecord;
 use baton_storage::raft_types::{Membership, TypeConfig};
+use baton_storage::{LogIdRecord, VoteRecord};
 use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
@@ -25,12 +29,8 @@ use crate::members::shared::{ClusterState, View};
 use crate::members::transport::{Class, Gone};
 use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
 
-/// Delay between the early elections of successive voters. The voters start one after another to avoid split
-/// votes.
+/// Delay between the early elections of successive voters, so that the first one usually has no rival.
 const STAGGER: Duration = Duration::from_millis(10);
-/// Time to wait after starting an election, before trying again. It lets the candidate and the voters sync
-/// their votes to disk.
-const VOTE_WAIT: Duration = Duration::from_millis(20);
 /// Delay between pre-vote attempts. A retry can succeed because other voters may notice the leader's exit
 /// slightly later than this node.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
@@ -47,12 +47,13 @@ pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
         let member = MemberId::of(storage);
         let Some((shared, raft)) = shared.upgrade().zip(raft.upgrade()) else { return };
         shared.gone(member);
+        shared.pledges.release(member);
         // If the mailbox is full, the normal election timeouts apply.
         let _ = raft.try_send(MemberGone(member));
     })
 }
 
-/// Returns whether this voter grants a pre-vote. `answer` is openraft's reply to the pre-vote.
+/// Returns whether Raft's rules allow a pre-vote. `answer` is openraft's reply to the pre-vote.
 ///
 /// openraft refuses pre-votes while the leader's lease lasts. This function overrides such a refusal if the
 /// leader's process has ended. The candidate still needs an up-to-date log and a higher term.
@@ -96,6 +97,7 @@ impl Handler<MemberGone> for Raft {
             shared: self.shared.clone(),
             raft,
             gone,
+            view,
             until: Instant::now() + self.config.election_timeout_min,
         };
         // Run one early election at a time, even if the leader's connections break repeatedly.
@@ -111,81 +113,111 @@ struct Succession {
     shared: Arc<ClusterState>,
     raft: Openraft,
     gone: MemberId,
+    /// Raft's state when the leader's process ended.
+    view: View,
     /// Deadline after which the normal election timeouts apply.
     until: Instant,
 }
 
+/// The result of the requests for pledges.
+enum Tally {
+    /// These voters have pledged so far.
+    Open(Vec<MemberId>),
+    /// A quorum has pledged, and the election has started.
+    Won,
+}
+
 impl Succession {
-    /// Repeats pre-votes and elections until a new leader is known or the deadline passes. One attempt may
-    /// not be enough, for example if a voter with a shorter log became a candidate first.
+    /// Collects pledges once this node supports no other candidate, and starts an election if a quorum
+    /// pledges.
     async fn run(self, turn: Duration) {
         sleep(turn).await;
-        let mut highest = 0;
-        while Instant::now() < self.until {
-            let Some(view) = self.shared.view() else { return };
-            let is_led = view.current_leader.is_some_and(|leader| leader != self.gone);
-            if is_led || !self.shared.is_gone(self.gone) {
-                return;
+        let own = self.shared.id();
+        let ballot = loop {
+            let Some(ballot) = self.ballot().await.filter(|_| self.is_vacant()) else { return };
+            if self.shared.pledges.collect(&ballot) {
+                break ballot;
             }
-            highest = highest.max(view.current_term);
-            if self.wins_pre_vote(&view, &mut highest).await || planted(Mutation::ElectUnasked) {
-                let leader =
-                    view.membership_config.membership().get_node(&self.gone).map(|member| &member.name);
-                info!(
-                    leader,
-                    lost_term = view.current_term,
-                    "the leader's process ended: starting an election"
-                );
-                if let Err(fatal) = self.raft.trigger().elect(false).await {
-                    return debug!(%fatal, "cannot start an election");
+            sleep(RETRY_DELAY).await;
+        };
+        if planted(Mutation::ElectUnasked) {
+            return self.elect().await;
+        }
+        let tally = RefCell::new(Tally::Open(vec![own]));
+        let membership = self.view.membership_config.membership();
+        let voters = membership.voter_ids().filter(|id| *id != own && *id != self.gone);
+        let voters = voters.filter_map(|id| Some((id, membership.get_node(&id)?)));
+        futures::future::join_all(voters.map(|(id, member)| self.canvass(id, member, ballot, &tally))).await;
+    }
+
+    /// Returns whether the early election is still needed and its deadline has not passed.
+    fn is_vacant(&self) -> bool {
+        let is_same_term = self.shared.view().is_some_and(|now| now.current_term == self.view.current_term);
+        is_same_term && self.shared.is_gone(self.gone) && Instant::now() < self.until
+    }
+
+    /// Returns this node's ballot for the next term, or `None` if that term has begun.
+    ///
+    /// openraft's metrics can be stale and lack the last log id. Its reply to a local pre-vote has both the
+    /// current vote and that id.
+    async fn ballot(&self) -> Option<Ballot> {
+        let lost_term = self.view.current_term;
+        let vote = VoteRecord { term: lost_term + 1, voted_for: self.shared.id(), committed: false };
+        let here = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await.ok()?;
+        let last = here.last_log_id.map(LogIdRecord::from);
+        (VoteRecord::from(here.vote).term == lost_term).then_some(Ballot { vote, last, transfer: true })
+    }
+
+    /// Requests one voter's pledge until it is granted, and withdraws the request if this node does not stand.
+    ///
+    /// Each voter is handled separately, so that a slow voter does not delay the election.
+    async fn canvass(&self, id: MemberId, member: &Member, ballot: Ballot, tally: &RefCell<Tally>) {
+        let (pledges, term) = (&self.shared.pledges, ballot.vote.term);
+        let mut is_pledged = false;
+        while pledges.is_collecting(term) && self.is_vacant() {
+            let within = self.until.saturating_duration_since(Instant::now());
+            if !is_pledged && self.pre_vote(member, ballot, within).await {
+                is_pledged = true;
+                if self.count(id, tally) && self.ballot().await.is_some() && pledges.stand(term) {
+                    tally.replace(Tally::Won);
+                    return self.elect().await;
                 }
-                sleep(VOTE_WAIT + turn).await;
             }
             sleep(RETRY_DELAY).await;
         }
+        if matches!(*tally.borrow(), Tally::Won) {
+            return;
+        }
+        // Give up before the withdrawal, so that a late reply of another voter cannot complete the quorum.
+        pledges.release(ballot.vote.voted_for);
+        // No voter grants a pre-vote for the lost term, and a refused pre-vote releases the pledge.
+        let withdrawal =
+            Ballot { vote: VoteRecord { term: self.view.current_term, ..ballot.vote }, ..ballot };
+        self.pre_vote(member, withdrawal, self.shared.times.election_max).await;
     }
 
-    /// Runs a pre-vote, and returns whether a quorum would elect this node in the term after `highest`.
-    /// Raises `highest` to the highest term in the replies. Nothing is written to disk.
-    async fn wins_pre_vote(&self, view: &View, highest: &mut u64) -> bool {
-        let own = self.shared.id();
-        let vote = VoteRecord { term: *highest + 1, voted_for: own, committed: false };
-        // The ballot needs this node's last log id. Obtain it by sending a pre-vote to the local openraft
-        // instance, whose reply contains that id.
-        let pending = self.raft.pre_vote(VoteRequest::new(vote.into(), None)).await;
-        let (Ok(here), Some(cluster)) = (pending, self.shared.store.cluster()) else { return false };
-        let ballot = Ballot { vote, last: here.last_log_id.map(Into::into), transfer: false };
-        let membership = view.membership_config.membership();
-        let voters = membership.voter_ids().filter(|id| *id != own && *id != self.gone);
-        let voters = voters.filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
+    /// Counts a voter's pledge, and returns whether a quorum has pledged.
+    fn count(&self, id: MemberId, tally: &RefCell<Tally>) -> bool {
+        let Tally::Open(pledged) = &mut *tally.borrow_mut() else { return false };
+        pledged.push(id);
+        is_quorum(self.view.membership_config.membership(), pledged) && self.shared.is_gone(self.gone)
+    }
+
+    async fn elect(&self) {
+        let leader = self.view.membership_config.membership().get_node(&self.gone).map(|member| &member.name);
+        info!(leader, lost_term = self.view.current_term, "the leader's process ended: starting an election");
+        if let Err(fatal) = self.raft.trigger().elect(false).await {
+            debug!(%fatal, "cannot start an election");
+        }
+    }
+
+    /// Requests a pre-vote, and returns whether the voter granted it.
+    async fn pre_vote(&self, member: &Member, ballot: Ballot, within: Duration) -> bool {
+        let Some(cluster) = self.shared.store.cluster() else { return false };
         let request = Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) });
-        let pending = voters.map(|(id, member)| self.send_request(id, member, &request));
-        let mut granted = vec![own];
-        for (id, term, is_granted) in futures::future::join_all(pending).await.into_iter().flatten() {
-            *highest = (*highest).max(term);
-            if is_granted {
-                granted.push(id);
-            }
-        }
-        is_quorum(membership, &granted)
-    }
-
-    /// Requests a pre-vote, and returns the voter's id, its term and whether it granted the pre-vote.
-    async fn send_request(
-        &self,
-        id: MemberId,
-        member: Member,
-        request: &Request,
-    ) -> Option<(MemberId, u64, bool)> {
-        let within = self.until.saturating_duration_since(Instant::now());
-        match self.shared.send_request(member, Class::Urgent, request, within).await {
-            Ok(Answer::Vote { vote, granted, .. }) => Some((id, vote.term, granted)),
-            Ok(_) => None,
-            Err(error) => {
-                debug!(%id, %error, "no reply to a pre-vote");
-                None
-            }
-        }
+        let answer = self.shared.send_request(member.clone(), Class::Urgent, &request, within).await;
+        let answer = answer.inspect_err(|error| debug!(name = member.name, %error, "no reply to a pre-vote"));
+        matches!(answer, Ok(Answer::Vote { granted: true, .. }))
     }
 }
 
@@ -193,7 +225,6 @@ impl Succession {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use baton_storage::LogIdRecord;
     use baton_storage::raft_types::{Vote, log_id};
 
     use super::*;

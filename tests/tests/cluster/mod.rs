@@ -21,6 +21,7 @@ mod removal;
 mod settings;
 mod shared_queue;
 mod snapshots;
+mod status;
 mod succession;
 mod transactions;
 mod upstream_bugs;

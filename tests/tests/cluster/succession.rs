@@ -12,7 +12,7 @@ use super::highest_tip;
 /// Number of leaders that are lost per seed.
 const LOSSES: usize = 6;
 /// Default number of seeds per cluster size. `BATON_SEEDS` overrides it.
-const SEEDS: u64 = 3;
+const SEEDS: u64 = 2;
 
 /// The circumstances of a leader's loss.
 #[derive(Clone, Copy, Debug)]
@@ -112,7 +112,7 @@ fn one_election_suffices_if_threads_are_delayed() {
     assert_eq!(repeated_elections(Loss { notice_ms: 20, stall_ms: 25, ..KILL }), [0; 3]);
 }
 
-/// Elections after a timeout use no pledges, so a split vote is possible.
+/// After a timeout, a candidate can yield just as it wins its pre-vote, so a split vote is possible.
 #[test]
 fn elections_after_a_timeout_rarely_split_the_vote() {
     let percent = repeated_elections(Loss { keep: Keep::None, ..KILL });

@@ -11,6 +11,7 @@ mod namespaces;
 mod networks;
 mod planned_restarts;
 mod recovery;
+mod status;
 mod status_latency;
 
 use std::fs;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use baton_actors::members::liveness::MIN_SILENCE;
 use baton_actors::supervisor::plan::is_advisory;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
@@ -72,7 +73,7 @@ pub struct Da {
     pub included: u64,
     /// Number of blocks above `included`.
     pub waiting: u64,
-    /// The current DA error. Only the leader posts to DA, so only the leader reports this.
+    /// The leader's current DA error.
     pub trouble: Option<String>,
 }
 
@@ -122,7 +123,7 @@ impl From<&LeaderHint> for Leader {
 }
 
 /// Age in milliseconds after which a member's last report is stale. It spans many heartbeat intervals.
-pub(super) const SILENT_MS: u64 = 1_000;
+pub(super) const SILENT_MS: u64 = MIN_SILENCE.as_secs() * 1_000;
 
 /// The known state of one member, shown as one row of the member table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,16 +198,36 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         da: Da {
             included: status.da.included.0,
             waiting: status.tip.height.0.saturating_sub(status.da.included.0),
-            trouble: supervisor.and_then(|supervisor| supervisor.da_trouble.clone()),
+            trouble: da_trouble(status),
         },
         history: status.history.clone(),
         histories: Histories::new(),
         differences: vec![],
         pool: None,
-        spare_voters: spare_voters(&members),
+        spare_voters: spare_voters(&members, silent_after_ms(&view)),
         members,
         leader: leader.as_ref().map(Leader::from),
     }
+}
+
+/// Returns the leader's DA error. On the leader, the supervisor's copy is the most recent one.
+#[must_use]
+pub fn da_trouble(status: &NodeStatus) -> Option<String> {
+    let own = status.supervisor.as_ref().and_then(|supervisor| supervisor.da_trouble.clone());
+    own.or_else(|| status.cluster.as_ref()?.da_trouble.clone())
+}
+
+fn silent_after_ms(view: &ClusterView) -> u64 {
+    view.silent_after_ms.max(SILENT_MS)
+}
+
+/// Returns the number of voters if this node is a member and no majority of them is connected to it.
+#[must_use]
+pub fn lost_quorum(status: &NodeStatus) -> Option<usize> {
+    let view = status.cluster.as_ref()?;
+    let voters = view.members.iter().filter(|member| member.voter).count();
+    (voters > 0 && spare_voters(&lines(view, status, None), silent_after_ms(view)).is_none())
+        .then_some(voters)
 }
 
 /// Returns the leader according to Raft, with the RPC and intake addresses that the leader has advertised.
@@ -290,9 +311,10 @@ pub fn behind(status: &Status) -> Option<Behind> {
 
 /// Returns the number of reachable voters that can fail before the quorum is lost. Returns `None` if there is
 /// no quorum.
-fn spare_voters(members: &[Line]) -> Option<usize> {
+fn spare_voters(members: &[Line], silent_after_ms: u64) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
-    let reachable = voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= SILENT_MS)).count();
+    let reachable =
+        voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms)).count();
     reachable.checked_sub(voters.count() / 2 + 1)
 }
 
@@ -320,6 +342,7 @@ fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> V
     let highest = lines.iter().filter_map(|line| line.height).max();
     for line in &mut lines {
         line.lag = line.height.and_then(|height| Some(highest? - height));
+        line.producing &= line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms(view));
     }
     lines.sort_by(|one, other| (!one.voter, &one.name).cmp(&(!other.voter, &other.name)));
     lines
@@ -462,6 +485,17 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn a_silent_member_is_not_shown_as_producing() {
+        let mut node = node_status();
+        for (told_ms_ago, producing) in [(20, true), (5_000, false)] {
+            let member = &mut node.cluster.as_mut().unwrap().members[1];
+            member.condition.as_mut().unwrap().producing = true;
+            member.told_ms_ago = Some(told_ms_ago);
+            assert_eq!(status("n1", &node).members[1].producing, producing);
+        }
+    }
+
+    #[test]
     fn the_leader_comes_from_raft_and_has_its_advertised_addresses() {
         let leader = leader(&node_status()).unwrap();
         assert_eq!((&*leader.name, &*leader.address, &*leader.rpc), ("n1", "h1:5001", "h1:7331"));
@@ -477,8 +511,9 @@ pub(crate) mod tests {
     fn spare_voters_are_counted_among_reachable_voters_only() {
         let line = |voter, told_ms_ago| Line { voter, told_ms_ago, ..Line::default() };
         let (here, silent, learner) = (line(true, Some(20)), line(true, Some(5_000)), line(false, Some(1)));
-        let spare =
-            |lines: &[&Line]| spare_voters(&lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>());
+        let spare = |lines: &[&Line]| {
+            spare_voters(&lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>(), SILENT_MS)
+        };
         assert_eq!(spare(&[&here, &here, &here, &learner]), Some(1));
         assert_eq!(spare(&[&here, &here, &silent, &learner]), Some(0), "a learner does not vote");
         assert_eq!(spare(&[&here, &silent, &silent]), None);

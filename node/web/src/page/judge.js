@@ -69,7 +69,11 @@ function judge(s, waited) {
     const sentence = following(s, waited);
     return { spoken: sentence.before.replace(/: $/, ''), ...sentence };
   }
-  const paused = s.supervisor?.paused;
+  const paused = s.supervisor?.paused ?? null;
+  if (paused !== null && s.raft?.leader && !quorumLost(s)) {
+    const before = `Paused by an operator: ${paused}`;
+    return { level: 'warn', before, spoken: before };
+  }
   const late = waited - patience(s);
   const isLate = quorumLost(s) || s.tip.height === 0 || late > BUSY || (late > 0 && cause(s) !== '');
   if (!isLate) {
@@ -78,10 +82,6 @@ function judge(s, waited) {
     const leads = s.raft?.leader ? ` ${s.raft.leader.name} leads.` : '';
     const spoken = `Producing.${leads} ${worry}`;
     return { level: worry ? 'warn' : 'good', before: 'Producing: ', height: s.tip.height, after, spoken };
-  }
-  if (paused && !quorumLost(s)) {
-    const before = `Paused by an operator: ${paused}`;
-    return { level: 'warn', before, spoken: before };
   }
   const why = cause(s) || `${s.raft.leader.name} leads and produces none`;
   const long = s.tip.height ? `No blocks for ${span(waited)}` : 'No blocks yet';

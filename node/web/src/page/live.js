@@ -155,7 +155,7 @@ function cluster(s) {
   $('cluster').hidden = members.length === 0;
   rows($('members'), members.map((member) => {
     const isHere = answers(member);
-    const reasons = isHere ? member.reasons.join('; ') : 'does not answer';
+    const reasons = !isHere ? 'does not answer' : member.reasons.join('; ') || (quorumLost(s) ? 'no quorum' : '');
     const behind = member.lag > 0 && { text: count(member.lag), name: member.lag > 10 ? 'odd' : '' };
     return [
       { text: member.name, href: page(member.rpc), name: `member ${colour(member.id)}` },
@@ -163,7 +163,7 @@ function cluster(s) {
       { text: member.height ?? '–' },
       behind || { text: member.lag === null ? '–' : '0' },
       { text: member.told_ms_ago === null ? 'never' : isHere ? 'now' : `${span(member.told_ms_ago)} ago` },
-      { text: reasons || (member.eligible ? 'ready' : '–'), state: reasons ? 'failed' : member.eligible ? 'done' : '' },
+      { text: reasons || (member.eligible ? 'eligible' : '–'), state: reasons ? 'failed' : member.eligible ? 'done' : '' },
     ];
   }));
 }

@@ -14,6 +14,7 @@ use baton_messages::types::Timestamp;
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
+use crate::admin::status::da_trouble;
 use crate::explorer::{Explorer, Queue};
 use crate::pool::PoolGauges;
 
@@ -76,13 +77,14 @@ impl About {
         now: Timestamp,
         recent: Option<RecentView>,
     ) {
-        let RecentView { version, leadership, da_trouble, lists } = recent.unwrap_or_default();
+        let RecentView { version, leadership, lists } = recent.unwrap_or_default();
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         body["now"] = json!(now.0);
         body["app"] = json!(self.app);
         body["block_time_ms"] = json!(millis(self.block_time));
         body["lazy_interval_ms"] = json!(self.lazy_interval.map(millis));
-        body["leadership"] = json!(leadership.as_ref().map(leader));
+        let is_led = status.raft.as_ref().is_none_or(|raft| raft.leader.is_some());
+        body["leadership"] = json!(leadership.as_ref().filter(|_| is_led).map(leader));
         body["disk"] = json!({ "free_bytes": self.disk_free.get(), "min_free_bytes": self.disk_min_free });
         body["certificate"] = match self.certificate.get() {
             0 => Value::Null,
@@ -90,12 +92,10 @@ impl About {
         };
         body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
         body["history"] = json!(status.history);
-        // Prefer the supervisor's DA error. On the leader it is more current than the journal's copy.
-        let own = status.supervisor.as_ref().and_then(|supervisor| supervisor.da_trouble.clone());
         let da = &mut body["da"];
         da["backlog"] = json!(status.tip.height.0.saturating_sub(status.da.included.0));
         da["max_backlog"] = json!(self.max_da_backlog);
-        da["trouble"] = json!(own.or(da_trouble));
+        da["trouble"] = json!(da_trouble(status));
         body["recent"] = json!(version);
         if let Some(Lists { events, submissions }) = lists {
             body["da"]["submissions"] = submissions.iter().take(SUBMISSIONS).map(posted).collect();

@@ -22,7 +22,7 @@ use tracing::debug;
 
 pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
-use crate::admin::status::{leader, status as cluster_status};
+use crate::admin::status::{leader, lost_quorum, status as cluster_status};
 
 /// Timeout for the reply of the status board, the actor that collects the node's status.
 ///
@@ -49,10 +49,6 @@ impl fmt::Debug for Condition {
         f.debug_struct("Condition").field("stale_after", &self.stale_after).finish_non_exhaustive()
     }
 }
-
-/// Time in milliseconds after which a follower considers a silent leader lost. The leader sends a status
-/// report once per heartbeat interval.
-const LEADER_SILENT_MS: u64 = 3_000;
 
 /// The node's status and readiness.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,7 +90,7 @@ impl Condition {
 /// A member is ready if all of these hold:
 ///
 /// - Its store works and contains at least one block.
-/// - It knows a leader.
+/// - It is in contact with a leader and with a majority of the voters.
 /// - It is eligible.
 ///
 /// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
@@ -117,12 +113,9 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
             reasons.push(Unready::NoReply("raft"));
             false
         }
-        Some(raft) if raft.leader.is_none() => {
-            reasons.push(Unready::NoLeader(raft.term));
-            false
-        }
         Some(raft) => {
-            reasons.extend(lost_leader(status, raft));
+            let no_leader = raft.leader.is_none().then_some(Unready::NoLeader(raft.term));
+            reasons.extend(lost_quorum(status).map(Unready::QuorumLost).or(no_leader));
             raft.role == Role::Leader
         }
     };
@@ -147,20 +140,6 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
         (None, Some(_)) => reasons.extend(stale(status, now, stale_after)),
     }
     reasons
-}
-
-/// Returns a reason for not being ready if this follower has received no recent report from its leader.
-///
-/// Raft's view cannot show that the leader is lost. Raft forgets a leader only after a successful pre-vote,
-/// and an isolated node never wins one. Even a restart does not clear the leader, because Raft restores it
-/// from the persisted vote.
-fn lost_leader(status: &NodeStatus, raft: &RaftView) -> Option<Unready> {
-    let (id, member) = raft.leader.as_ref().filter(|(id, _)| *id != raft.id)?;
-    let members = &status.cluster.as_ref()?.members;
-    let ago = members.iter().find(|known| known.id == *id)?.told_ms_ago;
-    let is_silent = ago.is_none_or(|ago| ago > LEADER_SILENT_MS);
-    let ago = ago.map(Duration::from_millis);
-    is_silent.then(|| Unready::LeaderSilent { leader: member.name.clone(), ago })
 }
 
 /// Returns the reason why clients must not treat this node as the leader.
@@ -313,6 +292,7 @@ pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String
             "eligible": is_eligible(supervisor),
             "reasons": supervisor.eligibility.reasons,
             "pause": supervisor.pause,
+            "paused": supervisor.paused,
             "caretaker": supervisor.caretaker,
             "silent": supervisor.silent,
             "hand_over": supervisor.hand_over,
@@ -453,16 +433,23 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_no_longer_hears_its_leader_is_not_ready() {
-        let heard = |ms| {
-            let view = MemberView { id: MemberId(1), told_ms_ago: ms, ..MemberView::default() };
-            let cluster = Some(ClusterView { members: vec![view], ..ClusterView::default() });
-            reasons(&NodeStatus { cluster, ..follower() })
+    fn a_follower_without_a_majority_of_voters_is_not_ready() {
+        // This node and the leader are two of five voters.
+        let with_others = |ms, silent_after_ms| {
+            let voter = |id| {
+                let told_ms_ago = if id <= 2 { Some(20) } else { ms };
+                MemberView { id: MemberId(id), voter: true, told_ms_ago, ..MemberView::default() }
+            };
+            let members = (1..=5).map(voter).collect();
+            let cluster = Some(ClusterView { members, silent_after_ms, ..ClusterView::default() });
+            let status = NodeStatus { cluster, ..follower() };
+            assert_eq!(reasons(&status).is_empty(), cluster_status("n2", &status).spare_voters.is_some());
+            reasons(&status)
         };
-        let silent = |ago| [Unready::LeaderSilent { leader: "n1".to_owned(), ago }];
-        assert_eq!(heard(Some(3_000)), []);
-        assert_eq!(heard(Some(3_500)), silent(Some(Duration::from_millis(3_500))), "S21");
-        assert_eq!(heard(None), silent(None));
+        assert_eq!(with_others(Some(1_000), 1_000), []);
+        assert_eq!(with_others(Some(1_001), 1_000), [Unready::QuorumLost(5)], "S21");
+        assert_eq!(with_others(None, 1_000), [Unready::QuorumLost(5)]);
+        assert_eq!(with_others(Some(2_000), 2_500), [], "long election timeouts");
     }
 
     #[test]

@@ -24,17 +24,12 @@ pub enum Unready {
     /// An actor is stuck.
     #[error("{0} does not answer")]
     NoReply(&'static str),
-    /// No leader is known in this term.
+    /// No leader is known in this term, or its heartbeats have stopped.
     #[error("{NO_QUORUM}: no leader is known in term {0}")]
     NoLeader(Term),
-    /// The leader has stopped sending heartbeats.
-    #[error("{NO_QUORUM}: {}", last_heard(leader, *.ago))]
-    LeaderSilent {
-        /// The leader's name.
-        leader: String,
-        /// Time since the last heartbeat. `None` if none has arrived since this node started.
-        ago: Option<Duration>,
-    },
+    /// Too few of this number of voters have sent a recent status report.
+    #[error("{NO_QUORUM}: no majority of the {0} voters is connected to this node")]
+    QuorumLost(usize),
     /// The node is not eligible. The text identifies the failing component.
     #[error("{0}")]
     Ineligible(String),
@@ -74,15 +69,6 @@ pub enum Unready {
     /// A full or light node has received no recent block.
     #[error("the last block is {} old", humantime::format_duration(*.0))]
     Old(Duration),
-}
-
-fn last_heard(leader: &str, ago: Option<Duration>) -> String {
-    match ago {
-        Some(ago) => {
-            format!("the last heartbeat of the leader {leader} is {} old", humantime::format_duration(ago))
-        }
-        None => format!("no heartbeat of the leader {leader} since this node started"),
-    }
 }
 
 /// A reason why clients must not treat a node as the leader.

@@ -1,0 +1,47 @@
+//! Determines which members are in contact with this node, for its status and its log.
+//!
+//! openraft forgets a leader only when the term rises, and the term does not rise without a quorum. Even a
+//! restart restores the leader from the stored vote. The status therefore relies on recent messages instead.
+
+use std::time::Duration;
+
+use baton_messages::types::MemberId;
+
+use super::shared::{ClusterState, View};
+
+/// Lower bound for the time without a message after which a member is silent.
+pub const MIN_SILENCE: Duration = Duration::from_secs(1);
+
+/// The voters, as seen from this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Quorum {
+    pub(crate) voters: usize,
+    /// Names of the voters without a recent status report.
+    pub(crate) silent: Vec<String>,
+}
+
+impl ClusterState {
+    /// Returns the time without a message after which a member is silent. It is longer than a failover.
+    pub(crate) fn silent_after(&self) -> Duration {
+        MIN_SILENCE.max(self.times.election_max * 2)
+    }
+
+    /// Returns the leader, unless its heartbeats or its status reports have stopped.
+    pub(crate) fn live_leader(&self, view: &View) -> Option<MemberId> {
+        let (leader, limit) = (view.current_leader?, self.silent_after());
+        let leads = self.last_leader_contact().is_some_and(|(id, at)| id == leader && at.elapsed() <= limit);
+        let reports = self.report_age(leader).is_none_or(|age| age <= limit);
+        (leader == self.id() || (leads && reports)).then_some(leader)
+    }
+
+    /// Returns the state of the voters, or `None` if this node has no membership.
+    pub(crate) fn quorum(&self, view: &View) -> Option<Quorum> {
+        let (membership, limit) = (view.membership_config.membership(), self.silent_after());
+        let is_silent =
+            |id: &MemberId| *id != self.id() && self.report_age(*id).is_none_or(|age| age > limit);
+        let silent = membership.voter_ids().filter(is_silent);
+        let silent = silent.filter_map(|id| Some(membership.get_node(&id)?.name.clone())).collect();
+        let voters = membership.voter_ids().count();
+        (voters > 0).then_some(Quorum { voters, silent })
+    }
+}
