@@ -297,6 +297,15 @@ pub trait Backend: Send + Sync + 'static {
         Err(StoreError::Io("this store has no views".into()))
     }
 
+    /// Writes a consistent copy of the whole store into the new directory `to`. Other threads can keep writing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `to` exists or a device fails. The default implementation always fails.
+    fn checkpoint(&self, to: &Path) -> Result<(), StoreError> {
+        Err(StoreError::Io(format!("this store cannot be copied to {}", to.display())))
+    }
+
     /// Lets a simulation delay a sync. Called before each sync if storage jobs run on the caller's thread
     /// (`Completion::Inline`).
     ///

@@ -6,9 +6,11 @@
 //! `Store` opens the database and hands out all other handles. Only the [`Writer`] adds blocks to the
 //! chain. Each function that writes documents whether its changes are durable on return.
 
+mod accepted;
 pub mod backend;
 mod base;
 mod chain;
+mod checkpoint;
 mod da_notes;
 mod filler;
 pub mod follow;
@@ -40,8 +42,10 @@ mod takeover;
 pub mod verdict;
 mod writer;
 
+pub use accepted::Accepted;
 pub use backend::{Backend, Batch, Direction, Family, StoreError, View};
 pub use base::Base;
+pub use checkpoint::CHECKPOINT_MARK;
 pub use da_notes::{LaneNotes, Submitting};
 pub use filler::Filler;
 #[doc(hidden)]

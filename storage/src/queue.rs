@@ -170,6 +170,24 @@ impl QueueStore {
         numbers.iter().filter_map(|number| chain.shared_queue.get(*number)).collect()
     }
 
+    /// Returns up to `limit` queued transactions with numbers from `from` on, in order.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the data is corrupt.
+    pub fn page(&self, from: u64, limit: usize) -> Result<Vec<(u64, Tx)>, StoreError> {
+        let from = number_key(from);
+        let range = (Bound::Included(&from[..]), Bound::Unbounded);
+        let read = || {
+            let found = self.inner.backend.scan(Family::Queue, range, Direction::Forward, limit)?;
+            let entry = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
+                Ok((key_number("queue entry", key)?, decode("queued transaction", value)?))
+            };
+            found.iter().map(entry).collect()
+        };
+        self.inner.report_err(read())
+    }
+
     /// Returns the checked height, or `None` if none is stored.
     ///
     /// Updates are written in the background, so the result may lag behind the last call of `note_checked`.

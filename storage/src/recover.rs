@@ -82,8 +82,7 @@ impl Store {
         }
         let tip = reader.tip();
         let (mut above, mut membership) = (vec![], reader.membership().membership().clone());
-        let applied = reader.applied().map_or(0, |(index, _)| index.0 + 1);
-        for entry in inner.log.read(&*inner.backend, applied, u64::MAX, usize::MAX)? {
+        for entry in self.unapplied()? {
             if let Some(block) = block_of(&entry).filter(|block| block.height() > tip.height) {
                 above.push((block.height(), block.hash()));
             }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
 use fail::fail_point;
+use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
     DBCompressionType, DBRecoveryMode, Error, ErrorKind, IteratorMode, Options, ReadOptions, Snapshot,
@@ -45,6 +46,15 @@ pub struct Rocks {
     path: PathBuf,
     /// The number of reopens. Changes only while `db` is write-locked.
     generation: AtomicU64,
+    access: Access,
+}
+
+/// The treatment of writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Access {
+    ReadWrite,
+    /// Writes are discarded. They do not fail, because the store and the engines record their start.
+    ReadOnly,
 }
 
 impl std::fmt::Debug for Rocks {
@@ -64,15 +74,25 @@ impl Rocks {
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let mut create = options();
         create.create_if_missing(true);
-        let db = RwLock::new(Some(Arc::new(open(path, &create)?)));
-        Ok(Self {
-            db,
+        Ok(Self::of(open(path, &create)?, path, Access::ReadWrite))
+    }
+
+    /// Opens an existing database without its lock, and changes no file.
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
+        let db = DB::open_cf_descriptors_read_only(&options(), path, families(), false);
+        Ok(Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly))
+    }
+
+    fn of(db: DB, path: &Path, access: Access) -> Self {
+        Self {
+            db: RwLock::new(Some(Arc::new(db))),
             in_use: RwLock::default(),
             lifecycle_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
             generation: AtomicU64::default(),
-        })
+            access,
+        }
     }
 
     /// Returns `true` if the directory holds a fully created database.
@@ -157,11 +177,12 @@ impl Deref for InUse<'_> {
 }
 
 fn open(path: &Path, options: &Options) -> Result<DB, StoreError> {
+    DB::open_cf_descriptors(options, path, families()).map_err(|error| store_error(&error))
+}
+
+fn families() -> [ColumnFamilyDescriptor; Family::ALL.len()] {
     let cache = Cache::new_lru_cache(16 * MIB);
-    let families = Family::ALL
-        .into_iter()
-        .map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache)));
-    DB::open_cf_descriptors(options, path, families).map_err(|error| store_error(&error))
+    Family::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache)))
 }
 
 fn options() -> Options {
@@ -298,6 +319,9 @@ impl Backend for Rocks {
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
         let db = self.db()?;
+        if self.access == Access::ReadOnly {
+            return Ok(());
+        }
         if batch.only_in.is_some_and(|generation| generation != self.generation()) {
             return Err(StoreError::reopened());
         }
@@ -319,7 +343,21 @@ impl Backend for Rocks {
 
     fn sync(&self) -> Result<(), StoreError> {
         let db = self.db()?;
-        db.flush_wal(true).map_err(|error| store_error(&error))
+        match self.access {
+            Access::ReadWrite => db.flush_wal(true).map_err(|error| store_error(&error)),
+            Access::ReadOnly => Ok(()),
+        }
+    }
+
+    /// The copy includes the write-ahead log, so it is a prefix of all writes across the column families (P4).
+    fn checkpoint(&self, to: &Path) -> Result<(), StoreError> {
+        let db = self.db()?;
+        let written = Checkpoint::new(&db).and_then(|checkpoint| checkpoint.create_checkpoint(to));
+        written.map_err(|error| match store_error(&error) {
+            // RocksDB reports an existing directory as an invalid argument.
+            StoreError::Corrupt(text) if error.kind() != ErrorKind::Corruption => StoreError::Io(text),
+            other => other,
+        })
     }
 
     /// `close` and `reopen` wait until the view is released. To keep that wait short, the view checks for a

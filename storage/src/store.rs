@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use crate::backend::{Backend, Batch, Direction, Family, ReadMeta, ReadView, StoreError};
 use crate::chain::Chain;
+use crate::checkpoint::CHECKPOINT_MARK;
 use crate::filler::Filler;
 use crate::jobs::{Completion, Jobs, Kind};
 use crate::log::Log;
@@ -89,6 +90,11 @@ pub enum OpenError {
     /// The device or file system failed.
     #[error("the store cannot be opened: {0}")]
     Io(String),
+    /// The directory was copied from a backup. Its vote and log are outdated.
+    #[error(
+        "{0} is the store of a backup, on which a node could vote or sign twice: use `baton backup restore`"
+    )]
+    Checkpoint(PathBuf),
 }
 
 impl From<StoreError> for OpenError {
@@ -159,7 +165,7 @@ pub(crate) struct Inner {
     pub(crate) taken_over: AtomicBool,
     /// Incremented whenever the engine's state is cleared or replaced.
     pub(crate) engine_generation: AtomicU64,
-    path: Option<PathBuf>,
+    pub(crate) path: Option<PathBuf>,
 }
 
 impl Inner {
@@ -276,6 +282,9 @@ impl Store {
     pub fn open(options: OpenOptions) -> Result<Self, OpenError> {
         if !Rocks::exists(&options.path) {
             return Err(OpenError::NotInitialised(options.path));
+        }
+        if options.path.join(CHECKPOINT_MARK).exists() {
+            return Err(OpenError::Checkpoint(options.path));
         }
         let backend = open_rocks(&options.path)?;
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
@@ -646,7 +655,7 @@ impl Backend for ReportingBackend {
 /// Mask for the low half of a generation, which counts reopens of the backend.
 const REOPEN_MASK: u64 = u32::MAX as u64;
 
-fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
+pub(crate) fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
     Rocks::open(path)
         .map_err(|error| if is_lock_error(&error) { OpenError::InUse(path.to_owned()) } else { error.into() })
 }

@@ -3,6 +3,7 @@
 //! All tests share one binary, because each test binary has to link RocksDB.
 
 mod chain;
+mod checkpoint;
 mod cluster;
 mod common;
 mod crash;

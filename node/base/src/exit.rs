@@ -110,6 +110,7 @@ impl From<OpenError> for ExitError {
         let code = match &error {
             OpenError::NotInitialised(_)
             | OpenError::AlreadyInitialised(_)
+            | OpenError::Checkpoint(_)
             | OpenError::OtherChain { .. }
             | OpenError::NewerFormat { .. } => ExitCode::Config,
             OpenError::InUse(_) | OpenError::Io(_) => ExitCode::RetryLater,

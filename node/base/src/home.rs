@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 /// config/lives.json      the latest known boot of each other member's storage
 /// data/baton/            the store
 /// data/snapshots/        snapshots of the engine's state, one directory per height
+/// data/checkpoint/       a checkpoint of the store, while `baton backup create` copies it
 /// data/member            marks a home created for a member of a multi-node cluster
 /// audit.jsonl            audit log of signatures and refusals to sign
 /// audit-events.jsonl     audit log of commits, leadership changes and operator commands
@@ -143,6 +144,13 @@ impl Home {
     #[must_use]
     pub fn snapshots(&self) -> PathBuf {
         self.data.join("snapshots")
+    }
+
+    /// The directory in which a checkpoint of the store waits to be copied. It is next to the store, so that the two
+    /// can share files.
+    #[must_use]
+    pub fn checkpoint(&self) -> PathBuf {
+        self.data.join("checkpoint")
     }
 
     /// The audit log of all signing requests, both granted and refused.
