@@ -464,6 +464,8 @@ impl Sequencer {
     fn log_drop(&self, txs: usize, first: &Hash, reason: &str) {
         match self.links.pool {
             Some(_) => debug!(txs, %first, reason, "dropping transactions"),
+            // The admin socket logs the command.
+            None if reason.starts_with(baton_messages::sequencer::DROPPED_BY_OPERATOR) => {}
             None => warn!(txs, %first, reason, "the engine rejected transactions: dropping them"),
         }
     }

@@ -195,6 +195,9 @@ pub struct DropTxs {
     pub reason: String,
 }
 
+/// The start of [`DropTxs::reason`] for transactions that an operator drops.
+pub const DROPPED_BY_OPERATOR: &str = "dropped by an operator";
+
 /// The queue has changed. Sent by the sequencer to the app's pool, in the order of the changes.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]

@@ -8,6 +8,7 @@ pub mod da;
 pub mod force;
 pub mod net_info;
 mod profile;
+pub mod queue;
 mod running;
 pub mod snapshot;
 pub mod tools;
@@ -28,7 +29,7 @@ use crate::cli::snapshot::SnapshotCommand;
 use crate::config::{Env, Flags, Settings, text};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{self, note, print};
-use crate::{dev_da, devnet, import, init, load, recover, run, store_tool, tls_tool};
+use crate::{backup, dev_da, devnet, import, init, load, recover, run, store_tool, tls_tool};
 
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
@@ -153,6 +154,8 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             SnapshotCommand::Create { no_wait, node } => run_client(snapshot::create(no_wait, &node)),
             command => snapshot::run(&command),
         },
+        Command::Backup(args) => backup::run(args.command, before),
+        Command::Queue(args) => run_client(queue::run(args.command, before)),
         Command::Tls(args) => tls_tool::run(&args.command),
         Command::Rollback(mut args) => {
             args.node = with_home(args.node);
@@ -199,6 +202,8 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Config(_)
         | Command::Store(_)
         | Command::Snapshot(_)
+        | Command::Backup(_)
+        | Command::Queue(_)
         | Command::Rollback(_)
         | Command::UnsafeClean(_) => return Ok(()),
     };

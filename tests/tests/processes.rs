@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 mod any_language;
+mod backup;
 mod catch_up_node;
 mod cluster_faults;
 mod cluster_kill;

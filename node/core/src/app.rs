@@ -4,6 +4,7 @@
 //! the command line, settings, cluster, guard and metrics for every app. See `baton::run_with` for an
 //! example.
 
+pub mod describe;
 #[cfg(feature = "evm")]
 pub mod engine_api;
 #[cfg(feature = "evm")]
@@ -100,7 +101,8 @@ pub trait App: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Returns the file that every node of the chain needs. New nodes receive it from a running node.
+    /// Returns the file that every node of the chain needs. New nodes receive it from a running node. Backups include
+    /// it, and restore it to the home's `config` directory under the name that it has with default settings.
     fn chain_file(&self) -> Option<&dyn ChainFile> {
         None
     }

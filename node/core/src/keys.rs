@@ -3,6 +3,8 @@
 //! Secrets are read from files or stdin, never from the command line. The audit log records every key export,
 //! key import and guard replacement.
 
+mod tail;
+
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -22,6 +24,7 @@ use serde_with::base64::Base64;
 use serde_with::serde_as;
 use zeroize::{Zeroize, Zeroizing};
 
+pub(crate) use self::tail::sign_tail;
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 

@@ -2,6 +2,7 @@
 //! of a stopped node.
 
 pub mod app;
+pub mod backup;
 pub mod catch_up;
 pub mod check;
 mod clock;

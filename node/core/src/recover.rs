@@ -5,7 +5,10 @@
 //! the guard or the operator knows of. If a block were missing, the key would sign a second block at that
 //! height (P1).
 
+mod queues;
+
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use baton_actors::da::celestia::Celestia;
@@ -17,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use self::queues::Queues;
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::BootstrapMode;
 use crate::config::{Config, Env};
@@ -49,6 +53,10 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "HEIGHT", requires = "at")]
     pub give_up: Option<u64>,
 
+    /// Add the queued transactions of another stopped member. Repeat it for each disk that is left.
+    #[arg(long, value_name = "HOME")]
+    pub merge: Vec<PathBuf>,
+
     /// Confirm that the other members are permanently lost, and that none of their disks will be used again.
     #[arg(long, requires = "at")]
     pub others_are_gone: bool,
@@ -71,7 +79,7 @@ const SLOW_SCAN_BLOCKS: u64 = 5_000;
 /// The name under which error messages cite the guard.
 const GUARD: &str = "the double-sign guard beside the key";
 
-/// The newest block that one source knows of. The sources are DA, the guard and the operator's `--at`.
+/// The newest block that one source knows of. The sources are DA, the guard, merged disks and the operator's `--at`.
 #[derive(Clone, Copy, Debug)]
 struct Evidence {
     origin: &'static str,
@@ -205,10 +213,10 @@ pub fn run(args: &RecoverArgs) -> Result<(), ExitError> {
     let store = Store::open(open_options(&config.files, &genesis))?;
     let done = recover(args, hash, &config, &genesis, &store);
     store.close();
-    let rest = done?;
+    let (rest, queued) = done?;
     print(&format!(
-        "{} is now the only member of a new cluster, with the chain up to block {}: start it with `baton start --home {}`, then \
-         add new members\n",
+        "{} is now the only member of a new cluster, with the chain up to block {} and {queued} queued transactions: start it \
+         with `baton start --home {}`, then add new members\n",
         rest.own.name,
         rest.last.0,
         root.display()
@@ -221,7 +229,7 @@ fn recover(
     config: &Config,
     genesis: &Genesis,
     store: &Store,
-) -> Result<SurvivorState, ExitError> {
+) -> Result<(SurvivorState, usize), ExitError> {
     let rest = store.rest().map_err(refused)?;
     let names: Vec<&str> = rest.others.iter().map(|member| &*member.name).collect();
     let ((last, hash_of_last), (term, index), names) = (rest.last, rest.log, names.join(", "));
@@ -231,6 +239,8 @@ fn recover(
          members are {names}.",
         rest.own.name, rest.committed
     ));
+    let queues = Queues::read(store, genesis, &args.merge)?;
+    note(&queues.report());
     let Some(at) = args.at.map(Height) else {
         return Err(ExitError::usage(
             "nothing was changed: set --at HEIGHT to the newest block that full nodes, explorers or users have",
@@ -248,6 +258,13 @@ fn recover(
     let known = guarded
         .into_iter()
         .chain(on_da.header.map(|(height, hash)| ("DA", (height, Some(hash)))))
+        .chain(
+            queues
+                .disks
+                .iter()
+                .filter(|disk| disk.tip.0 > Height(0))
+                .map(|disk| ("a disk in --merge", (disk.tip.0, Some(disk.tip.1)))),
+        )
         .chain([("--at", (at, hash))]);
     let mut shown = vec![];
     for (origin, (height, theirs)) in known {
@@ -260,12 +277,14 @@ fn recover(
     judge(&rest, &shown, headless, on_da.unread.as_ref().filter(|_| !args.unreachable_ok))?;
     if !args.others_are_gone {
         note(&format!(
-            "{names} can never be members again. Destroy their disks first: if a majority of them is started, it continues the \
-             old chain with the same key. Transactions that only they had accepted are lost."
+            "{names} can never be members again. Merge their queues, then destroy their disks: if a majority of them is \
+             started, it continues the old chain with the same key."
         ));
         return Err(ExitError::usage("nothing was changed: add --others-are-gone to continue"));
     }
-    runtime.block_on(store.go_on_alone(Uuid::new_v4())).map_err(refused)
+    // Merge first: the command can be repeated only until the membership has changed.
+    runtime.block_on(queues.merge(store))?;
+    Ok((runtime.block_on(store.go_on_alone(Uuid::new_v4())).map_err(refused)?, queues.total()))
 }
 
 fn refused(error: RecoverError) -> ExitError {
@@ -291,7 +310,7 @@ fn dial_addresses<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
 }
 
 /// Returns the first of `others` that accepts a connection, with the address that accepted it.
-async fn first_reachable(config: &Config, others: &[Member]) -> Option<Member> {
+pub(crate) async fn first_reachable(config: &Config, others: &[Member]) -> Option<Member> {
     for member in others {
         for address in dial_addresses(config, member) {
             if let Ok(Ok(_)) = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {

@@ -3,6 +3,7 @@
 //! This module opens the store, guard, key and ports, wires the actors, and waits for a signal, a stop
 //! command or an integrity error. Only this module ends the process; the actors never do.
 
+mod admin_data;
 mod catch_up;
 mod compared;
 mod execution;
@@ -65,6 +66,7 @@ use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2
 /// early.
 pub fn run(start: Start) -> Result<(), ExitError> {
     fail_stop_on_panic();
+    crate::backup::remove_stale_checkpoint(&start.config.files);
     // Raft and HTTP run on worker threads, separate from the actors' thread, so that a slow write cannot stop
     // the heartbeats. This costs throughput: on two cores, a single thread for everything handles up to 25%
     // more blocks and posted transactions.
@@ -170,6 +172,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         snapshots: for_actors.snapshots,
     };
     let mut wiring = Wiring::new(settings, parts, alarm.start().recipient());
+    let admit = outside.app.as_ref().filter(|app| app.pool.is_none()).and_then(|app| app.admit.clone());
     wiring.pool = outside.app.as_mut().and_then(|app| app.pool.take());
     wiring.blocks = vec![journal.clone().recipient()];
     wiring.leadership_audit = vec![journal.clone().recipient()];
@@ -195,7 +198,11 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         }),
     };
     let stop_requested = Arc::new(Notify::new());
-    let links = admin_links(&node, board, journal, stop_requested.clone());
+    let links = admin::Links {
+        queue: has_engine.then(|| admin_data::queue(&config, &store, &node, admit)),
+        checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
+        ..admin_links(&node, board, journal, stop_requested.clone())
+    };
     let about = outside.about();
     let pool = about.pool.clone().map(|gauges| (gauges, about.block_time));
     let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
@@ -286,6 +293,8 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         change: node.cluster.change.clone(),
         repost: node.repost.clone(),
         snapshot: node.state.snapshot.clone(),
+        queue: None,
+        checkpoints: None,
         journal: Some(journal.recipient()),
     }
 }

@@ -7,11 +7,13 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
+use crate::backup::BackupArgs;
 use crate::cli::cluster::{ClusterArgs, HandOffArgs, LogLevelArgs, PauseArgs, StopArgs};
 use crate::cli::da::DaCommand;
 use crate::cli::force::ForceArgs;
 use crate::cli::net_info::NetInfoArgs;
 pub use crate::cli::place::NodeArgs;
+use crate::cli::queue::QueueArgs;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::dev_da::DevDaConfig;
@@ -82,6 +84,10 @@ pub enum Command {
     Store(StoreArgs),
     /// Take, list and restore snapshots of the engine's state.
     Snapshot(SnapshotArgs),
+    /// Create, verify and restore a backup of everything that is needed to rebuild the chain.
+    Backup(BackupArgs),
+    /// List, export, import and drop accepted transactions that wait for a block.
+    Queue(QueueArgs),
     /// Create certificates for a cluster: an authority, and one for each node.
     Tls(TlsArgs),
     /// Roll the engine of a stopped node back; the next start replays the blocks.

@@ -5,9 +5,11 @@
 //! gives no user additional power: any user who can connect can already read the key file in the same home.
 
 pub mod answer;
+pub mod checkpoint;
 pub mod client;
 pub mod history;
 pub mod protocol;
+pub mod queue;
 pub mod show;
 pub mod socket;
 pub mod status;

@@ -213,7 +213,7 @@ impl Fates {
             Fate::Replaced(_) => Situation::TxReplaced,
             Fate::Expired => Situation::TxExpired,
             Fate::Evicted => Situation::TxEvicted,
-            Fate::DroppedUpstream(_) => Situation::TxDroppedByLeader,
+            Fate::DroppedUpstream(_) | Fate::Operator(_) => Situation::TxDroppedByLeader,
             Fate::NonceUsed | Fate::Invalid(_) | Fate::Skipped(_) => Situation::TxNonceUsed,
         });
     }
@@ -266,6 +266,7 @@ impl Fates {
             }
             // The clients send nothing else that can never run.
             Fate::NonceUsed | Fate::Invalid(_) | Fate::DroppedUpstream(_) => self.refutes_nonce_used(tx),
+            Fate::Operator(_) => Some("no operator has dropped a transaction"),
             Fate::Skipped(_) => Some("a block must not list a queued transaction that cannot run"),
         }
     }

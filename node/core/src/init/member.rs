@@ -261,7 +261,7 @@ pub(super) fn mark_kind(config: &Config, args: &InitArgs) -> Result<(), ExitErro
     }
 }
 
-pub(super) fn mark(path: &Path, text: &str) -> Result<(), ExitError> {
+pub(crate) fn mark(path: &Path, text: &str) -> Result<(), ExitError> {
     files::write_private(path, format!("{text}\n").as_bytes(), Overwrite::Replace)
         .map_err(keys::KeysError::from)?;
     Ok(())
@@ -277,7 +277,7 @@ pub(super) fn unmark(path: &Path) -> Result<(), ExitError> {
 }
 
 /// Finds `signer.json` in `directory` or in its `config` subdirectory.
-fn signer_in(directory: &Path) -> Result<PathBuf, ExitError> {
+pub(crate) fn signer_in(directory: &Path) -> Result<PathBuf, ExitError> {
     let places = [directory.join("signer.json"), directory.join("config/signer.json")];
     let found = places.iter().find(|place| place.exists()).cloned();
     found.ok_or_else(|| {

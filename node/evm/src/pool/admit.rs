@@ -125,7 +125,9 @@ impl Index {
             Some(_) => return Err(Refusal::Other(format!("{} in another encoding", Refusal::Known))),
             None => {}
         }
-        if let (Origin::Member, Some(Fate::Invalid(reason))) = (origin, self.fates.get(&tx.hash)) {
+        if let (Origin::Member, Some(Fate::Invalid(reason) | Fate::Operator(reason))) =
+            (origin, self.fates.get(&tx.hash))
+        {
             return Err(Refusal::Other(reason.clone()));
         }
         let none = Sender::default();

@@ -1,6 +1,7 @@
 //! Records why transactions left the pool without being mined.
 
 use alloy_primitives::B256;
+use baton_messages::sequencer::DROPPED_BY_OPERATOR;
 use lru::LruCache;
 
 /// Number of fates that can be looked up. They are kept in memory only.
@@ -26,15 +27,21 @@ pub enum Fate {
     /// The leader, or the member that serves a full node, has dropped the transaction.
     #[error("{0}")]
     DroppedUpstream(String),
+    /// An operator has dropped the transaction.
+    #[error("{0}")]
+    Operator(String),
 }
 
 impl Fate {
     /// All results of [`cause`](Self::cause).
-    pub(super) const CAUSES: [&str; 7] =
-        ["replaced", "nonce_used", "expired", "evicted", "skipped", "invalid", "upstream"];
+    pub(super) const CAUSES: [&str; 8] =
+        ["replaced", "nonce_used", "expired", "evicted", "skipped", "invalid", "upstream", "operator"];
 
     /// Restores a fate from its text, which is its form in the log.
     pub(super) fn decode(reason: String) -> Self {
+        if reason.starts_with(DROPPED_BY_OPERATOR) {
+            return Self::Operator(reason);
+        }
         let replaced = reason.rsplit(' ').next().and_then(|hash| hash.parse().ok()).map(Self::Replaced);
         let mut known = [Self::NonceUsed, Self::Expired, Self::Evicted].into_iter().chain(replaced);
         known.find(|fate| fate.to_string() == reason).unwrap_or(Self::Invalid(reason))
@@ -51,6 +58,7 @@ impl Fate {
             Self::Skipped(_) => "skipped",
             Self::Invalid(_) => "invalid",
             Self::DroppedUpstream(_) => "upstream",
+            Self::Operator(_) => "operator",
         }
     }
 }

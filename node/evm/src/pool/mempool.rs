@@ -397,12 +397,12 @@ impl Handler<HoldTxs> for Mempool {
     }
 }
 
-/// The engine has found that these transactions can never run.
+/// The engine has found that these transactions can never run, or an operator drops them.
 impl Handler<DropTxs> for Mempool {
     type Result = ();
 
     fn handle(&mut self, DropTxs { hashes, reason }: DropTxs, _: &mut Context<Self>) {
-        let fate = Fate::Invalid(reason);
+        let fate = Fate::decode(reason);
         self.update(|index| hashes.iter().for_each(|id| index.remove(id, Stage::Stored, Some(fate.clone()))));
     }
 }

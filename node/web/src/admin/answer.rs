@@ -14,8 +14,10 @@ use baton_messages::types::{Height, LogIndex};
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
+use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
 use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
+use crate::admin::queue::Queue;
 use crate::admin::status::{Status, status};
 use crate::logging;
 use crate::pool::PoolGauges;
@@ -60,6 +62,10 @@ pub struct Links {
     pub repost: Recipient<Repost>,
     /// Takes a snapshot of the engine. `None` on a witness.
     pub snapshot: Option<Recipient<TakeSnapshot>>,
+    /// Lists and changes the queue. `None` on a witness.
+    pub queue: Option<Queue>,
+    /// Writes checkpoints of the store. `None` on a witness.
+    pub checkpoints: Option<Checkpoints>,
     /// The journal, which writes the audit events.
     pub journal: Option<Recipient<CommandAudited>>,
 }
@@ -152,6 +158,7 @@ impl AdminService {
             node_status, settings, plan, hand_off, pause, resume, prepare_stop, change, repost, ..
         } = &self.links;
         let Timeouts { look, change: long } = self.patience;
+        let queue = self.links.queue.as_ref().ok_or_else(no_engine);
         match command {
             Command::Status => {
                 let found = ask("the status board", node_status, GetNodeStatus, look).await?;
@@ -209,15 +216,21 @@ impl AdminService {
                 Ok(Answer::Reposting { from: from.0, to: to.0 })
             }
             Command::TakeSnapshot => {
-                let Some(snapshot) = &self.links.snapshot else {
-                    return Err(Refusal::new(
-                        Kind::Refused,
-                        "this node has no engine: run the command on another member",
-                    ));
-                };
+                let snapshot = self.links.snapshot.as_ref().ok_or_else(no_engine)?;
                 let begun = ask("the engine", snapshot, TakeSnapshot, long).await?;
                 let height = begun.map_err(|error| Refusal::new(Kind::Unavailable, error))?;
                 Ok(Answer::SnapshotBegun { height: height.0 })
+            }
+            Command::Checkpoint => self.links.checkpoints.as_ref().ok_or_else(no_engine)?.write().await,
+            Command::QueueList { from, limit } => {
+                Ok(Answer::Queue(queue?.list(from, limit, self.patience).await?))
+            }
+            Command::QueueImport { txs, since } => {
+                Ok(Answer::Outcomes(queue?.import(txs, since, self.patience).await?))
+            }
+            Command::QueueDrop { ids, reason } => {
+                let status = ask("the status board", node_status, GetNodeStatus, look).await?;
+                Ok(Answer::Outcomes(queue?.drop(&ids, &reason, &status, self.patience).await?))
             }
             Command::Change { change: what, version, force, dry_run } => {
                 let version = version.map(LogIndex);
@@ -232,7 +245,16 @@ impl AdminService {
     }
 }
 
-async fn ask<M>(actor: &str, link: &Recipient<M>, question: M, within: Duration) -> Result<M::Result, Refusal>
+fn no_engine() -> Refusal {
+    Refusal::new(Kind::Refused, "this node has no engine: run the command on another member")
+}
+
+pub(super) async fn ask<M>(
+    actor: &str,
+    link: &Recipient<M>,
+    question: M,
+    within: Duration,
+) -> Result<M::Result, Refusal>
 where
     M: Message + Send + 'static,
     M::Result: Send,
@@ -257,7 +279,8 @@ fn check_limits(command: &Command) -> Result<(), Refusal> {
         | Command::Repost { .. }
         | Command::TakeSnapshot => vec![],
         Command::HandOff { to } | Command::LogLevel { to } => to.iter().collect(),
-        Command::Pause { reason } => vec![reason],
+        Command::Checkpoint | Command::QueueList { .. } | Command::QueueImport { .. } => vec![],
+        Command::Pause { reason } | Command::QueueDrop { reason, .. } => vec![reason],
         Command::Change { change, .. } => match change {
             Change::Add { name, address } => vec![name, address],
             Change::Promote { names } => names.iter().collect(),

@@ -9,6 +9,7 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use crate::admin::protocol::{Answer, Command, MAX_LINE_BYTES, Request, Response, VERSION};
+use crate::admin::queue::MAX_TXS_LINE_BYTES;
 use crate::admin::socket::ShortPath;
 
 /// Default response timeout. It exceeds all of the node's internal timeouts.
@@ -86,11 +87,15 @@ fn unreachable(home: &Path, path: &Path, source: io::Error) -> Error {
 }
 
 async fn exchange(mut stream: UnixStream, command: Command) -> io::Result<Response> {
+    let limit = match command {
+        Command::QueueList { .. } => MAX_TXS_LINE_BYTES as u64,
+        _ => MAX_RESPONSE_BYTES,
+    };
     let mut line = serde_json::to_vec(&Request { v: VERSION, command })?;
     line.push(b'\n');
     stream.write_all(&line).await?;
     let mut answer = vec![];
-    let mut from = BufReader::new(stream.take(MAX_RESPONSE_BYTES));
+    let mut from = BufReader::new(stream.take(limit));
     from.read_until(b'\n', &mut answer).await?;
     if answer.is_empty() {
         return Err(io::ErrorKind::UnexpectedEof.into());

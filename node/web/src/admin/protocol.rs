@@ -8,6 +8,7 @@ use baton_messages::cluster::{
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
+use crate::admin::queue::{Hex, Outcome, Page, Position};
 use crate::admin::status::Status;
 
 /// The protocol version. The node rejects a request with a different version, and states its own version in
@@ -72,6 +73,31 @@ pub enum Command {
     },
     /// Take a snapshot of this node's engine.
     TakeSnapshot,
+    /// Write a checkpoint of the store to `checkpoint` in the data directory.
+    Checkpoint,
+    /// Return a page of queued transactions.
+    QueueList {
+        /// The lowest position.
+        #[serde(default)]
+        from: Position,
+        /// Maximum number of transactions.
+        limit: usize,
+    },
+    /// Submit transactions through the usual admission, each on its own.
+    QueueImport {
+        txs: Vec<Hex>,
+        /// The `since` of the page that listed the transactions. They are refused if it is below the replay window.
+        #[serde(default)]
+        since: Option<u64>,
+    },
+    /// Remove transactions from the queue.
+    QueueDrop {
+        /// The SHA-256 hashes of the transactions.
+        ids: Vec<Hex>,
+        /// The reason, which clients receive.
+        #[serde(default)]
+        reason: String,
+    },
     /// Change the membership.
     Change {
         change: Change,
@@ -135,6 +161,8 @@ impl Command {
             Self::Status | Self::Settings | Self::History | Self::CanStop | Self::LogLevel { to: None } => {
                 false
             }
+            Self::QueueList { .. } => false,
+            Self::Checkpoint | Self::QueueImport { .. } | Self::QueueDrop { .. } => true,
             Self::Change { dry_run, .. } => !*dry_run,
             Self::LogLevel { to: Some(_) }
             | Self::HandOff { .. }
@@ -165,6 +193,13 @@ impl Command {
             Self::Stop { force: true } => "stop by force".to_owned(),
             Self::Repost { from, to } => format!("repost {from}..{to}"),
             Self::TakeSnapshot => "snapshot".to_owned(),
+            Self::Checkpoint => "backup".to_owned(),
+            Self::QueueList { .. } => "queue list".to_owned(),
+            Self::QueueImport { txs, .. } => format!("queue import of {} transactions", txs.len()),
+            Self::QueueDrop { ids, reason } => {
+                let ids: Vec<_> = ids.iter().map(|id| hex::encode(&id.0)).collect();
+                format!("queue drop {}{}{reason}", ids.join(" "), if reason.is_empty() { "" } else { ": " })
+            }
             Self::Change { change, version, force, dry_run: _ } => {
                 let change = match change {
                     Change::Add { name, address } => format!("add {name}@{address}"),
@@ -232,6 +267,15 @@ pub enum Answer {
         /// The height of the last block that the captured state includes.
         height: u64,
     },
+    /// The checkpoint is written.
+    Checkpoint {
+        /// The settings with which the node runs, as a configuration file.
+        settings: String,
+    },
+    /// A part of the queue.
+    Queue(Page),
+    /// The outcome for each imported or dropped transaction, in the order of the request.
+    Outcomes(Vec<Outcome>),
     /// The membership was changed.
     Changed {
         /// The new config version.
@@ -256,6 +300,9 @@ impl Answer {
             Self::Stopping => "stopping".to_owned(),
             Self::Reposting { from, to } => format!("posting {from} to {to} again"),
             Self::SnapshotBegun { height } => format!("writing a snapshot of height {height}"),
+            Self::Checkpoint { .. } => "wrote a checkpoint".to_owned(),
+            Self::Queue(page) => format!("listed {} transactions", page.txs.len()),
+            Self::Outcomes(outcomes) => Outcome::tally(outcomes),
             Self::Changed { version } => format!("changed: version {version}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }

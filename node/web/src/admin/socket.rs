@@ -18,6 +18,7 @@ use tracing::{debug, warn};
 
 use crate::admin::answer::{AdminService, Peer};
 use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
+use crate::admin::queue::MAX_TXS_LINE_BYTES;
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -170,6 +171,7 @@ async fn handle_connection(
             | Answer::Settings(_)
             | Answer::History(_)
             | Answer::CanStop
+            | Answer::Queue(_)
             | Answer::LogLevel { .. }
             | Answer::WouldChange(_) => 0,
             Answer::HandedOff { .. }
@@ -178,6 +180,8 @@ async fn handle_connection(
             | Answer::Stopping
             | Answer::Reposting { .. }
             | Answer::SnapshotBegun { .. }
+            | Answer::Checkpoint { .. }
+            | Answer::Outcomes(_)
             | Answer::Changed { .. } => metrics.done.inc(),
         };
         let stops = answer == Answer::Stopping;
@@ -191,18 +195,27 @@ async fn handle_connection(
     }
 }
 
-/// Reads one line of at most `MAX_LINE_BYTES` bytes and strips the newline. Returns `None` at the end of the stream.
+/// Reads one line and strips the newline. Returns `None` at the end of the stream.
+///
+/// A line has at most `MAX_LINE_BYTES` bytes, except for an import, because one transaction can be larger.
 async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Option<Vec<u8>>> {
-    let mut line = vec![];
-    let read = from.take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut line).await?;
+    let (mut line, mut limit) = (vec![], MAX_LINE_BYTES);
+    let mut read = from.take(limit as u64 + 1).read_until(b'\n', &mut line).await?;
+    if read > limit
+        && line.last() != Some(&b'\n')
+        && memchr::memmem::find(&line, b"\"queue_import\"").is_some()
+    {
+        limit = MAX_TXS_LINE_BYTES;
+        read += from.take((limit + 1 - read) as u64).read_until(b'\n', &mut line).await?;
+    }
     match line.last() {
         None => Ok(None),
         Some(b'\n') => {
             line.pop();
             Ok(Some(line))
         }
-        Some(_) if read > MAX_LINE_BYTES => {
-            let message = format!("the request is longer than {MAX_LINE_BYTES} bytes");
+        Some(_) if read > limit => {
+            let message = format!("the request is longer than {limit} bytes");
             Err(io::Error::new(io::ErrorKind::InvalidData, message))
         }
         Some(_) => Err(io::Error::new(

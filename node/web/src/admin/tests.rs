@@ -184,6 +184,8 @@ impl TestSocket {
             repost: address.clone().recipient(),
             snapshot: None,
             history: None,
+            queue: None,
+            checkpoints: None,
             journal: Some(address.recipient()),
         };
         let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default(), pool: None };

@@ -1,0 +1,29 @@
+//! Connects the admin socket's commands to the queue and the store.
+
+use baton_storage::Store;
+
+use crate::admin::checkpoint::Checkpoints;
+use crate::admin::queue::Queue;
+use crate::app::Admit;
+use crate::config::template::template;
+use crate::config::{Config, table};
+use crate::wiring::Node;
+
+pub(super) fn queue(config: &Config, store: &Store, node: &Node, admit: Option<Admit>) -> Queue {
+    Queue {
+        store: store.clone(),
+        engine: config.settings.value(table::ENGINE_KIND),
+        admit,
+        post_each: node.post_each.clone(),
+        drop_txs: node.sequencer.drop_txs.clone(),
+        find: node.sequencer.find.clone(),
+    }
+}
+
+pub(super) fn checkpoints(config: &Config, store: &Store) -> Checkpoints {
+    Checkpoints {
+        store: store.clone(),
+        path: config.files.checkpoint(),
+        settings: template(&config.settings),
+    }
+}

@@ -1,0 +1,64 @@
+//! Reads the queue page by page, from a running node or from the files of a stopped one.
+
+use baton_core::place::open_options;
+use baton_storage::Store;
+
+use super::page_len;
+use crate::admin::client;
+use crate::admin::protocol::{Answer, Command};
+use crate::admin::queue::{Hex, Page, Position};
+use crate::cli::place::{NodeArgs, StoppedNode};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
+use crate::config::table;
+use crate::exit::ExitError;
+
+/// A node's queue.
+pub(super) enum Source {
+    Running(RunningNodeArgs),
+    /// The whole queue of a stopped node.
+    Stopped(Page),
+}
+
+impl Source {
+    pub(super) async fn of(args: &NodeArgs) -> Result<Self, ExitError> {
+        let place = StoppedNode::of(args)?;
+        let probe = Command::QueueList { from: Position(u64::MAX), limit: 1 };
+        let answer = client::ask(place.files.root(), &place.files.admin_socket(), probe).await;
+        if !matches!(answer, Err(client::Error::NotRunning { .. })) {
+            return Ok(Self::Running(RunningNodeArgs { home: args.home.clone() }));
+        }
+        let genesis = place.genesis()?;
+        let store = Store::open_read_only(open_options(&place.files, &genesis))?;
+        let accepted = store.accepted();
+        store.close();
+        let accepted = accepted?;
+        Ok(Self::Stopped(Page {
+            chain_id: genesis.chain_id,
+            engine: place.settings.value(table::ENGINE_KIND),
+            since: accepted.checked.0,
+            txs: accepted.txs.into_iter().map(|(number, tx)| (Position(number), Hex(tx.0.into()))).collect(),
+            next: None,
+        }))
+    }
+
+    pub(super) async fn page(&self, from: Position, limit: usize) -> Result<Page, ExitError> {
+        match self {
+            Self::Running(node) => match ask(node, Command::QueueList { from, limit }).await? {
+                Answer::Queue(page) => Ok(page),
+                other => Err(unexpected_reply(&other)),
+            },
+            Self::Stopped(Page { chain_id, engine, since, txs, .. }) => {
+                let rest = &txs[txs.partition_point(|(position, _)| *position < from)..];
+                let (txs, later) = rest.split_at(page_len(rest.iter().take(limit).map(|(_, tx)| tx)));
+                let next = later.first().map(|(position, _)| *position);
+                Ok(Page {
+                    chain_id: chain_id.clone(),
+                    engine: engine.clone(),
+                    since: *since,
+                    txs: txs.to_vec(),
+                    next,
+                })
+            }
+        }
+    }
+}
