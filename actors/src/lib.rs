@@ -4,6 +4,7 @@
 //! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides. Code that
 //! several actors need is in a module without an actor, such as `rules`. A test in `layering.rs` checks this.
 
+pub mod barrier;
 mod blocking;
 pub mod checker;
 pub mod child;

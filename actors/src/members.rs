@@ -17,6 +17,7 @@ pub(crate) mod joining;
 pub mod liveness;
 pub mod pausing;
 mod peer_addresses;
+pub mod read_index;
 mod relaying;
 pub mod removal;
 mod reporting;

@@ -201,6 +201,8 @@ pub struct Raft {
     pub(crate) reports_in_flight: BTreeSet<MemberId>,
     /// State of the hints that this node sends to other members' engines.
     pub(crate) hints: crate::members::hints::Hints,
+    /// State of the rounds that determine the commit index for reads.
+    pub(crate) read_rounds: crate::members::read_index::ReadRounds,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
     /// The last `MembershipDenialChanged` notification.
@@ -279,6 +281,7 @@ impl Raft {
             maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
             hints: crate::members::hints::Hints::default(),
+            read_rounds: crate::members::read_index::ReadRounds::default(),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,

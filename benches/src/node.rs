@@ -345,6 +345,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
         inbox: None,
         snapshots: None,
         keep_blocks: None,
+        reads: None,
     }
 }
 

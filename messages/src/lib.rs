@@ -22,6 +22,7 @@ pub mod history;
 pub mod mutation;
 pub mod p2p;
 pub mod raft;
+pub mod reads;
 pub mod relay;
 pub mod report;
 pub mod sequencer;

@@ -7,6 +7,7 @@ use crate::command::DaProgress;
 use crate::follow::FollowView;
 use crate::history::HistoryView;
 use crate::raft::RaftView;
+use crate::reads::ReadsView;
 use crate::sequencer::QueueView;
 use crate::signer::SignerView;
 use crate::supervisor::SupervisorView;
@@ -43,6 +44,8 @@ pub struct NodeStatus {
     pub signer: Option<SignerView>,
     /// The cluster as Raft sees it.
     pub cluster: Option<ClusterView>,
+    /// The state of a member's reads.
+    pub reads: Option<ReadsView>,
     /// The status of a full, light or other following node. `None` on cluster members.
     pub follow: Option<FollowView>,
     /// The extent of the engine's history. `None` if the engine keeps none.

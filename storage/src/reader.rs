@@ -140,6 +140,13 @@ impl Reader {
             && !self.inner.has_other_voters(&chain.membership)
     }
 
+    /// Returns `true` if the applied membership consists of this member alone, without learners.
+    #[must_use]
+    pub fn is_only_member(&self) -> bool {
+        let chain = self.chain();
+        chain.membership.membership().nodes().count() == 1 && self.inner.is_member_of(&chain.membership)
+    }
+
     /// Returns a height above which only this member can have signed blocks. This member has been the sole
     /// voter and the leader since that height.
     ///

@@ -27,6 +27,7 @@ mod gate;
 mod host;
 mod observe;
 mod proposals;
+mod readers;
 mod relay;
 mod shared_runtime;
 mod tcp;
@@ -67,6 +68,7 @@ use checks::{Checks, Recorder};
 pub use full::Sources;
 pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
+pub use readers::{Readers, Reading};
 use shared_runtime::SharedRuntime;
 
 /// Heartbeat interval in simulated clusters.
@@ -157,6 +159,8 @@ pub struct ClusterPlan {
     pub tuning: Tuning,
     /// Whether replies of Raft and the signer can be delayed.
     pub delays_replies: bool,
+    /// The readers. If there are any, all members have consistent reads.
+    pub readers: Option<Readers>,
 }
 
 impl Default for ClusterPlan {
@@ -184,6 +188,7 @@ impl Default for ClusterPlan {
             keep_blocks: None,
             tuning: Tuning::default(),
             delays_replies: false,
+            readers: None,
         }
     }
 }

@@ -100,6 +100,9 @@ pub struct Shape {
     pub clients: usize,
     /// Time between two transactions of a client.
     pub client_ms: u64,
+    /// Time between two reads on each member. Zero disables consistent reads.
+    #[serde(default)]
+    pub read_ms: u64,
     /// Time between two forced transactions on DA. Zero disables forced inclusion.
     #[serde(default)]
     pub forced_ms: u64,
@@ -456,6 +459,7 @@ impl History {
             fsync_ms: 0,
             clients: 2,
             client_ms: 100,
+            read_ms: 0,
             forced_ms: 0,
             full: None,
             rates_ppm: vec![],

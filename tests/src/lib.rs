@@ -75,7 +75,8 @@ pub use alone::is_alone;
 pub use app::{ChainApp, Sender, SimApp, SimPools};
 pub use client::{Ack, Oracle};
 pub use cluster::{
-    AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Sources, Way, address, cluster_run, member, name,
+    AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Readers, Reading, Sources, Way, address, cluster_run,
+    member, name,
 };
 pub use da::{FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};

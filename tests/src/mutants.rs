@@ -24,10 +24,11 @@ const ORDER_ATTEMPTS: u64 = 50;
 const MAX_LISTED_SEEDS: usize = 8;
 
 /// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
-const SHORT_HISTORIES: [(&str, &str); 6] = [
+const SHORT_HISTORIES: [(&str, &str); 7] = [
     ("executed at commit", include_str!("mutants/executed-at-commit.json")),
     ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
     ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
+    ("read from a deposed leader", include_str!("mutants/read-from-a-deposed-leader.json")),
     ("snapshot lifts no pause", include_str!("mutants/snapshot-lifts-no-pause.json")),
     ("snapshot without forced position", include_str!("mutants/snapshot-without-forced-position.json")),
     ("window not rebuilt", include_str!("mutants/window-not-rebuilt.json")),

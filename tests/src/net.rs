@@ -9,12 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baton::cluster::boots::{Boot, BootRecords, judge};
 use baton::cluster::hello::{Cause, Expected, Hello, Refusal};
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
+use baton_actors::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -76,8 +77,24 @@ type InFlight = (Envelope, Option<oneshot::Sender<Answer>>);
 /// The responder's identity and its response.
 type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 
+/// The random stream from which a call draws its fate. Reads have their own, so that they do not change the delays
+/// and losses of the other calls.
+#[derive(Clone, Copy)]
+enum Stream {
+    Usual,
+    Reads,
+}
+
+impl Stream {
+    fn of(request: &Bytes) -> Self {
+        static READ: LazyLock<Bytes> = LazyLock::new(|| wire::encode(&Request::ReadIndex));
+        if *request == *READ { Self::Reads } else { Self::Usual }
+    }
+}
+
 struct Inner {
-    random: StdRng,
+    /// One generator per `Stream`.
+    random: [StdRng; 2],
     weather: Weather,
     /// Maximum additional delay before a member notices closed connections, in milliseconds.
     max_notice_ms: u64,
@@ -114,7 +131,7 @@ impl Net {
     #[must_use]
     pub fn new(seed: u64, weather: Weather) -> Self {
         let inner = Inner {
-            random: StdRng::seed_from_u64(seed ^ 0x6e65_7400),
+            random: [0x6e65_7400, 0x7265_6164].map(|salt| StdRng::seed_from_u64(seed ^ salt)),
             weather,
             max_notice_ms: 0,
             inboxes: BTreeMap::new(),
@@ -196,7 +213,7 @@ impl Net {
         for (from, to) in [(a, b), (b, a)] {
             let late_ms = match inner.max_notice_ms {
                 0 => 0,
-                max_ms => inner.random.next_u64() % (max_ms + 1),
+                max_ms => inner.random[Stream::Usual as usize].next_u64() % (max_ms + 1),
             };
             let after = Duration::from_millis(inner.weather.max_ms + 1 + late_ms);
             let ends = inner.inboxes.get(from).zip(inner.inboxes.get(to));
@@ -304,24 +321,24 @@ impl Inner {
     }
 
     /// Draws the latency of a message. Returns `None` if the message is lost.
-    fn latency(&mut self, from: &str, to: &str) -> Option<Duration> {
+    fn latency(&mut self, stream: Stream, from: &str, to: &str) -> Option<Duration> {
         let Weather { min_ms, max_ms, lost, late, .. } = self.weather;
-        let drawn = self.random.next_u64();
+        let drawn = self.random[stream as usize].next_u64();
         if self.is_cut(from, to) || drawn % 1000 < lost {
             return None;
         }
-        if late > 0 && self.random.next_u64() % 1000 < late {
+        if late > 0 && self.random[stream as usize].next_u64() % 1000 < late {
             // The sum of 16 random bits is approximately normally distributed.
-            let exponent = (self.random.next_u64() & 0xffff).count_ones();
+            let exponent = (self.random[stream as usize].next_u64() & 0xffff).count_ones();
             return Some(Duration::from_millis(((1 << exponent) >> 4).max(min_ms)));
         }
         let spread = max_ms.saturating_sub(min_ms) + 1;
         Some(Duration::from_millis(min_ms + (drawn >> 32) % spread))
     }
 
-    fn should_duplicate(&mut self) -> bool {
+    fn should_duplicate(&mut self, stream: Stream) -> bool {
         let twice = self.weather.twice;
-        twice > 0 && self.random.next_u64() % 1000 < twice
+        twice > 0 && self.random[stream as usize].next_u64() % 1000 < twice
     }
 
     /// Delivers a request, or queues it if the link is held. Returns `false` if no member listens at `to`.
@@ -430,12 +447,12 @@ impl Endpoint {
         class: Class,
         request: Bytes,
     ) -> Result<(Caller, Bytes), CallError> {
-        let own = self.own();
+        let (own, stream) = (self.own(), Stream::of(&request));
         let (reply, answered) = oneshot::channel();
         let refused = {
             let mut inner = self.net.lock();
             inner.note(&self.address, &to.address, class, &request);
-            let latency = inner.latency(&self.address, &to.address);
+            let latency = inner.latency(stream, &self.address, &to.address);
             match latency {
                 None => {
                     drop(reply);
@@ -446,8 +463,8 @@ impl Endpoint {
                     let Member { name, storage, .. } = to.clone();
                     let (caller, seen) = (own, self.seen.clone());
                     let envelope = Envelope { due, caller, seen, name, storage, class, request };
-                    if inner.should_duplicate()
-                        && let Some(delay) = inner.latency(&self.address, &to.address)
+                    if inner.should_duplicate(stream)
+                        && let Some(delay) = inner.latency(stream, &self.address, &to.address)
                     {
                         let copy = Envelope { due: Instant::now() + delay, ..envelope.clone() };
                         inner.send(&self.address, &to.address, (copy, None));
@@ -483,7 +500,7 @@ impl Endpoint {
             }
             released.await;
         }
-        let latency = self.net.lock().latency(&to.address, &self.address);
+        let latency = self.net.lock().latency(stream, &to.address, &self.address);
         match latency {
             Some(delay) => tokio::time::sleep(delay).await,
             None => std::future::pending().await,

@@ -730,6 +730,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             together: 1,
         }),
         keep_blocks: plan.keep_blocks,
+        reads: None,
         inbox: plan.forced.then(|| inbox::Config {
             namespace: Namespace::of("forced"),
             max_tx_bytes: 15_000,

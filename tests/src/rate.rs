@@ -60,6 +60,7 @@ impl Rate {
             inbox,
             snapshots,
             keep_blocks,
+            reads,
         } = settings;
         Settings {
             raft: self.raft(raft),
@@ -78,6 +79,8 @@ impl Rate {
             inbox: inbox.map(|inbox| self.inbox(inbox)),
             snapshots: snapshots.map(|snapshots| self.snapshots(snapshots)),
             keep_blocks,
+            reads: reads
+                .map(|reads| baton_actors::barrier::Config { timeout: self.takes(reads.timeout), ..reads }),
         }
     }
 

@@ -7,6 +7,7 @@ mod catch_up_node;
 mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
+mod consistent_reads;
 mod da_outage;
 mod damaged;
 mod devnet;

@@ -148,6 +148,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Chunk { .. }
         | Request::History(_)
         | Request::HistoryView
+        | Request::ReadIndex
         | Request::DaHead
         | Request::Reserved
         | Request::Hint(_)
@@ -189,6 +190,7 @@ pub fn admit(
         | Request::Chunk { .. }
         | Request::History(_)
         | Request::HistoryView
+        | Request::ReadIndex
         | Request::DaHead
         | Request::Reserved
         | Request::Hint(_)

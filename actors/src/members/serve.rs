@@ -20,6 +20,7 @@ use super::admit::{self, Denial, MemberStatus};
 use super::da_heads;
 use super::history;
 use super::pausing;
+use super::read_index;
 use super::relaying;
 use super::shared::{ClusterState, View, record};
 use super::snapshots;
@@ -142,6 +143,7 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
         }
         Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::App(request) => Ok(super::app_calls::answer(shared, request).await?),
+        Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
         Request::Reserved => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             shared.hinted(caller.id, hint);
@@ -188,6 +190,7 @@ fn admit_disk(
         Request::Raft(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
+        | Request::ReadIndex
         | Request::Pause { .. }
         | Request::Offers { .. }
         | Request::Chunk { .. }

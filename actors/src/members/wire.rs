@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::head_parts::HeadPart;
+use super::read_index::ReadReport;
 
 /// Maximum number of problem descriptions (`reasons`) in a member's status report.
 const MAX_REASONS: usize = 8;
@@ -114,6 +115,8 @@ pub enum Request {
     History(ReadHistory),
     /// Requests the extent of the receiver's history, for an operator to compare.
     HistoryView,
+    /// Requests the receiver's vote and, from a leader, its commit index. Requires command version 4.
+    ReadIndex,
 }
 
 impl Request {
@@ -141,6 +144,7 @@ impl Request {
             Self::App(_) => "app",
             Self::History(_) => "history",
             Self::HistoryView => "history_view",
+            Self::ReadIndex => "read_index",
         }
     }
 }
@@ -301,6 +305,8 @@ pub enum Answer {
     History(Vec<HistoryItem>),
     /// The extent of the member's history, or `None` if its engine keeps none.
     HistoryView(Option<HistoryView>),
+    /// Reply to `Request::ReadIndex`.
+    ReadIndex(ReadReport),
 }
 
 /// The result of an append.
@@ -726,6 +732,16 @@ mod tests {
         golden(&Answer::Offers(vec![]), "010d00");
         golden(&Answer::Chunk(None), "010e00");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
+    }
+
+    #[test]
+    fn the_encoding_of_read_rounds_is_stable() {
+        use crate::members::read_index::Commit;
+
+        golden(&Request::ReadIndex, "0114");
+        golden(&Answer::ReadIndex(ReadReport { vote: vote(), commit: None }), "011303050100");
+        let commit = Some(Commit { id: id(3, 9), voters: vec![BTreeSet::from([MemberId(5), MemberId(6)])] });
+        golden(&Answer::ReadIndex(ReadReport { vote: vote(), commit }), "011303050101030901020506");
     }
 
     /// Any user can cause a block of maximum size by posting forced transactions. Every member must be able

@@ -20,11 +20,13 @@ use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
 use axum::Router;
+pub use baton_actors::barrier::Reads;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 pub use baton_base::engines::KV;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
+pub use baton_messages::reads::Stage;
 use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
@@ -239,6 +241,9 @@ pub struct Intake {
     pub probes: Router,
     /// Carries requests to the app's server on another member. `None` on a full node.
     pub app_calls: Option<AppCalls>,
+    /// The read barrier. A route that awaits `reads.wait(Stage::Executed)` before it reads the app's state never
+    /// answers from an older state than another member has shown.
+    pub reads: Reads,
     /// Read access to the chain.
     pub reader: Reader,
 }

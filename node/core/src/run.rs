@@ -275,6 +275,7 @@ fn status_links(node: &Node, has_signer: bool) -> status::Links {
         queue_view: node.sequencer.view.clone(),
         signer_view: has_signer.then(|| node.signer.view.clone()),
         cluster_view: Some(node.cluster.view.clone()),
+        reads_view: node.reads_view.clone(),
     }
 }
 
@@ -318,6 +319,7 @@ fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
         status: condition.node_status.clone(),
         probes: condition.probes(),
         app_calls: Some(node.app_calls.clone()),
+        reads: node.reads.clone(),
         reader: node.reader.clone(),
     }
 }

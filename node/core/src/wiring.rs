@@ -12,6 +12,7 @@ mod member;
 mod pool;
 mod ports;
 mod producers;
+mod reads;
 mod replacing;
 mod start;
 
@@ -20,6 +21,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Addr, Recipient};
+use baton_actors::barrier::{self, Reads};
 use baton_actors::da::{self, DaLayer};
 use baton_actors::engine::{self, Engine, Execution};
 use baton_actors::raft::transport::Transport;
@@ -33,6 +35,7 @@ use baton_messages::cluster::{
 use baton_messages::engine::Prune;
 use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
+use baton_messages::reads::GetReadsView;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::{CheckQueued, PostEach};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
@@ -66,6 +69,8 @@ pub struct Settings {
     pub syncer: syncer::Config,
     pub supervisor: supervisor::Config,
     pub signer: signer::Config,
+    /// The read barrier's configuration; `None` if the node reads locally.
+    pub reads: Option<barrier::Config>,
     /// The peer-to-peer actor's configuration, used if [`Parts::p2p`] is set.
     pub p2p: Option<p2p::Config>,
     /// The configuration of forced inclusion; `None` if the chain does not use it.
@@ -94,6 +99,7 @@ baton_actors::metrics! {
             pub supervisor: supervisor::Metrics;
             pub p2p: p2p::Metrics;
             pub inbox: inbox::Metrics;
+            pub reads: barrier::Metrics;
         }
     }
 }
@@ -250,6 +256,10 @@ pub struct Node {
     pub prepare_stop: Recipient<PrepareStop>,
     /// Recipients of disk health changes.
     pub disk: Vec<Recipient<DiskHealthChanged>>,
+    /// The barrier that servers pass before they read chain state.
+    pub reads: Reads,
+    /// Reports the barrier's state; `None` if the node reads locally.
+    pub reads_view: Option<Recipient<GetReadsView>>,
     /// Read access to the store.
     pub reader: Reader,
 }

@@ -23,6 +23,7 @@ mod fees;
 mod fill;
 mod filters;
 pub mod forward;
+mod freshness;
 pub mod front;
 mod hardhat;
 pub mod history;
@@ -64,6 +65,7 @@ mod wire;
 
 use std::sync::Arc;
 
+use baton_actors::barrier::Reads;
 use baton_storage::{Backend, Reader};
 use serde::Serialize;
 use serde_json::Value;
@@ -107,6 +109,8 @@ pub struct Config {
     pub namespaces: Vec<String>,
     /// Limits per client address.
     pub clients: ClientLimits,
+    /// The barrier that requests pass before they read chain state.
+    pub reads: Reads,
 }
 
 impl Config {
@@ -144,6 +148,7 @@ impl Default for Config {
             history: history::Config::default(),
             namespaces: vec!["*".to_owned()],
             clients: ClientLimits::default(),
+            reads: Reads::default(),
         }
     }
 }

@@ -26,8 +26,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::any;
+use baton_actors::barrier::Reads;
 use baton_actors::engine::kv::View;
 use baton_messages::cluster::{GetCluster, LeaderHint};
+use baton_messages::reads::Stage;
 use baton_messages::sequencer::{AwaitError, AwaitTx, Level, Outcome, PostTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::StoreError;
@@ -156,6 +158,8 @@ pub struct KvHttp {
     pub cluster: Option<Recipient<GetCluster>>,
     /// The key-value app's state. `None` if the node runs a different app, which provides its own routes.
     pub view: Option<View>,
+    /// The barrier that requests pass before they read that state.
+    pub reads: Reads,
     /// The app's admission check.
     pub admit: Option<Admit>,
     pub config: Config,
@@ -189,6 +193,13 @@ impl Deref for Api {
 }
 
 impl Api {
+    /// Waits at the read barrier. On failure, returns the HTTP response to send.
+    async fn catch_up(&self) -> Result<(), Response> {
+        let Err(error) = self.reads.wait(Stage::Executed).await else { return Ok(()) };
+        let answer = Answer::without_hash("not_ready").with_reason(error.for_client());
+        Err(self.respond_with_leader(answer, StatusCode::SERVICE_UNAVAILABLE).await)
+    }
+
     /// Reads the app's state on a blocking thread, so that a slow disk does not delay other requests.
     async fn read<T: Send + 'static>(
         &self,
@@ -551,6 +562,9 @@ async fn get_value(api: Admitted, method: Method, RawQuery(query): RawQuery) -> 
     if key.is_empty() {
         return error_text(StatusCode::BAD_REQUEST, "Missing key parameter");
     }
+    if let Err(refused) = api.catch_up().await {
+        return refused;
+    }
     match api.read(move |view| view.get(&key)).await {
         Ok(Some(found)) => value(found),
         Ok(None) => error_text(StatusCode::NOT_FOUND, "Key not found"),
@@ -566,6 +580,9 @@ async fn get_value(api: Admitted, method: Method, RawQuery(query): RawQuery) -> 
 async fn get_store(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
+    }
+    if let Err(refused) = api.catch_up().await {
+        return refused;
     }
     let Ok(_waiting) = api.listings_and_waiting.try_acquire() else {
         api.metrics.overloaded.inc();
@@ -600,6 +617,9 @@ async fn get_store(api: Admitted, method: Method) -> Response {
 async fn get_stats(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
+    }
+    if let Err(refused) = api.catch_up().await {
+        return refused;
     }
     match api.read(View::stats).await {
         Ok(stats) => json_line(&Stats {

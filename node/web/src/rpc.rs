@@ -33,11 +33,12 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use baton_actors::barrier::Reads;
 use baton_messages::p2p::GetNetInfo;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
 use http_body_util::{BodyExt, Full};
 use serde::Deserialize;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tower_http::timeout::TimeoutLayer;
 
 pub use about::{About, ProfileSource};
@@ -227,6 +228,7 @@ fn services(
     metrics: connect::Metrics,
     limits: Limits,
 ) -> Router {
+    let reads = chain.reads.clone();
     let service = service::Service::new(chain, net_info, condition);
     let dispatcher = connect::Services::new(service, limits.reads, metrics);
     let bounds = connectrpc::Limits::default()
@@ -240,6 +242,7 @@ fn services(
     let limiter = CallLimiter {
         bodies: Budget::new(limits.bodies),
         permits: Arc::new(Semaphore::new(limits.calls)),
+        reads,
         limits,
     };
     let mut routes = Router::new();
@@ -254,7 +257,19 @@ fn services(
 struct CallLimiter {
     bodies: Budget,
     permits: Arc<Semaphore>,
+    reads: Reads,
     limits: Limits,
+}
+
+impl CallLimiter {
+    /// Passes the read barrier if the call reads the chain, and then takes a permit. Waiting reads hold no permit,
+    /// so that `Livez` answers during an election.
+    async fn admit(&self, path: &str) -> Result<SemaphorePermit<'_>, ConnectError> {
+        if let Some(stage) = connect::stage_of(path) {
+            self.reads.wait(stage).await.map_err(|error| ConnectError::unavailable(error.for_client()))?;
+        }
+        self.permits.try_acquire().map_err(|_| ConnectError::unavailable("too many calls at once"))
+    }
 }
 
 /// Reads a call's body, then runs the call unless too many are in progress.
@@ -264,11 +279,11 @@ async fn bounded(State(limiter): State<CallLimiter>, request: Request, next: Nex
     let Limits { body: limit, request: within, .. } = limiter.limits;
     let (head, body) = request.into_parts();
     let refused = match limiter.bodies.read(body, limit, within).await {
-        Ok((body, _held)) => match limiter.permits.try_acquire() {
+        Ok((body, _held)) => match limiter.admit(head.uri.path()).await {
             Ok(_place) => {
                 return with_known_size(next.run(Request::from_parts(head, Body::from(body))).await).await;
             }
-            Err(_) => ConnectError::unavailable("too many calls at once"),
+            Err(error) => error,
         },
         Err(error @ Unread::Broken) => ConnectError::invalid_argument(error.to_string()),
         Err(error @ Unread::TooLarge(_)) => ConnectError::resource_exhausted(error.to_string()),

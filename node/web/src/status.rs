@@ -13,6 +13,7 @@ use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::cluster::GetCluster;
 use baton_messages::history::{GetHistoryView, HistoryView};
 use baton_messages::raft::GetRaftView;
+use baton_messages::reads::{GetReadsView, ReadsView};
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::signer::GetSignerView;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
@@ -51,6 +52,8 @@ pub struct Links {
     pub signer_view: Option<Recipient<GetSignerView>>,
     /// Raft's view of the cluster members.
     pub cluster_view: Option<Recipient<GetCluster>>,
+    /// The read barrier. `None` if the node reads locally.
+    pub reads_view: Option<Recipient<GetReadsView>>,
 }
 
 /// The status board of a cluster member.
@@ -101,7 +104,8 @@ impl Handler<GetNodeStatus> for Board {
         let reader = self.store.reader();
         let (tip, da) = (reader.tip(), reader.da_progress());
         let store_trouble = self.store.trouble().map(|trouble| trouble.to_string());
-        let Links { raft_view, supervisor_view, queue_view, signer_view, cluster_view } = self.links.clone();
+        let Links { raft_view, supervisor_view, queue_view, signer_view, cluster_view, reads_view } =
+            self.links.clone();
         let within = self.config.reply_within;
         let history = ask_history(self.history.clone(), within);
         let answer = async move {
@@ -117,13 +121,20 @@ impl Handler<GetNodeStatus> for Board {
                     None => None,
                 }
             };
-            let (raft, supervisor, queue, signer, cluster, history) = futures::join!(
+            let reads = async {
+                match reads_view {
+                    Some(reads_view) => ask("read barrier", &reads_view, GetReadsView, within).await,
+                    None => Some(ReadsView::default()),
+                }
+            };
+            let (raft, supervisor, queue, signer, cluster, history, reads) = futures::join!(
                 ask("raft", &raft_view, GetRaftView, within),
                 ask("supervisor", &supervisor_view, GetSupervisorView, within),
                 ask("sequencer", &queue_view, GetQueueView, within),
                 signer,
                 cluster,
                 history,
+                reads,
             );
             NodeStatus {
                 tip,
@@ -136,6 +147,7 @@ impl Handler<GetNodeStatus> for Board {
                 cluster,
                 follow: None,
                 history,
+                reads,
             }
         };
         let answer = answer.boxed_local().shared();
@@ -244,6 +256,7 @@ mod tests {
                 queue_view: others.clone().recipient(),
                 signer_view: Some(others.clone().recipient()),
                 cluster_view: Some(others.recipient()),
+                reads_view: None,
             };
             Board::new(Config::default(), links, store).start().send(GetNodeStatus).await.unwrap()
         };
@@ -297,6 +310,7 @@ mod tests {
                 queue_view: others.clone().recipient(),
                 signer_view: None,
                 cluster_view: None,
+                reads_view: None,
             };
             let board = Board::new(Config::default(), links, store()).start();
             let asking = (0..1000).map(|_| board.send(GetNodeStatus));

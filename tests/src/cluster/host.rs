@@ -25,7 +25,7 @@ use super::faults::FIRST_GUEST;
 use super::gate::SyncGate;
 use super::observe::{Delays, Executions, Observers, adjust_history};
 use super::relay::{HoldBack, Relay};
-use super::{ClusterPlan, Way, member, name, tcp};
+use super::{ClusterPlan, Way, member, name, readers, tcp};
 use crate::engine::{FakeEngine, Script};
 use crate::history::Port;
 use crate::history::Tuning;
@@ -423,6 +423,7 @@ impl Host {
         if self.plan.tuning.acknowledges_by_quorum(self.index) {
             wiring.settings.sequencer.acknowledge = Acknowledge::Quorum;
         }
+        wiring.settings.reads = self.plan.readers.as_ref().map(|_| readers::BARRIER);
         match &self.plan.adjust {
             Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),
             Some(adjust) => adjust(self.index, wiring),
@@ -576,6 +577,10 @@ pub(super) async fn run_node(host: Rc<Host>) {
         announce_damage(&node);
     }
     *host.node.borrow_mut() = Some(node.clone());
+    // A guest may be on another chain.
+    if let Some(readers) = host.plan.readers.as_ref().filter(|_| host.index < FIRST_GUEST) {
+        readers.start(&host, &node);
+    }
     while let Some(job) = waiting.recv().await {
         tokio::task::spawn_local(job(node.clone()));
     }

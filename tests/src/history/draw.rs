@@ -130,7 +130,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     let (full, mut deeds) =
         full::full(seed, forced_ms).map_or((None, vec![]), |(full, deeds)| (Some(full), deeds));
     let (rates_ppm, snapshots_every) = (rates_ppm(seed, form), snapshots_every(seed));
-    let shape = Shape { forced_ms, full, rates_ppm, snapshots_every, ..shape };
+    let shape = Shape { read_ms: read_ms(seed), forced_ms, full, rates_ppm, snapshots_every, ..shape };
     // Select the kinds of faults. Most histories get a few. Some get none, which tests a cluster without
     // faults.
     let kinds: Vec<Kind> = {
@@ -264,6 +264,7 @@ fn shape(rng: &mut SeededRng, form: Form) -> Shape {
         fsync_ms: rng.pick(&[0, 0, 0, 1, 3]),
         clients: rng.index(4) + 1,
         client_ms: rng.log_uniform(20, 300),
+        read_ms: 0,
         forced_ms: 0,
         full: None,
         rates_ppm: vec![],
@@ -278,6 +279,12 @@ fn shape(rng: &mut SeededRng, form: Form) -> Shape {
 fn snapshots_every(seed: u64) -> u64 {
     let mut rng = SeededRng::new(seed ^ 0x736e_6170_7368_6f74);
     if rng.percent(16) { rng.log_uniform(10, 40) } else { 0 }
+}
+
+/// Draws the time between two reads. Zero disables consistent reads. One history in three has them.
+fn read_ms(seed: u64) -> u64 {
+    let mut rng = SeededRng::new(seed ^ 0x7265_6164_6572);
+    if rng.percent(33) { rng.log_uniform(30, 240) } else { 0 }
 }
 
 /// Draws the time between two forced transactions. Zero disables forced inclusion. One history in five has

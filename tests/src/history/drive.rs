@@ -24,7 +24,7 @@ use super::operator::Operator;
 use super::triggers::Triggers;
 use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
 use crate::app::{ChainApp, SimPools};
-use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan};
+use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan, Readers};
 use crate::net::Weather;
 use crate::p2p_net::P2pNet;
 use crate::rate::Rate;
@@ -181,6 +181,7 @@ impl Driver {
             replay_window: usize::try_from(shape.limits.replay_window).unwrap_or(usize::MAX),
             queue_txs: usize::try_from(shape.limits.queue_txs).unwrap_or(usize::MAX),
             tuning: shape.tuning,
+            readers: (shape.read_ms > 0).then(|| Readers::every(Duration::from_millis(shape.read_ms))),
             delays_replies: history.deeds.iter().any(|deed| matches!(deed.what, What::Delay { .. })),
             ..ClusterPlan::default()
         };

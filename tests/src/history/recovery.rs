@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton::cluster::hello::Cause;
 use baton_messages::cluster::HandOff;
+use baton_messages::reads::Stage;
 use baton_messages::types::Height;
 
 use super::deeds::{Action, RESUME_AGAIN_MS};
@@ -98,6 +99,7 @@ impl Driver {
             });
         }
         self.check_all_members_serve();
+        self.check_all_members_read();
         self.clients.set_paused(false);
         self.users.end();
         self.wait("E7: not everything that was forced comes in", FORCED_MS, |drive| {
@@ -110,6 +112,7 @@ impl Driver {
         }
         self.trial(history);
         self.second_trial(history);
+        self.cluster.readers().inspect(|readers| readers.end());
         self.mistake_trial(history);
         self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
         self.check_full_recovers();
@@ -233,6 +236,16 @@ impl Driver {
         let replies: Vec<_> = members.into_iter().map(ask).collect();
         self.wait("L1: a member does not serve its clients", SERVED_MS, |_| {
             replies.iter().all(|answer| answer.borrow().is_some())
+        });
+    }
+
+    /// Checks that a consistent read succeeds on every member with an engine (L1).
+    fn check_all_members_read(&mut self) {
+        let members = if self.cluster.readers().is_some() { self.serving_members() } else { vec![] };
+        let readings: Vec<_> =
+            members.into_iter().map(|index| self.cluster.begin_read(index, Stage::Executed)).collect();
+        self.wait("L1: a member does not serve reads", SERVED_MS, |_| {
+            readings.iter().all(|reading| matches!(*reading.borrow(), Some(Ok(_))))
         });
     }
 

@@ -15,6 +15,7 @@ mod history;
 mod log;
 mod membership;
 mod pause;
+mod reads;
 mod recovery;
 mod regressions;
 mod removal;

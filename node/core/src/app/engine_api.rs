@@ -129,7 +129,7 @@ fn serve(config: &remote::Config, rpc: rpc::Config, shared: RemoteHandle, queued
     let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
     Box::new(move |intake| {
         let client = client.expect("the engine has made such a client");
-        let gateway = Gateway::new(rpc, client, shared);
+        let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
         super::eth_server::router(Server::External(gateway), intake)
     })

@@ -125,6 +125,7 @@ impl App for EvmApp {
                     Some(_) => Submission::Queue,
                     None => Submission::Forward(Forward::new(members)),
                 };
+                let rpc = rpc::Config { reads: intake.reads.clone(), ..rpc };
                 let api = Api::new(rpc, shared, store, intake.reader.clone(), submission);
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));

@@ -1,7 +1,7 @@
-//! The recommended settings of an Ethereum node. `baton init` writes them, and `baton config check` names those that
+//! The recommended settings of members and Ethereum nodes. `baton init` writes them, and `baton config check` names those that
 //! are unset.
 //!
-//! They are not the defaults, because an upgrade must not change the order, prices or limits of a running chain.
+//! They are not the defaults, because an upgrade must not change the order, prices, limits or availability of a running chain.
 
 use std::fmt;
 
@@ -17,6 +17,15 @@ pub enum Scope {
     Node,
 }
 
+/// The nodes that use a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Nodes {
+    /// All members of a cluster, including a single sequencer and witnesses.
+    Members,
+    /// The nodes that run an engine with one of these values of `engine.kind`.
+    WithEngine(&'static [&'static str]),
+}
+
 /// The recommended value of one setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recommendation {
@@ -24,12 +33,11 @@ pub struct Recommendation {
     /// The value, in the syntax of a flag.
     pub value: &'static str,
     pub scope: Scope,
-    /// The values of `engine.kind` that use the setting.
-    engines: &'static [&'static str],
+    nodes: Nodes,
     reason: &'static str,
 }
 
-const ETHEREUM: &[&str] = &["evm", "engine-api"];
+const ETHEREUM: Nodes = Nodes::WithEngine(&["evm", "engine-api"]);
 
 /// All recommendations.
 pub const RECOMMENDED: &[Recommendation] = &[
@@ -37,59 +45,71 @@ pub const RECOMMENDED: &[Recommendation] = &[
         key: table::ETH_ORDER.name,
         value: "tip",
         scope: Scope::Chain,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "a higher tip overtakes a flood of cheap transactions",
     },
     Recommendation {
         key: table::ETH_MIN_TIP.name,
         value: "1",
         scope: Scope::Chain,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "transactions without a tip are refused, as in geth",
     },
     Recommendation {
         key: table::ETH_SENDER_TXS.name,
         value: "4096",
         scope: Scope::Node,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "one account cannot fill the queue",
     },
     Recommendation {
         key: table::ETH_CLIENT_RATE.name,
         value: "1000",
         scope: Scope::Node,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "one client cannot use up the server; behind a proxy, also set eth.proxies",
     },
     Recommendation {
         key: table::ETH_CLIENT_CONCURRENCY.name,
         value: "256",
         scope: Scope::Node,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "one client's slow requests cannot delay the others",
     },
     Recommendation {
         key: table::ETH_EXEMPT_CLIENTS.name,
         value: "127.0.0.1,::1",
         scope: Scope::Node,
-        engines: ETHEREUM,
+        nodes: ETHEREUM,
         reason: "local tools are not limited; also list the full nodes that forward to this node",
     },
     Recommendation {
         key: table::ETH_CLIENT_FILTERS.name,
         value: "256",
         scope: Scope::Node,
-        engines: &["evm"],
+        nodes: Nodes::WithEngine(&["evm"]),
         reason: "one client cannot take all filters",
+    },
+    Recommendation {
+        key: table::RPC_READS.name,
+        value: "consistent",
+        scope: Scope::Node,
+        nodes: Nodes::Members,
+        reason: "no member answers from an older state than another has shown",
     },
 ];
 
 impl Recommendation {
-    /// Returns whether the node has an engine that uses this setting.
+    /// Returns whether the node uses this setting.
     #[must_use]
     pub fn applies_to(&self, settings: &Settings) -> bool {
         let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
-        has_engine && self.engines.contains(&settings.value(table::ENGINE_KIND).as_str())
+        match self.nodes {
+            Nodes::Members => settings.value(table::NODE_AGGREGATOR),
+            Nodes::WithEngine(kinds) => {
+                has_engine && kinds.contains(&settings.value(table::ENGINE_KIND).as_str())
+            }
+        }
     }
 
     /// Returns the line of the configuration file, without its section.
@@ -126,6 +146,8 @@ mod tests {
         Settings::gather(None, &flags, &Env::default()).unwrap()
     }
 
+    const MEMBER: (&str, &str) = ("node.aggregator", "true");
+
     fn read(text: &str) -> Settings {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
@@ -133,9 +155,17 @@ mod tests {
     }
 
     #[test]
-    fn only_nodes_with_an_ethereum_engine_get_recommendations() {
+    fn every_member_is_recommended_consistent_reads() {
+        for member in [&[MEMBER][..], &[MEMBER, ("raft.witness", "true")]] {
+            assert!(unset(&given(member)).any(|one| one.key == "rpc.reads"), "{member:?}");
+        }
+        assert!(unset(&given(&[("engine.kind", "evm")])).all(|one| one.key != "rpc.reads"));
+    }
+
+    #[test]
+    fn only_ethereum_nodes_get_ethereum_recommendations() {
         let evm = ("engine.kind", "evm");
-        assert_eq!(unset(&given(&[evm])).count(), RECOMMENDED.len());
+        assert_eq!(unset(&given(&[evm, MEMBER])).count(), RECOMMENDED.len());
         assert!(unset(&given(&[("engine.kind", "engine-api")])).any(|one| one.key == "eth.order"));
         for other in [&[][..], &[evm, ("raft.witness", "true")], &[evm, ("node.light", "true")]] {
             assert_eq!(unset(&given(other)).count(), 0, "{other:?}");
@@ -150,14 +180,15 @@ mod tests {
 
     #[test]
     fn a_rewritten_file_leaves_recommended_settings_unset() {
-        let rewritten = read(&template(&given(&[("engine.kind", "evm")])));
+        let rewritten = read(&template(&given(&[("engine.kind", "evm"), MEMBER])));
         assert_eq!(unset(&rewritten).count(), RECOMMENDED.len());
     }
 
     #[test]
     fn the_suggested_lines_set_the_recommended_values() {
         for one in RECOMMENDED {
-            let value = read(&format!("eth:\n  {}\n", one.line())).get(one.key).value.clone();
+            let section = one.key.split('.').next().unwrap();
+            let value = read(&format!("{section}:\n  {}\n", one.line())).get(one.key).value.clone();
             assert_eq!(value, given(&[(one.key, one.value)]).get(one.key).value);
             assert_ne!(value, given(&[]).get(one.key).value, "{} is the default", one.key);
         }

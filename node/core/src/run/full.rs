@@ -126,6 +126,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             status: board.recipient(),
             probes: condition.probes(),
             app_calls: None,
+            reads: crate::app::Reads::default(),
             reader: store.reader(),
         },
         gather: None,

@@ -200,6 +200,7 @@ impl Resources {
                 header_namespace: Namespace::of(&config.da.namespace),
                 data_namespace: Namespace::of(&config.da.data_namespace),
                 engine_position: has_engine.then_some(position),
+                reads: intake.reads.clone(),
             },
             condition: condition.clone(),
             metrics: registry.build(condition.clone(), store),
@@ -217,6 +218,7 @@ impl Resources {
             await_tx: intake.await_tx.clone(),
             cluster,
             view,
+            reads: intake.reads.clone(),
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_actors::engine::kv::Roots;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::{
-    da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, signer, supervisor, syncer,
+    barrier, da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, signer, supervisor, syncer,
 };
 use baton_messages::chain::Signer;
 use baton_messages::codec::MAX_BLOCK_BYTES;
@@ -16,8 +16,8 @@ use baton_storage::Store;
 
 use super::{compared, members, snapshots};
 use crate::app::Opened;
-use crate::config::Config;
 use crate::config::celestia::celestia_config;
+use crate::config::{Config, table};
 use crate::kv_http;
 use crate::wiring::Settings;
 
@@ -158,6 +158,7 @@ pub(super) fn settings(
             chain: ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() },
             initial_height: genesis.initial_height,
         },
+        reads: reads(config),
         p2p: None,
         snapshots: snapshots::config(config, reply_within),
         keep_blocks: config.node.keep_blocks,
@@ -170,6 +171,15 @@ pub(super) fn settings(
             reply_within: config.da.request_timeout + Duration::from_secs(2),
         }),
     }
+}
+
+/// Returns the read barrier's configuration, or `None` if the node reads locally.
+fn reads(config: &Config) -> Option<barrier::Config> {
+    // Long enough for several elections, but shorter than the servers' request timeout.
+    let timeout =
+        (config.raft.election_timeout_max * 10).clamp(Duration::from_secs(2), Duration::from_secs(8));
+    let is_consistent = config.settings.value(table::RPC_READS) == "consistent";
+    is_consistent.then_some(barrier::Config { timeout, max_waiting: 16_384 })
 }
 
 /// Returns the maximum size of a forced transaction.

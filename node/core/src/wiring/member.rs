@@ -3,6 +3,7 @@
 use std::mem;
 
 use actix::{Actor, Addr, AsyncContext};
+use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
@@ -23,6 +24,7 @@ use baton_messages::types::MemberId;
 
 use super::ports::PoolPorts;
 use super::producers::Producers;
+use super::reads::PlannedBarrier;
 use super::replacing::report_executions;
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{
@@ -48,6 +50,8 @@ struct Actors {
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
     inbox: Option<executor::Inbox>,
+    barrier: Option<Addr<Barrier>>,
+    reads: Reads,
 }
 
 impl Wiring {
@@ -116,7 +120,17 @@ impl Wiring {
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
         let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
         let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
-        let engine = self.start_engine(builder, &raft, &sequencer_events, pool.as_ref(), &supervisor);
+        let planned = self.settings.reads.map(PlannedBarrier::new);
+        let barrier = planned.as_ref().map(PlannedBarrier::address);
+        let engine = self.start_engine(
+            builder,
+            &raft,
+            &sequencer_events,
+            pool.as_ref(),
+            &supervisor,
+            barrier.as_ref(),
+        );
+        let reads = planned.map(|planned| planned.start(self, &raft, &engine.ports)).unwrap_or_default();
         let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
@@ -141,6 +155,8 @@ impl Wiring {
             timekeeper,
             p2p,
             inbox,
+            barrier,
+            reads,
         }
     }
 
@@ -188,9 +204,11 @@ impl Wiring {
         sequencer: &SequencerEvents,
         pool: Option<&PoolPorts>,
         supervisor: &SupervisorPorts,
+        barrier: Option<&Addr<Barrier>>,
     ) -> StartedEngine {
         let mut executed = vec![sequencer.executed.clone(), supervisor.executed.clone()];
         executed.extend(pool.map(|pool| pool.executed.clone()));
+        executed.extend(barrier.map(port));
         if let Some(ports) = self.engine.take() {
             return StartedEngine::substitute(report_executions(ports, executed));
         }
@@ -315,7 +333,8 @@ impl Wiring {
     fn syncer_links(&self, builder: &Builder, actors: &Actors) -> syncer::Links {
         let Actors { raft, supervisor, engine, .. } = actors;
         let followed = [supervisor.followed.clone(), actors.sequencer_events.followed.clone()];
-        let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port)).collect();
+        let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port));
+        let followed = followed.chain(actors.barrier.as_ref().map(port)).collect();
         syncer::Links {
             source: Some(backfill::Source {
                 fetch: port(raft),
@@ -365,20 +384,19 @@ impl Wiring {
             da: actors.da.clone(),
             p2p: producers.p2p.clone(),
             // Hand off leadership first, then reply to waiting clients, then stop Raft.
-            shutdown: [
-                supervisor.shutdown.clone(),
-                port(&actors.relay),
-                sequencer.shutdown.clone(),
-                port(raft),
-            ]
-            .into_iter()
-            .chain(actors.p2p.as_ref().map(port))
-            .chain(engine.actor.as_ref().map(port))
-            .collect(),
+            shutdown: [supervisor.shutdown.clone(), port(&actors.relay), sequencer.shutdown.clone()]
+                .into_iter()
+                .chain(actors.barrier.as_ref().map(port))
+                .chain([port(raft)])
+                .chain(actors.p2p.as_ref().map(port))
+                .chain(engine.actor.as_ref().map(port))
+                .collect(),
             supervisor: supervisor.view.clone(),
             hand_off: supervisor.hand_off.clone(),
             prepare_stop: supervisor.prepare_stop.clone(),
             disk: vec![sequencer.disk.clone(), supervisor.disk.clone(), port(&actors.relay), port(history)],
+            reads: actors.reads.clone(),
+            reads_view: actors.barrier.as_ref().map(port),
             reader: self.parts.store.reader(),
         }
     }
@@ -390,7 +408,7 @@ impl Wiring {
         let hinted = actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints);
         let leadership = [supervisor.leadership, sequencer.leadership, port(&actors.relay)].into_iter();
         let leadership = leadership.chain(actors.p2p.as_ref().map(port)).chain(hinted.map(port));
-        let links = raft::Links {
+        let mut links = raft::Links {
             leadership: leadership.collect(),
             term_applied: vec![syncer.term_applied, supervisor.term_applied],
             lease: supervisor.lease,
@@ -415,6 +433,8 @@ impl Wiring {
             snapshots: self.parts.snapshots.map(|plan| plan.snapshots),
             integrity_stop: self.integrity_stop,
         };
+        links.leadership.extend(actors.barrier.as_ref().map(port));
+        links.applied.extend(actors.barrier.as_ref().map(port));
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
     }
 }

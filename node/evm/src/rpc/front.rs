@@ -21,6 +21,7 @@ use self::directory::Directory;
 pub(super) use self::routing::FilterMethod;
 use super::Server;
 use super::error::RpcError;
+use super::freshness::Pass;
 use super::pending::TransactionStatus;
 use crate::tx::Refusal;
 
@@ -111,6 +112,10 @@ impl Server {
         }
         if !refusal.message.starts_with("nonce too low") {
             return refusal.message == Refusal::Known.to_string();
+        }
+        // The leader may have refused the transaction for a block that this member has not executed yet.
+        if self.pass_barrier(&mut Pass::default()).await.is_err() {
+            return false;
         }
         match self.transaction_status(hash).await {
             Ok(

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
+use super::freshness::{Pass, reads_state};
 use super::front::FilterMethod;
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
@@ -53,7 +54,17 @@ impl Server {
     pub(super) async fn respond(
         &self,
         incoming: Incoming,
+        subscriptions: Option<&mut Subscriptions>,
+    ) -> Option<Bytes> {
+        self.respond_with(incoming, subscriptions, &mut Pass::default()).await
+    }
+
+    /// Like `respond`, but shares a pass of the read barrier with other messages.
+    pub(super) async fn respond_with(
+        &self,
+        incoming: Incoming,
         mut subscriptions: Option<&mut Subscriptions>,
+        pass: &mut Pass,
     ) -> Option<Bytes> {
         let Incoming { requests, is_batch, refusal } = incoming;
         let in_progress = refusal.map_or_else(|| self.capacity().begin_request(), Err);
@@ -63,6 +74,13 @@ impl Server {
             (request, cost)
         };
         let mut left: VecDeque<Checked> = requests.into_iter().map(check).collect();
+        for (_, cost) in
+            left.iter_mut().filter(|(request, cost)| cost.is_ok() && reads_state(&request.method))
+        {
+            if let Err(error) = self.pass_barrier(pass).await {
+                *cost = Err(error);
+            }
+        }
         let mut out = Outgoing::new(self.capacity().answer_buffer(), is_batch, self.result_bytes());
         while let Some((request, cost)) = left.pop_front() {
             let (id, params) = (request.id.as_deref(), request.params.as_deref());

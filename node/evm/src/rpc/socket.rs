@@ -3,12 +3,13 @@
 //! A subscription produces its next notifications only after the connection has taken the previous ones. If it
 //! cannot continue, the connection is closed with the reason, so that the client notices the gap.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
 use alloy_primitives::{B128, hex};
 use bytes::Bytes;
+use futures::FutureExt;
 use serde_json::value::RawValue;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
@@ -16,6 +17,8 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::capacity::Capacity;
 use super::error::RpcError;
+use super::freshness::{Pass, reads_state};
+use super::memory::Reservation;
 use super::message::Incoming;
 use super::params::Params;
 use super::wire::{Ended, Wire};
@@ -27,6 +30,11 @@ const MAX_SUBSCRIPTIONS: usize = 100;
 
 /// Maximum number of `eth_sendRawTransactionSync` requests per connection that wait in the background.
 const MAX_WAITING: usize = 100;
+
+/// Maximum number of messages, and their total size, that a connection reads ahead to share a pass of the read
+/// barrier. The last message may exceed the size.
+const MAX_AHEAD: usize = 64;
+const MAX_AHEAD_BYTES: usize = 64 << 10;
 
 /// Maximum size of a subscription's parameters. The largest criteria that geth allows take about 320 kB.
 const MAX_PARAMS_BYTES: usize = 512 << 10;
@@ -49,6 +57,7 @@ async fn exchange(
 ) -> Result<Infallible, Ended> {
     let mut subscriptions = Subscriptions::default();
     let mut waiting: JoinSet<Option<Bytes>> = JoinSet::new();
+    let (mut received, mut pass) = (VecDeque::new(), Pass::default());
     loop {
         // The branches are polled in random order, so that neither requests nor notifications starve.
         let messages = tokio::select! {
@@ -56,13 +65,14 @@ async fn exchange(
             Some(done) = waiting.join_next() => {
                 done.map(Vec::from_iter).map_err(|error| RpcError::internal(&error))
             }
-            message = wire.receive() => {
-                let Some(message) = message? else {
-                    wire.check().await?;
-                    continue;
-                };
-                let mut reservation = server.capacity().request_memory();
-                let incoming = server.parse(vec![message], &mut reservation).await;
+            message = wire.receive(), if received.is_empty() => {
+                match message? {
+                    Some(first) => (received, pass) = (read_ahead(server, wire, first).await?, Pass::default()),
+                    None => wire.check().await?,
+                }
+                continue;
+            }
+            Some((incoming, reservation)) = async { received.pop_front() } => {
                 if waits_for_a_block(&incoming) && waiting.len() < MAX_WAITING {
                     let server = server.clone();
                     waiting.spawn(async move {
@@ -71,7 +81,7 @@ async fn exchange(
                     });
                     continue;
                 }
-                Ok(Vec::from_iter(server.respond(incoming, Some(&mut subscriptions)).await))
+                Ok(Vec::from_iter(server.respond_with(incoming, Some(&mut subscriptions), &mut pass).await))
             }
         };
         match messages {
@@ -82,6 +92,29 @@ async fn exchange(
             }
         }
     }
+}
+
+/// Parses a message. If it has to wait for the read barrier, also takes the messages that have already arrived.
+/// Otherwise each of them would wait for a round trip of its own.
+async fn read_ahead(
+    server: &Server,
+    wire: &mut Wire<impl AsyncRead + AsyncWrite + Unpin>,
+    first: Bytes,
+) -> Result<VecDeque<(Incoming, Reservation)>, Ended> {
+    let (mut received, mut bytes, mut next) = (VecDeque::new(), 0, Some(first));
+    while let Some(message) = next.take() {
+        bytes += message.len();
+        let mut reservation = server.capacity().request_memory();
+        let incoming = server.parse(vec![message], &mut reservation).await;
+        let waits = !received.is_empty()
+            || (server.config().reads.must_wait()
+                && incoming.requests.iter().any(|request| reads_state(&request.method)));
+        received.push_back((incoming, reservation));
+        if waits && received.len() < MAX_AHEAD && bytes < MAX_AHEAD_BYTES {
+            next = wire.receive().now_or_never().transpose()?.flatten();
+        }
+    }
+    Ok(received)
 }
 
 /// Returns whether the message is one `eth_sendRawTransactionSync`. That method can take a minute, so it runs

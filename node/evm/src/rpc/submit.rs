@@ -11,10 +11,12 @@ use serde_json::json;
 use super::capacity::Cost;
 use super::error::RpcError;
 use super::forward::Forward;
+use super::freshness::Pass;
 use super::table::{Answer, to_raw};
 use super::{Api, Server, Submission};
 use crate::admission;
 use crate::pool::PendingTx;
+use crate::remote::gateway::Gateway;
 use crate::tx::Refusal;
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
@@ -64,9 +66,10 @@ impl Server {
                 }
             }
             Self::External(gateway) => {
+                let mut pass = Pass::default();
                 for tx in &mut txs {
                     if let Ok(verified) = tx
-                        && let Err(refusal) = gateway.offer(&verified.raw).await
+                        && let Err(refusal) = self.offer(gateway, &verified.raw, &mut pass).await
                     {
                         *tx = Err(refusal);
                     }
@@ -74,6 +77,18 @@ impl Server {
             }
         }
         self.enqueue(txs).await
+    }
+
+    /// Offers a transaction to the external Ethereum client. A refusal counts only once the client has caught up,
+    /// because the sender may have been funded in a block that another member has already shown.
+    async fn offer(&self, gateway: &Gateway, tx: &Tx, pass: &mut Pass) -> Result<(), RpcError> {
+        match gateway.offer(tx).await {
+            Err(_) if self.config().reads.must_wait() => {
+                self.pass_barrier(pass).await?;
+                gateway.offer(tx).await
+            }
+            offered => offered,
+        }
     }
 
     /// Submits the valid transactions to this member's pool.

@@ -5,6 +5,7 @@ mod calls;
 mod events;
 mod external;
 mod fees;
+mod freshness;
 mod front;
 mod fuzz;
 mod history;

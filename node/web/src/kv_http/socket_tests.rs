@@ -82,6 +82,7 @@ impl Port {
             cluster: None,
             view: None,
             admit: None,
+            reads: baton_actors::barrier::Reads::default(),
             config,
             metrics: Metrics::default(),
         };

@@ -137,6 +137,7 @@ impl Fixture {
         let api = KvHttp {
             gather: None,
             admit: None,
+            reads: baton_actors::barrier::Reads::default(),
             post: sequencer.clone().recipient(),
             await_tx: sequencer.clone().recipient(),
             pooled: None,

@@ -197,13 +197,15 @@ function da({ da: { backlog, max_backlog, trouble, headers, data, included }, ti
   }));
 }
 
-function own({ reasons, queue, pool, signer, certificate, disk }) {
+function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
   fill($('node-ready'), reasons.length ? { text: reasons.join('; '), state: 'failed' } : { text: 'yes', state: 'done' });
   const full = queue && (queue.txs > queue.max_txs / 2 || queue.bytes > queue.max_bytes / 2);
   fill($('node-queue'), {
     text: queue ? `${count(queue.txs)} of ${count(queue.max_txs)} transactions, ${bytes(queue.bytes)} of ${bytes(queue.max_bytes)}` : 'none',
     name: full ? 'odd' : '',
   });
+  $('node-reads').parentElement.hidden = !reads;
+  put($('node-reads'), reads === 'awaiting_version' ? 'local, consistent once every voter is upgraded' : reads);
   $('node-pool').parentElement.hidden = !pool;
   if (pool) {
     const oldest = pool.ready_txs ? ` (oldest ${span(pool.oldest_ready_seconds * 1000)})` : '';

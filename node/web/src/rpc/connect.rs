@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use baton_messages::reads::Stage;
 use connectrpc::dispatcher::{
     RequestStream, StreamingResult, UnaryResult, unimplemented_streaming, unimplemented_unary,
 };
@@ -58,6 +59,21 @@ const METHODS: [(&str, Method); 10] = [
 
 fn named(path: &str) -> Option<(&'static str, Method)> {
     METHODS.into_iter().find(|(name, _)| *name == path)
+}
+
+/// Returns the progress that the answer to a call depends on, or `None` if the call does not read the chain.
+pub(super) fn stage_of(path: &str) -> Option<Stage> {
+    match named(path.strip_prefix('/')?)?.1 {
+        Method::GetState => Some(Stage::Executed),
+        Method::GetBlock | Method::GetMetadata | Method::GetGenesisDaHeight | Method::GetP2pStoreInfo => {
+            Some(Stage::Applied)
+        }
+        Method::GetPeerInfo
+        | Method::GetNetInfo
+        | Method::GetNamespace
+        | Method::GetSignerInfo
+        | Method::Livez => None,
+    }
 }
 
 baton_actors::metrics! {

@@ -92,6 +92,7 @@ impl Condition {
 /// - Its store works and contains at least one block.
 /// - It is in contact with a leader and with a majority of the voters.
 /// - It is eligible.
+/// - It has caught up since the last consistent read that timed out.
 ///
 /// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
 /// not producing.
@@ -119,6 +120,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
             raft.role == Role::Leader
         }
     };
+    reasons.extend(status.reads.as_ref().and_then(|reads| reads.trouble.clone()).map(Unready::Reads));
     let Some(supervisor) = &status.supervisor else {
         reasons.push(Unready::NoReply("the supervisor"));
         return reasons;
@@ -283,6 +285,7 @@ pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String
             "da_height": status.da.da_height.0,
         },
         "storage": { "trouble": status.store_trouble },
+        "reads": status.reads.as_ref().map(|reads| reads.mode),
         "follow": status.follow.as_ref().map(following::status),
         "raft": status.raft.as_ref().map(|raft| raft_fields(raft, leader(status).as_ref())),
         "cluster": status.cluster.as_ref().map(|_| cluster_status(node, status)),
@@ -372,6 +375,17 @@ mod tests {
 
     fn reasons(status: &NodeStatus) -> Vec<Unready> {
         unready(status, NOW, STALE)
+    }
+
+    #[test]
+    fn a_member_whose_reads_fail_is_not_ready_but_eligible() {
+        use baton_messages::reads::{ReadError, ReadMode, ReadsView};
+
+        let reads = Some(ReadsView { mode: ReadMode::Consistent, trouble: Some(ReadError::NoQuorum) });
+        let failing = NodeStatus { reads, ..follower() };
+        assert_eq!(reasons(&failing), [Unready::Reads(ReadError::NoQuorum)]);
+        let body = status("chain", "n2", &failing, &[]);
+        assert_eq!((&body["reads"], &body["supervisor"]["eligible"]), (&json!("consistent"), &json!(true)));
     }
 
     /// Returns the leader's status with `change` applied to the supervisor's view.

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
+use baton_actors::barrier::Reads;
 use baton_messages::chain::{Signer, State};
 use baton_messages::da::Namespace;
 use baton_messages::engine::{EnginePosition, GetPosition};
@@ -57,6 +58,8 @@ pub struct Chain {
     pub data_namespace: Namespace,
     /// Reports the engine's height and latest state root. `None` on a witness or light node.
     pub engine_position: Option<Recipient<GetPosition>>,
+    /// The barrier that calls pass before they read the chain.
+    pub reads: Reads,
 }
 
 /// The newest or the oldest entry of the header store or the data store, as `GetP2PStoreInfo` reports it.

@@ -16,6 +16,7 @@ use crate::rpc::Server;
 use crate::rpc::capacity::Cost;
 use crate::rpc::clients::Client;
 use crate::rpc::error::RpcError;
+use crate::rpc::freshness::Pass;
 use crate::rpc::message::{Outgoing, Request};
 use crate::rpc::params::Params;
 
@@ -145,7 +146,14 @@ impl Server {
         let Delegated { key, client, call } = serde_json::from_slice(&request).ok()?;
         // The other member has applied the limits on rate and concurrency.
         let server = self.for_client(Client { address: client, is_exempt: true });
-        let mut reply = directory.serve(&server, key, call).await;
+        let caught_up = match call {
+            Call::Poll(_) | Call::Logs => server.pass_barrier(&mut Pass::default()).await,
+            Call::Confirm(_) | Call::Uninstall => Ok(()),
+        };
+        let mut reply = match caught_up {
+            Ok(()) => directory.serve(&server, key, call).await,
+            Err(error) => Reply::of(Err(error)),
+        };
         if reply.result.as_ref().is_ok_and(|result| result.get().len() > MAX_DELEGATED_BYTES) {
             reply = Reply::of(Err(RpcError::too_large()));
         }

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use baton_messages::cluster::LeaderHint;
+use baton_messages::reads::ReadError;
 use baton_messages::types::{Height, Term};
 
 /// The prefix of the reasons that are caused by a missing quorum. These reasons persist until a quorum is
@@ -30,6 +31,9 @@ pub enum Unready {
     /// Too few of this number of voters have sent a recent status report.
     #[error("{NO_QUORUM}: no majority of the {0} voters is connected to this node")]
     QuorumLost(usize),
+    /// A consistent read has timed out, and the node has not caught up since. It remains eligible.
+    #[error("reads fail: {0}")]
+    Reads(ReadError),
     /// The node is not eligible. The text identifies the failing component.
     #[error("{0}")]
     Ineligible(String),

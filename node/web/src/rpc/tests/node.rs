@@ -193,6 +193,7 @@ impl Setup {
                     header_namespace: Namespace([1; 29]),
                     data_namespace: Namespace([2; 29]),
                     engine_position: Some(actors.recipient()),
+                    reads: baton_actors::barrier::Reads::default(),
                 };
                 let parts = Parts {
                     node: "n1".to_owned(),

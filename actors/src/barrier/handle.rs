@@ -1,0 +1,112 @@
+//! The handle through which servers pass the read barrier.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use actix::Recipient;
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::reads::{AwaitFresh, ReadError, ReadMode, Stage};
+use baton_storage::{Backend, Reader, Store};
+
+/// The value of `Gate::open_in` while the gate is closed.
+const CLOSED: u64 = u64::MAX;
+
+/// The conditions under which a read needs no message to the barrier. Clones share their state.
+///
+/// The gate is open on the only member of a cluster, once that member has caught up. No other node can then show
+/// a newer block.
+#[derive(Clone)]
+pub struct Gate {
+    reader: Reader,
+    backend: Arc<dyn Backend>,
+    /// The store's generation in which the gate is open. Only the barrier writes it.
+    open_in: Arc<AtomicU64>,
+}
+
+impl fmt::Debug for Gate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gate").field("open_in", &self.open_in).finish_non_exhaustive()
+    }
+}
+
+impl Gate {
+    /// Creates a closed gate.
+    #[must_use]
+    pub fn new(store: &Store) -> Self {
+        Self { reader: store.reader(), backend: store.backend(), open_in: Arc::new(AtomicU64::new(CLOSED)) }
+    }
+
+    pub(super) const fn reader(&self) -> &Reader {
+        &self.reader
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.backend.generation()
+    }
+
+    pub(super) fn mode(&self) -> ReadMode {
+        match self.reader.command_version() >= SHARED_VERSION {
+            true => ReadMode::Consistent,
+            false => ReadMode::AwaitingVersion,
+        }
+    }
+
+    pub(super) fn open(&self, generation: u64) {
+        self.open_in.store(generation, Ordering::Release);
+    }
+
+    pub(super) fn close(&self) {
+        self.open_in.store(CLOSED, Ordering::Release);
+    }
+
+    fn is_open(&self) -> bool {
+        self.open_in.load(Ordering::Acquire) == self.generation() && self.reader.is_only_member()
+    }
+}
+
+/// A server's handle to the read barrier. The default handle lets every read pass at once.
+#[derive(Clone, Debug, Default)]
+pub struct Reads(Option<Arc<Link>>);
+
+#[derive(Debug)]
+struct Link {
+    barrier: Recipient<AwaitFresh>,
+    /// `None` if every read goes to the barrier.
+    gate: Option<Gate>,
+    reply_within: Duration,
+}
+
+impl Reads {
+    /// Creates a handle to a barrier. Without a gate, every read is sent to the barrier.
+    #[must_use]
+    pub fn new(barrier: Recipient<AwaitFresh>, gate: Option<Gate>, reply_within: Duration) -> Self {
+        Self(Some(Arc::new(Link { barrier, gate, reply_within })))
+    }
+
+    /// Returns the guarantee that a read has if it begins now.
+    #[must_use]
+    pub fn mode(&self) -> ReadMode {
+        let mode = |link: &Arc<Link>| link.gate.as_ref().map_or(ReadMode::Consistent, Gate::mode);
+        self.0.as_ref().map_or(ReadMode::Local, mode)
+    }
+
+    /// Returns whether a read that begins now has to wait for the barrier.
+    #[must_use]
+    pub fn must_wait(&self) -> bool {
+        let is_open = self.0.as_ref().and_then(|link| link.gate.as_ref()).is_some_and(Gate::is_open);
+        !is_open && self.mode() == ReadMode::Consistent
+    }
+
+    /// Waits until this node has reached `stage` for everything that was committed before the call.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has not caught up in time. Its state may then be outdated.
+    pub async fn wait(&self, stage: Stage) -> Result<(), ReadError> {
+        let Some(link) = self.0.as_ref().filter(|_| self.must_wait()) else { return Ok(()) };
+        let reply = link.barrier.send(AwaitFresh(stage)).timeout(link.reply_within);
+        reply.await.unwrap_or(Err(ReadError::NoReply))
+    }
+}

@@ -1,0 +1,42 @@
+//! Delays requests that read chain state until this member has caught up with the cluster.
+//!
+//! All requests of a message share one pass of the read barrier. So do the messages that have arrived together on
+//! a WebSocket connection.
+
+use baton_messages::reads::Stage;
+
+use super::Server;
+use super::error::RpcError;
+
+/// The result of the read barrier for requests that had all arrived before it began. Empty until one needs it.
+#[derive(Debug, Default)]
+pub(super) struct Pass(Option<Result<(), RpcError>>);
+
+/// Returns whether the answer to a method may depend on the chain or the pool. This holds for unknown methods.
+pub(super) fn reads_state(method: &str) -> bool {
+    match method.split_once('_') {
+        Some(("net" | "web3" | "rpc", _)) => false,
+        // `eth_syncing` reports this node's own progress, so it must answer while the node is behind.
+        Some((
+            "eth",
+            "chainId" | "syncing" | "accounts" | "coinbase" | "unsubscribe" | "uninstallFilter",
+        )) => false,
+        Some(("eth", name)) => !name.starts_with("send") && !name.starts_with("sign"),
+        _ => true,
+    }
+}
+
+impl Server {
+    /// Waits until this member has executed every block that was committed before the first use of `pass`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the member has not caught up in time.
+    pub(super) async fn pass_barrier(&self, pass: &mut Pass) -> Result<(), RpcError> {
+        if let Some(result) = &pass.0 {
+            return result.clone();
+        }
+        let result = self.config().reads.wait(Stage::Executed).await;
+        pass.0.insert(result.map_err(|error| RpcError::unavailable(error.for_client()))).clone()
+    }
+}
