@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# geth abuse elections.
+# geth abuse elections disks upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -36,6 +36,8 @@ abuse() {
     BATON_BIN=$(realpath "${BATON_BIN:-${CARGO_TARGET_DIR:-target}/release/baton}") run processes evm_abuse:: --ignored
 }
 night abuse abuse
+BATON_KILLS=${KILLS:-50} night disks run processes evm_long::replace:: --ignored
+night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \

@@ -25,3 +25,8 @@ version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMM
 step "this version" scripts/cargo.sh build "${flags[@]}" --workspace --bins
 BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh test "${flags[@]}" --workspace \
     --test processes -- --nocapture an_upgrade_rolls_through_and_back_under_load
+# Version 4 brings the replicated queue and consistent reads.
+if ((version < 4)) && git cat-file -e "$commit:node/evm" 2>/dev/null; then
+    BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh test "${flags[@]}" --workspace \
+        --test processes -- --nocapture --ignored evm_long::upgrade::
+fi

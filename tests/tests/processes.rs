@@ -21,6 +21,7 @@ mod evm_fates;
 mod evm_full_node;
 mod evm_history;
 mod evm_kill;
+mod evm_long;
 mod follow;
 mod follow_p2p;
 mod follow_snapshot;

@@ -1,6 +1,8 @@
 //! Runs a cluster as real processes, with a DA server and optional fault-injecting proxies between the
 //! members.
 
+mod replace;
+
 use std::fs;
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -84,6 +86,8 @@ struct MemberProcess {
     program: Option<PathBuf>,
     /// A cluster port that overrides the member's default port.
     moved_to: Option<u16>,
+    /// The index and cluster address of the member through which a replacement joins.
+    joins: Option<(usize, String)>,
 }
 
 /// A cluster of processes.
@@ -119,6 +123,7 @@ impl Members {
             flags: vec![],
             program: wish.program.clone(),
             moved_to: None,
+            joins: None,
         });
         let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build();
         let mut site = Self {
@@ -195,10 +200,11 @@ impl Members {
     }
 
     async fn init(&self, number: usize) {
-        let first = &self.members[0].home;
+        let source = self.members[number].joins.as_ref().map_or(0, |(via, _)| *via);
+        let first = &self.members[source].home;
         let mut args = self.args("init", number);
         args.push("--insecure-fast-kdf".to_owned());
-        if number == 0 {
+        if number == source {
             args.extend(["--chain_id", "chaos"].map(str::to_owned));
             args.extend(self.wish.genesis_flags.iter().cloned());
         } else {
@@ -388,7 +394,9 @@ impl Members {
             flags.push(("--kv-endpoint", self.address(number, 1).to_string()));
             flags.push(("--evnode.signer.passphrase_file", show(&self.root().join("passphrase"))));
         }
-        if number >= self.wish.first {
+        if let Some((_, address)) = &member.joins {
+            flags.push(("--raft.join", address.clone()));
+        } else if number >= self.wish.first {
             flags.push(("--raft.join", self.address(0, 2).to_string()));
         } else if self.wish.first > 1 {
             flags.push(("--evnode.raft.peers", peers.join(",")));

@@ -12,7 +12,7 @@ mod accounts;
 mod afterwards;
 mod cap;
 mod honest;
-mod tally;
+pub mod tally;
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
