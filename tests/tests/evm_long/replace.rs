@@ -80,7 +80,8 @@ async fn one_url_survives_the_loss_of_every_disk() {
     for kill in 1..=kills {
         // The pause moves the kill to a random moment between two blocks.
         sleep(Duration::from_millis(random.random_range(0..250))).await;
-        let (members, victim, began) = (&mut cluster.members, random.random_range(0..MEMBERS), Instant::now());
+        let (members, victim, began) =
+            (&mut cluster.members, random.random_range(0..MEMBERS), Instant::now());
         if !all_run(members, &checks) {
             break;
         }

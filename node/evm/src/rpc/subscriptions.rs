@@ -30,7 +30,7 @@ const TIME_SLICE: Duration = Duration::from_millis(50);
 
 /// Time for which pending transactions are collected once a subscription has reported all. Otherwise each transaction
 /// would cost each subscription a thread switch and a system call.
-const PENDING_PAUSE: Duration = Duration::from_millis(50);
+pub(super) const PENDING_PAUSE: Duration = Duration::from_millis(50);
 
 /// The `result` values of consecutive notifications.
 type Chunk = Vec<Box<RawValue>>;

@@ -443,3 +443,21 @@ impl Drop for RequestGuard {
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn little_is_queued_for_a_client_that_never_reads() {
+        let listener = Listener::bind("127.0.0.1:0", Limits::default(), Metrics::default()).await.unwrap();
+        let listener = listener.with_short_send_queues();
+        let client = TcpSocket::new_v4().unwrap();
+        client.set_recv_buffer_size(32 << 10).unwrap();
+        let _client = client.connect(listener.local_addr()).await.unwrap();
+        let (stream, _) = listener.listener.accept().await.unwrap();
+        stream.writable().await.unwrap();
+        let queued: usize = std::iter::from_fn(|| stream.try_write(&[0; 32 << 10]).ok()).sum();
+        assert!((1..=256 << 10).contains(&queued), "{queued}");
+    }
+}

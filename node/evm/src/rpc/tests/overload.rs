@@ -5,7 +5,7 @@ use std::time::Duration;
 use alloy_primitives::{Address, U256};
 use futures::FutureExt;
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Node;
 use super::limits::{as_client, codes, exchange, request, server};
@@ -15,6 +15,8 @@ use crate::dev::blocks::CHAIN_ID;
 use crate::rpc::capacity::Cost;
 use crate::rpc::memory::Reservation;
 use crate::rpc::message::Outgoing;
+use crate::rpc::params::Params;
+use crate::rpc::subscriptions::PENDING_PAUSE;
 use crate::rpc::table::to_raw;
 use crate::rpc::{Config, Server};
 
@@ -90,4 +92,23 @@ async fn subscriptions_are_limited_per_client() {
     send(&mut socket, request("eth_subscribe", json!(["newHeads"]))).await;
     assert_eq!(receive(&mut socket).await.unwrap()["error"]["code"], -32005);
     assert!(as_client(&server, 2).capacity().begin_subscription().is_ok());
+}
+
+#[actix::test]
+async fn pending_transactions_are_announced_in_groups() {
+    let node = Node::at(0);
+    let api = node.member(10).await.0;
+    let params = Params::new(json!(["newPendingTransactions"])).unwrap();
+    let (mut feed, server) = (api.subscription(params).unwrap(), Server::Embedded(api));
+    let submit = async |nonce| {
+        let raw = Key::of(0).transfer(CHAIN_ID, nonce, Address::ZERO, U256::ONE, 2_000_000_000);
+        server.send(raw).await.unwrap();
+    };
+    submit(0).await;
+    let began = Instant::now();
+    assert_eq!(feed.next().await.unwrap().len(), 1);
+    submit(1).await;
+    submit(2).await;
+    assert_eq!(feed.next().await.unwrap().len(), 2);
+    assert!(began.elapsed() >= PENDING_PAUSE);
 }
