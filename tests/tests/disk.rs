@@ -125,6 +125,17 @@ impl Drop for Small {
     }
 }
 
+/// Checks the writer of both audit files on a full file system. No node may run, because it could free space.
+fn assert_no_torn_line(small: &Small) {
+    let mut record = RecordFile::open(&small.path().join("record.jsonl"), Rotation::NEVER).expect("a file");
+    record.append(b"first\n").expect("there is room");
+    let filler = small.fill(0);
+    // The start of this line fits into the file's only page.
+    assert!(record.append(format!("{}\n", "x".repeat(1 << 17)).as_bytes()).is_err());
+    assert_eq!(fs::read_to_string(record.path()).expect("the file is there"), "first\n");
+    fs::remove_file(filler).expect("the filler goes");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_file_system_stops_production_and_loses_nothing() {
     let small = match Small::mount() {
@@ -133,6 +144,7 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
             return sim::skip("a_full_file_system_stops_production_and_loses_nothing", "mount", &reason);
         }
     };
+    assert_no_torn_line(&small);
     let data = small.path().join("data").display().to_string();
     let flags = [&BLOCKS[..], &["--db_path", &data, "--disk.min_free", "16777216"]].concat();
     let mut site = Site::new(&flags).await;
@@ -142,9 +154,6 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     site.drain().await;
     let reserve = Path::new(&data).join("reserve");
     site.until("a reserve", || async { reserve.exists() }).await;
-
-    let mut record = RecordFile::open(&small.path().join("record.jsonl"), Rotation::NEVER).expect("a file");
-    record.append(b"first\n").expect("there is room");
 
     // Below `disk.min_free`, production stops.
     let filler = small.fill(12 << 20);
@@ -169,10 +178,6 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
         assert!(site.unready().await.contains(LOW_DISK_MARKER));
     }
     assert_eq!(site.height().await, height, "a block was made on a full disk");
-
-    // Both audit files are a `RecordFile`. The second line fills the file's only page, and does not fit.
-    assert!(record.append(format!("{}\n", "x".repeat(1 << 17)).as_bytes()).is_err());
-    assert_eq!(fs::read_to_string(record.path()).expect("the file is there"), "first\n");
 
     fs::remove_file(filler).expect("the filler goes");
     site.until("readiness", || async { site.unready().await.is_empty() }).await;

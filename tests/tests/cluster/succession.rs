@@ -74,7 +74,10 @@ fn failovers(voters: usize, seed: u64, loss: Loss) -> Vec<Failover> {
             cluster.pass(HEARTBEAT * 5);
             all.push((term(&mut cluster) - before, took));
             cluster.restart(leader);
-            cluster.reach_everywhere(highest_tip(&cluster).0 + 2);
+            // After a power loss, the guard can be ahead of the store. Until the next check of the signer, that
+            // member would hand off as soon as it is elected.
+            let blocks = if loss.keep == Keep::All { 2 } else { 12 };
+            cluster.reach_everywhere(highest_tip(&cluster).0 + blocks);
         }
         cluster.check();
         all
