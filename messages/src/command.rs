@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Block;
+use crate::settings::SettingsEntry;
 use crate::types::{DaHeight, Hash, Height, Term, Tip, Tx};
 
 /// The kind of a DA blob. Headers and data are posted independently, each in its own lane.
@@ -197,6 +198,8 @@ pub enum Command {
     Pause(Option<String>),
     /// Changes the shared queue. Requires command version 4.
     Queue(QueueEntry),
+    /// Replaces the record of the cluster's settings. Requires command version 4.
+    Settings(SettingsEntry),
 }
 
 impl fmt::Display for Command {
@@ -219,6 +222,7 @@ impl fmt::Display for Command {
             Self::Queue(entry) => {
                 write!(f, "queue: {} dropped, {} added", entry.dropped.len(), entry.added.len())
             }
+            Self::Settings(entry) => write!(f, "revision {} of the settings", entry.record.revision),
         }
     }
 }
@@ -238,7 +242,7 @@ pub enum Refusal {
     Chain,
     /// The block's data does not match its header.
     Data,
-    /// A signature, DA range, included height, forced-inclusion position or change of the queue does not follow the
+    /// A signature, DA range, included height, forced-inclusion position, queue change or settings record does not follow the
     /// recorded one.
     OutOfOrder,
 }

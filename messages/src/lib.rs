@@ -26,6 +26,7 @@ pub mod reads;
 pub mod relay;
 pub mod report;
 pub mod sequencer;
+pub mod settings;
 pub mod signer;
 pub mod snapshot;
 pub mod status;

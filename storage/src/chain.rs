@@ -7,6 +7,7 @@ use std::sync::Arc;
 use baton_messages::chain::{Block, Data};
 use baton_messages::command::FIRST_COMMAND_VERSION;
 use baton_messages::genesis::Genesis;
+use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{Hash, Height, Tip};
 
 use crate::backend::{Backend, Direction, Family, StoreError};
@@ -44,6 +45,8 @@ pub(crate) struct Chain {
     pub(crate) command_version: u8,
     /// The operator's reason for pausing production; `None` if not paused.
     pub(crate) pause: Option<Arc<str>>,
+    /// The record of the cluster's settings, once the log has one.
+    pub(crate) settings: Option<Arc<SettingsRecord>>,
     /// The sync progress of a full or light node; `None` on a cluster member.
     pub(crate) follow: Option<FollowRecord>,
     /// Pairs of conflicting signed headers.
@@ -131,6 +134,8 @@ impl Chain {
             Some(bytes) => decode::<Option<String>>("pause", &bytes)?.map(Arc::from),
             None => None,
         };
+        let settings = backend.get(Family::Meta, meta::SETTINGS)?;
+        let settings = settings.map(|bytes| decode("the cluster's settings", &bytes)).transpose()?;
         let recent = Recent::default();
         let (follow, evidence) = (follow::load(backend)?, follow::load_evidence(backend)?);
         let left_out = follow::load_left_out(backend)?;
@@ -151,6 +156,7 @@ impl Chain {
             recent,
             command_version,
             pause,
+            settings,
             follow,
             evidence,
             left_out,

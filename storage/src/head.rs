@@ -3,11 +3,14 @@
 
 mod sections;
 
+use std::sync::Arc;
+
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition};
 use baton_messages::genesis::Genesis;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{Hash, Height, Tip};
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +49,9 @@ pub struct Head {
     /// The shared queue. Present only in a snapshot that is sent to another member.
     #[serde(skip)]
     pub(crate) shared_queue: Option<Contents>,
+    /// The record of the cluster's settings, once the log has one.
+    #[serde(skip)]
+    pub(crate) settings: Option<Arc<SettingsRecord>>,
 }
 
 const fn first_command_version() -> u8 {
@@ -91,6 +97,7 @@ impl Head {
     /// Returns the sections that this head needs, in ascending order of kind.
     fn sections(&self) -> Vec<(Section, Vec<u8>)> {
         let mut sections = vec![];
+        sections.extend(self.settings.as_ref().map(|record| (Section::Settings, codec::encode(record))));
         sections.extend(self.shared_queue.as_ref().map(|contents| (Section::Queue, contents.encode())));
         sections
     }
@@ -120,6 +127,7 @@ impl Head {
         for (kind, content) in sections {
             match kind {
                 Section::Queue => head.shared_queue = Some(Contents::decode(content)?),
+                Section::Settings => head.settings = Some(codec::decode(content)?),
             }
         }
         Ok(head)
@@ -199,6 +207,9 @@ impl Head {
                 return wrong(format!("its header at {} has another time or chain", header.height));
             }
             None | Some(_) => {}
+        }
+        if self.settings.as_ref().is_some_and(|record| !record.settings.is_bounded()) {
+            return wrong("its record of the cluster's settings is too large".into());
         }
         if self.tip.height < here.height || (self.tip.height == here.height && self.tip.hash != here.hash) {
             return wrong(format!("its tip is {}, but {here} is committed here", self.tip));

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard};
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
 use baton_messages::command::{DaProgress, ForcedPosition, Lane};
 use baton_messages::genesis::Genesis;
+use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tip};
 use bytes::Bytes;
 
@@ -186,6 +187,12 @@ impl Reader {
     #[must_use]
     pub fn pause(&self) -> Option<Arc<str>> {
         self.chain().pause.clone()
+    }
+
+    /// Returns the record of the cluster's settings, or `None` if the applied log has none.
+    #[must_use]
+    pub fn settings(&self) -> Option<Arc<SettingsRecord>> {
+        self.chain().settings.clone()
     }
 
     /// Returns the progress of DA submission and inclusion.

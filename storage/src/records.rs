@@ -10,6 +10,7 @@ use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, ForcedPosition, HeaderSignature, Lane, QueueEntry, Submitted};
 use baton_messages::genesis::Genesis;
+use baton_messages::settings::SettingsEntry;
 use baton_messages::types::{DaHeight, Hash, Height, Member, MemberId, Term, Tip};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -52,6 +53,8 @@ pub(crate) mod meta {
     /// The active command version, as one byte. Absent while the first version is active.
     pub(crate) const COMMAND_VERSION: &[u8] = b"command_version";
     pub(crate) const PAUSE: &[u8] = b"pause";
+    /// The record of the cluster's settings. Absent until the log has one.
+    pub(crate) const SETTINGS: &[u8] = b"cluster_settings";
     /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
     /// A `WindowBegin`: the start of the replay window when it was last full. Older versions ignore this key.
@@ -252,6 +255,7 @@ pub(crate) enum Content {
     Activate(u8),
     Pause(Option<String>),
     Queue(Box<QueueEntry>),
+    Settings(SettingsEntry),
 }
 
 /// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
@@ -374,6 +378,11 @@ mod tests {
         assert_golden(&entry(EntryPayload::Normal(Command::Pause(None))), "01020700");
         let queue = Command::Queue(QueueEntry { added_before: 3, ..QueueEntry::default() });
         assert_golden(&entry(EntryPayload::Normal(queue)), &format!("010208{}030000", "00".repeat(32)));
+        let settings = Command::Settings(SettingsEntry::after(None, Default::default()));
+        assert_golden(
+            &entry(EntryPayload::Normal(settings)),
+            &format!("01020901{}00000000", "00".repeat(32)),
+        );
         let paused = Command::Pause(Some("da".to_owned()));
         assert_golden(&entry(EntryPayload::Normal(paused)), "01020701026461");
         let block = BlockRecord {

@@ -4,6 +4,7 @@ use std::fmt::{Debug, Write};
 use std::sync::Arc;
 
 use baton_messages::command::{DaProgress, ForcedPosition};
+use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{LogIndex, Term, Tip};
 
 use crate::chain::Chain;
@@ -30,6 +31,8 @@ pub struct Replicated {
     pub pause: Option<Arc<str>>,
     /// The number of transactions in the shared queue, and a checksum of their hashes and order.
     pub shared_queue: (usize, u64),
+    /// The record of the cluster's settings.
+    pub settings: Option<Arc<SettingsRecord>>,
     /// The applied membership.
     pub membership: StoredMembership,
 }
@@ -44,6 +47,7 @@ impl Replicated {
             command_version,
             pause,
             shared_queue,
+            settings,
             // Local state: the signing history, missing bodies and the block cache.
             others_sign: _,
             missing: _,
@@ -67,6 +71,7 @@ impl Replicated {
             command_version: *command_version,
             pause: pause.clone(),
             shared_queue: shared_queue.summary(),
+            settings: settings.clone(),
             membership: membership.clone(),
         }
     }
@@ -86,6 +91,7 @@ impl Replicated {
         differ(&mut text, "entry version", &self.command_version, &other.command_version);
         differ(&mut text, "pause", &self.pause, &other.pause);
         differ(&mut text, "shared queue", &self.shared_queue, &other.shared_queue);
+        differ(&mut text, "settings", &self.settings, &other.settings);
         differ(&mut text, "membership", &self.membership, &other.membership);
         Some(text)
     }

@@ -149,6 +149,7 @@ impl Writer {
             command_version: here.command_version,
             pause: None,
             shared_queue: None,
+            settings: None,
         };
         let mut batch = Batch::default();
         batch.delete(Family::Meta, meta::FOLLOW);

@@ -17,6 +17,7 @@ use baton_messages::command::{
     Submitted, Verdict,
 };
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::settings::{SettingsEntry, SettingsRecord};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Term, Tip};
 use bytes::Bytes;
 use fail::fail_point;
@@ -128,6 +129,8 @@ struct Draft<'a> {
     /// blocks to repost.
     da_notes: Option<DaNotes>,
     shared_queue: SharedDraft,
+    /// The new record of the cluster's settings, if an entry in the batch replaced it.
+    settings: Option<Arc<SettingsRecord>>,
 }
 
 impl Writer {
@@ -219,6 +222,7 @@ impl Writer {
             equal_times: false,
             da_notes: None,
             shared_queue: SharedDraft::default(),
+            settings: None,
         };
         let verdicts = entries.iter().map(|entry| draft.entry(entry)).collect::<Result<Vec<_>, _>>()?;
         let Draft { applied, membership, mut batch, blocks, command_version, pause, da_notes, .. } = draft;
@@ -253,6 +257,9 @@ impl Writer {
             chain.da_notes = da_notes;
         }
         chain.shared_queue.apply(draft.shared_queue);
+        if draft.settings.is_some() {
+            chain.settings = draft.settings;
+        }
         for block in blocks {
             chain.recent.insert(block);
         }
@@ -314,6 +321,7 @@ impl Writer {
             equal_times: true,
             da_notes: None,
             shared_queue: SharedDraft::default(),
+            settings: None,
         };
         let apply = |command: &Command| draft.command(Term(0), command);
         let verdicts = commands.iter().map(apply).collect::<Result<Vec<_>, _>>()?;
@@ -389,6 +397,7 @@ impl Writer {
             command_version,
             pause,
             shared_queue: None,
+            settings: inner.chain.read().unwrap_or_else(PoisonError::into_inner).settings.clone(),
         };
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
@@ -480,6 +489,10 @@ impl Writer {
         if head.pause.is_some() || paused_before {
             put_pause(&mut batch, head.pause.as_deref());
         }
+        match &head.settings {
+            Some(record) => batch.put(Family::Meta, meta::SETTINGS, encode(record)),
+            None => batch.delete(Family::Meta, meta::SETTINGS),
+        }
         inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
         let mut chain = self.chain();
         chain.applied = applied;
@@ -490,6 +503,7 @@ impl Writer {
         if head.pause.is_some() || !planted(Mutation::PauseOutlivesSnapshot) {
             chain.pause = head.pause.as_deref().map(Arc::from);
         }
+        chain.settings.clone_from(&head.settings);
         chain.da_notes = DaNotes::default();
         chain.shared_queue = shared_queue;
         Ok(())
@@ -754,7 +768,22 @@ impl Draft<'_> {
                     self.shared_queue.entry(&chain.shared_queue, (term, tip.hash), entry, &mut self.batch);
                 Ok(if follows { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, tip) })
             }
+            Command::Settings(entry) => Ok(self.replace_settings(entry)),
         }
+    }
+
+    /// Replaces the record of the cluster's settings, as a compare-and-set on its revision.
+    fn replace_settings(&mut self, entry: &SettingsEntry) -> Verdict {
+        let stored = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).settings.clone();
+        let current = self.settings.clone().or_else(stored).map_or(0, |record| record.revision);
+        let SettingsRecord { revision, settings } = &*entry.record;
+        let follows = current.checked_add(1) == Some(*revision);
+        if !follows || !settings.is_bounded() || entry.is_late(&self.applied.tip) {
+            return Verdict::Refused(Refusal::OutOfOrder, self.applied.tip);
+        }
+        self.batch.put(Family::Meta, meta::SETTINGS, encode(&entry.record));
+        self.settings = Some(entry.record.clone());
+        Verdict::Recorded
     }
 
     fn change_notes(&mut self, change: impl FnOnce(&mut DaNotes)) {

@@ -12,5 +12,6 @@ mod log;
 mod opening;
 mod openraft_suite;
 mod recover;
+mod settings;
 mod takeover;
 mod verdict;

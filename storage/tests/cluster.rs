@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use baton_messages::command::{
     BlockEntry, COMMAND_VERSION, Command, ForcedPosition, Lane, Submitted, Verdict,
 };
+use baton_messages::settings::{ClusterSettings, SettingsEntry};
 use baton_messages::types::{DaHeight, Height, Member, MemberId};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::{Entry, Membership, Payload, log_id};
@@ -167,6 +168,9 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
     commands.extend([on_da(Lane::Header, 2 + mark % 2), on_da(Lane::Data, 2)]);
     commands
         .extend([Command::Included(Height(1 + mark % 2)), Command::Pause(Some(format!("reason {mark}")))]);
+    let values = [("mark".to_owned(), mark.to_string())].into();
+    let settings = ClusterSettings { values, ..ClusterSettings::default() };
+    commands.push(Command::Settings(SettingsEntry::after(None, settings)));
     let id = MemberId(mark);
     let members = BTreeMap::from([(id, Member { name: format!("node{mark}"), ..Member::default() })]);
     let membership = Membership::new(vec![BTreeSet::from([id])], members).unwrap();
@@ -179,7 +183,8 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
 /// field only if the two values differ.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
-    let Replicated { log, tip, da, forced, command_version, pause, membership } = state;
+    let Replicated { log, tip, da, forced, command_version, pause, settings, membership, shared_queue: _ } = state;
+    assert!(*settings != empty.settings);
     assert!(*log != empty.log && *tip != empty.tip && *membership != empty.membership);
     assert!(*forced != empty.forced && *command_version != empty.command_version && *pause != empty.pause);
     assert!(da.headers != empty.da.headers && da.data != empty.da.data);

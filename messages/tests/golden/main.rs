@@ -13,7 +13,8 @@ use baton_messages::chain::{Block, Data};
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{Command, Lane, QueueEntry, Refusal, Submitted, Verdict};
 use baton_messages::engine::TxResult;
-use baton_messages::types::{DaHeight, Height, MemberId, Role, StateRoot};
+use baton_messages::settings::{ClusterSettings, Rules, SettingsEntry};
+use baton_messages::types::{DaHeight, Hash, Height, MemberId, Role, StateRoot, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -205,4 +206,16 @@ fn a_block_encodes_as_header_and_data_without_its_hash() {
     let other = Block::new(values::legacy_header(), Data::default());
     let read: Block = codec::decode(&codec::encode(&other)).unwrap();
     assert_eq!(read.hash(), values::legacy_header().hash());
+}
+
+#[test]
+fn the_encoding_of_the_settings_record_is_stable() {
+    let forks = [("f".to_owned(), Some(7)), ("g".to_owned(), None)].into();
+    let rules = Rules { fixed: [("c".to_owned(), "d".to_owned())].into(), forks };
+    let values = [("a".to_owned(), "b".to_owned())].into();
+    let entry = SettingsEntry::after(None, ClusterSettings { hash: Hash([9; 32]), values, rules });
+    let record = format!("01{}010161016201016301640201660107016700", "09".repeat(32));
+    golden(&entry.record, &format!("01{record}"));
+    let entry = SettingsEntry { before: Some(Timestamp(5)), ..entry };
+    golden(&Command::Settings(entry), &format!("0107{record}0105"));
 }

@@ -12,12 +12,14 @@ const TAG: u8 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum Section {
+    /// The record of the cluster's settings.
+    Settings = 1,
     /// The shared queue.
     Queue = 2,
 }
 
 impl Section {
-    const ALL: &[Self] = &[Self::Queue];
+    const ALL: &[Self] = &[Self::Settings, Self::Queue];
 }
 
 /// The sections of an encoded head, each with its content.
@@ -70,6 +72,9 @@ mod tests {
         let bytes = write(&[(Section::Queue, b"ab".to_vec())], b"head".to_vec());
         assert_eq!(bytes, b"\x04\x01\x02\0\0\0\x02abhead");
         assert_eq!(read(&bytes), Ok((vec![(Section::Queue, &b"ab"[..])], &b"head"[..])));
+        let bytes = write(&[(Section::Settings, b"ab".to_vec())], b"head".to_vec());
+        assert_eq!(bytes, b"\x04\x01\x01\0\0\0\x02abhead");
+        assert_eq!(read(&bytes), Ok((vec![(Section::Settings, &b"ab"[..])], &b"head"[..])));
         assert_eq!(write(&[], b"\x02head".to_vec()), b"\x02head");
         assert_eq!(read(b"\x02head"), Ok((vec![], &b"\x02head"[..])));
     }

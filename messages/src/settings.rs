@@ -1,0 +1,256 @@
+//! The settings that must be equal on all members, and their record in the Raft log.
+//!
+//! A member that differs in a *value* is not preferred as leader. A member that differs in a *rule* neither
+//! produces nor executes the blocks that the difference affects.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::ChangeError;
+use crate::types::{Hash, Height, Timestamp, Tip};
+
+/// Maximum number of values, fixed rules and forks in a record, together.
+pub const MAX_SETTINGS: usize = 64;
+
+/// Maximum length of a name or a value in a record, in bytes.
+pub const MAX_SETTING_BYTES: usize = 256;
+
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
+
+/// The settings that determine the results of execution, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rules {
+    /// Rules that apply from the first block.
+    pub fixed: BTreeMap<String, String>,
+    /// Every fork that the engine supports, with its activation time in Unix seconds if it is scheduled.
+    pub forks: BTreeMap<String, Option<u64>>,
+}
+
+impl Rules {
+    /// Returns whether the engine declares no rules.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.fixed.is_empty() && self.forks.is_empty()
+    }
+
+    /// Returns the difference from the `cluster`'s rules that takes effect first.
+    ///
+    /// Engines of different kinds can execute one chain, so a fixed rule or a fork schedule that one side lacks
+    /// is not compared. Within a schedule, an unknown fork counts as unscheduled.
+    #[must_use]
+    pub fn conflict(&self, cluster: &Self) -> Option<Conflict> {
+        if let Some(difference) = first_difference(&self.fixed, &cluster.fixed) {
+            return Some(Conflict { from: Timestamp(0), difference });
+        }
+        if self.forks.is_empty() || cluster.forks.is_empty() {
+            return None;
+        }
+        let time = |rules: &Self, name: &str| rules.forks.get(name).copied().flatten();
+        let differing = self.forks.keys().chain(cluster.forks.keys()).filter_map(|name| {
+            let (own, cluster) = (time(self, name), time(cluster, name));
+            let from = own.into_iter().chain(cluster).min().filter(|_| own != cluster)?;
+            Some((from, name, own, cluster))
+        });
+        let (from, name, own, cluster) = differing.min()?;
+        let difference = Difference { name: name.clone(), own: fork_text(own), cluster: fork_text(cluster) };
+        Some(Conflict { from: Timestamp(from.saturating_mul(NANOS_PER_SECOND)), difference })
+    }
+
+    /// Returns every rule as a name and a text.
+    pub fn named(&self) -> impl Iterator<Item = (String, String)> + '_ {
+        let forks = self.forks.iter().map(|(name, time)| (name.clone(), fork_text(*time)));
+        self.fixed.clone().into_iter().chain(forks)
+    }
+}
+
+fn fork_text(time: Option<u64>) -> String {
+    time.map_or_else(|| "unset".to_owned(), |time| time.to_string())
+}
+
+/// Returns the first setting that both sides have, with different values.
+fn first_difference(
+    own: &BTreeMap<String, String>,
+    cluster: &BTreeMap<String, String>,
+) -> Option<Difference> {
+    own.iter().find_map(|(name, own)| {
+        let cluster = cluster.get(name).filter(|cluster| *cluster != own)?;
+        Some(Difference { name: name.clone(), own: own.clone(), cluster: cluster.clone() })
+    })
+}
+
+/// A setting in which a member differs from the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Difference {
+    pub name: String,
+    /// The member's value.
+    pub own: String,
+    /// The cluster's value.
+    pub cluster: String,
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} is {} instead of {}", self.name, self.own, self.cluster)
+    }
+}
+
+/// A difference in the rules.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conflict {
+    /// Blocks with this timestamp or a later one can have different results.
+    pub from: Timestamp,
+    pub difference: Difference,
+}
+
+impl Conflict {
+    /// Returns whether a block with this timestamp can have different results.
+    #[must_use]
+    pub fn affects(&self, time: Timestamp) -> bool {
+        time >= self.from
+    }
+}
+
+/// The settings that must be equal on all members with an engine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSettings {
+    /// The hash that a member with these settings reports in `Condition::config`. It covers values and rules.
+    pub hash: Hash,
+    /// The settings that a rolling restart can change at any time, by name.
+    pub values: BTreeMap<String, String>,
+    pub rules: Rules,
+}
+
+impl ClusterSettings {
+    /// Returns the most important difference from the `cluster`'s settings that has a name.
+    #[must_use]
+    pub fn difference(&self, cluster: &Self) -> Option<Difference> {
+        let conflict = self.rules.conflict(&cluster.rules).map(|conflict| conflict.difference);
+        conflict.or_else(|| first_difference(&self.values, &cluster.values))
+    }
+
+    /// Returns every value and rule as a text, by name.
+    #[must_use]
+    pub fn named(&self) -> BTreeMap<String, String> {
+        self.values.clone().into_iter().chain(self.rules.named()).collect()
+    }
+
+    /// Returns whether the settings are within [`MAX_SETTINGS`] and [`MAX_SETTING_BYTES`].
+    #[must_use]
+    pub fn is_bounded(&self) -> bool {
+        let Rules { fixed, forks } = &self.rules;
+        let mut texts = self.values.iter().chain(fixed).flat_map(<[&String; 2]>::from).chain(forks.keys());
+        self.values.len() + fixed.len() + forks.len() <= MAX_SETTINGS
+            && texts.all(|text| text.len() <= MAX_SETTING_BYTES)
+    }
+}
+
+/// The cluster's settings as the log records them. Part of the applied state and of Raft's snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsRecord {
+    /// Starts at 1 and increases with every change.
+    pub revision: u64,
+    pub settings: ClusterSettings,
+}
+
+/// A log entry that replaces the record of the cluster's settings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingsEntry {
+    pub record: Arc<SettingsRecord>,
+    /// The time from which the new rules differ from the old ones. The entry is refused if the chain has reached
+    /// that time, because committed blocks keep their rules. `None` skips the check.
+    pub before: Option<Timestamp>,
+}
+
+impl SettingsEntry {
+    /// Creates the entry that replaces `current` by `settings`.
+    #[must_use]
+    pub fn after(current: Option<&SettingsRecord>, settings: ClusterSettings) -> Self {
+        let conflict = current.and_then(|current| settings.rules.conflict(&current.settings.rules));
+        let revision = current.map_or(1, |current| current.revision.saturating_add(1));
+        Self { record: Arc::new(SettingsRecord { revision, settings }), before: conflict.map(|it| it.from) }
+    }
+
+    /// Returns whether the entry would change the rules of a committed block.
+    #[must_use]
+    pub fn is_late(&self, tip: &Tip) -> bool {
+        tip.height > Height(0) && self.before.is_some_and(|before| tip.time >= before)
+    }
+}
+
+/// Record a member's settings as the cluster's, and reply with the record's revision.
+///
+/// Sent by the admin socket to Raft on the leader, to settle a tie. A repeat changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "Result<u64, ChangeError>")]
+pub struct AdoptSettings {
+    /// The member's name.
+    pub name: String,
+    /// Allows rules that differ for committed blocks.
+    pub force: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn forks(times: &[(&str, Option<u64>)]) -> Rules {
+        Rules {
+            forks: times.iter().map(|(name, time)| ((*name).into(), *time)).collect(),
+            ..Rules::default()
+        }
+    }
+
+    fn fixed(name: &str, value: &str) -> Rules {
+        Rules { fixed: [(name.into(), value.into())].into(), ..Rules::default() }
+    }
+
+    #[test]
+    fn a_conflict_begins_with_the_earliest_difference() {
+        let [unset, early, late] = [None, Some(5), Some(9)].map(|time| forks(&[("a", Some(0)), ("b", time)]));
+        let two = forks(&[("a", Some(7)), ("b", Some(6))]);
+        for (own, cluster, expected) in [
+            (&early, &early, None),
+            (&unset, &late, Some((9, "b is unset instead of 9"))),
+            (&late, &unset, Some((9, "b is 9 instead of unset"))),
+            (&late, &early, Some((5, "b is 9 instead of 5"))),
+            (&two, &forks(&[("a", Some(8)), ("b", None)]), Some((6, "b is 6 instead of unset"))),
+            (&forks(&[("a", Some(0))]), &late, Some((9, "b is unset instead of 9"))),
+            (&forks(&[("a", Some(0))]), &unset, None),
+            (&Rules::default(), &late, None),
+            (&fixed("id", "1"), &fixed("id", "2"), Some((0, "id is 1 instead of 2"))),
+            (&fixed("id", "1"), &fixed("roots", "2"), None),
+        ] {
+            let found = own.conflict(cluster).map(|it| (it.from.0, it.difference.to_string()));
+            assert_eq!(found, expected.map(|(from, text)| (from * NANOS_PER_SECOND, text.to_owned())));
+        }
+    }
+
+    #[test]
+    fn an_entry_is_late_once_a_block_has_the_old_rules() {
+        let settings = |rules| ClusterSettings { rules, ..ClusterSettings::default() };
+        let tip = |height, time| Tip { height: Height(height), time: Timestamp(time), ..Tip::default() };
+        let first = SettingsEntry::after(None, settings(forks(&[("a", None)])));
+        assert!(!first.is_late(&tip(9, u64::MAX)));
+        let second = SettingsEntry::after(Some(&first.record), settings(forks(&[("a", Some(2))])));
+        assert_eq!(second.record.revision, 2);
+        assert!(!second.is_late(&tip(9, 2 * NANOS_PER_SECOND - 1)));
+        assert!(second.is_late(&tip(9, 2 * NANOS_PER_SECOND)));
+        let first = SettingsEntry::after(None, settings(fixed("id", "1")));
+        let second = SettingsEntry::after(Some(&first.record), settings(fixed("id", "2")));
+        assert!(!second.is_late(&Tip::default()) && second.is_late(&tip(1, 1)));
+    }
+
+    #[test]
+    fn the_number_and_length_of_settings_are_bounded() {
+        let of = |count: usize, bytes: usize| {
+            let values = (0..count).map(|number| (number.to_string(), "x".repeat(bytes))).collect();
+            ClusterSettings { values, ..ClusterSettings::default() }.is_bounded()
+        };
+        assert!(of(MAX_SETTINGS, MAX_SETTING_BYTES));
+        assert!(!of(MAX_SETTINGS + 1, 1) && !of(1, MAX_SETTING_BYTES + 1));
+    }
+}
