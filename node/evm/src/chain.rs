@@ -5,6 +5,7 @@ mod file;
 mod fingerprint;
 mod json;
 mod reading;
+mod rules;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@
 //! The leader has already executed a block while building it (`building.rs`), and only stores that result.
 
 mod building;
+mod repair;
 
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ use baton_storage::{Backend, Batch, Family, StateExport, StoreError};
 use bytes::Bytes;
 
 use self::building::{Candidate, Sealed};
+pub use self::repair::WrongRules;
 use crate::build::{Builder, store_block};
 use crate::chain::Chain;
 use crate::filter::Filter;
@@ -97,6 +99,9 @@ pub enum OpenError {
     /// The store belongs to a different chain.
     #[error("{0}")]
     OtherChain(&'static str),
+    /// Blocks were executed under other rules. A rollback repairs the state.
+    #[error(transparent)]
+    Rules(WrongRules),
 }
 
 /// Converts a store error into an engine error.
@@ -183,6 +188,21 @@ impl Evm {
     /// Returns an error if the store cannot be read, belongs to a different engine or genesis, or has blocks
     /// that were executed under different fork rules.
     pub fn open(backend: Arc<dyn Backend>, shared: EvmHandle, config: Config) -> Result<Self, OpenError> {
+        let engine = Self::open_for_repair(backend, shared, config)?;
+        engine.wrong_rules()?.map_or(Ok(engine), |wrong| Err(OpenError::Rules(wrong)))
+    }
+
+    /// Like [`Evm::open`], but accepts blocks that were executed under different rules. Such an engine must be
+    /// rolled back or replaced by a snapshot before it executes a block.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read, or belongs to a different engine or genesis.
+    pub fn open_for_repair(
+        backend: Arc<dyn Backend>,
+        shared: EvmHandle,
+        config: Config,
+    ) -> Result<Self, OpenError> {
         let generation = backend.generation();
         if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
@@ -196,10 +216,12 @@ impl Evm {
                     "the chain in this store began with another Ethereum genesis",
                 ));
             }
-            if at.head.rules != shared.chain.rules_until(at.block.header.timestamp) {
+            // No rollback undoes block 0, whose hash depends on whether it has Prague's rules.
+            let first = block_record(backend.as_ref(), 0)?.map(|first| first.header);
+            let expected = shared.chain.first_header(B256::ZERO).requests_hash;
+            if first.is_some_and(|first| first.requests_hash.is_some() != expected.is_some()) {
                 return Err(OpenError::OtherChain(
-                    "the Ethereum genesis schedules a fork for a time that is over, or no longer has one that \
-                     was: blocks were executed under other rules",
+                    "block 0 in this store has other forks than the Ethereum genesis",
                 ));
             }
             shared.set_head(&at.block.header);
@@ -305,8 +327,8 @@ impl Evm {
         Ok(root)
     }
 
-    /// Reverts the last executed block.
-    fn revert_last_block(&mut self) -> Result<(), EngineError> {
+    /// Reverts the last executed block, as a step of a rollback to block `target`.
+    fn revert_last_block(&mut self, target: u64) -> Result<(), EngineError> {
         (self.needs_reload, self.candidate) = (true, None);
         let backend = Arc::clone(&self.backend);
         let at = self.at.as_mut().expect("the caller has read it");
@@ -322,7 +344,11 @@ impl Evm {
             )));
         }
         let mut head = Head { number: number - 1, ..at.head.clone() };
-        head.rules = self.shared.chain.rules_until(parent.header.timestamp);
+        // Keep the hash of other rules until the last step, so that an interrupted repair is still detected.
+        let chain = &self.shared.chain;
+        if head.number == target || head.rules == chain.rules_until(record.header.timestamp) {
+            head.rules = chain.rules_until(parent.header.timestamp);
+        }
         head.finalized = head.finalized.min(head.number);
         batch.delete(Family::KvState, Key::Number(record.hash).bytes());
         batch.delete(Family::KvState, Key::Block(number).bytes());
@@ -460,7 +486,7 @@ impl Execution for Evm {
             return Err(EngineError::NotNext { asked: height, at: Height(number) });
         }
         while self.at()?.head.number > height.0 {
-            let answer = self.revert_last_block();
+            let answer = self.revert_last_block(height.0);
             self.retryable_if_reopened(answer)?;
         }
         self.current_position()

@@ -31,7 +31,7 @@ pub mod tx;
 pub use chain::{Chain, GenesisError};
 #[doc(hidden)]
 pub use execution::EvmHandle as Shared;
-pub use execution::{Config, Evm, EvmHandle, OpenError};
+pub use execution::{Config, Evm, EvmHandle, OpenError, WrongRules};
 pub use handle::Clock;
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ use crate::{Chain, Config, Evm, EvmHandle, execution, state};
 mod building;
 mod ethereum;
 mod history;
+mod repair;
 
 const CHAIN: u64 = 1234;
 const FEE: u128 = 2_000_000_000;
