@@ -1,4 +1,4 @@
-# Tests of the Ethereum alerts: promtool test rules docs/alerts.test.yml
+# Tests of the alerts: promtool test rules docs/alerts.test.yml
 rule_files: [alerts.yml]
 tests:
   - name: only the leader's gaps count, also across a failover
@@ -31,3 +31,25 @@ tests:
             exp_annotations:
               summary: "b: a ready transaction has waited 540 s for a block"
               description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
+  - name: other rules alert at once, and page when they stop the member
+    interval: 1m
+    input_series:
+      - { series: 'evnode_failover_rules_differ{chain_id="c", instance="a"}', values: 0x1 1x8 }
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="a", part="rules"}', values: 0x5 1x4 }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: BatonRulesDiffer }
+      - eval_time: 2m
+        alertname: BatonRulesDiffer
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: a, severity: ticket }
+            exp_annotations:
+              summary: "a has other rules or forks than the cluster"
+              description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
+      - { eval_time: 5m, alertname: BatonRulesStopMember }
+      - eval_time: 7m
+        alertname: BatonRulesStopMember
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: a, part: rules, severity: page }
+            exp_annotations:
+              summary: "a has stopped at a difference in the rules"
+              description: "It only votes. See docs/guides/cluster-settings.md for the repair."

@@ -78,8 +78,21 @@ groups:
         for: 30m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} has other settings than the leader"
+          summary: "{{ $labels.instance }} has other settings than the cluster"
           description: "`baton cluster status` shows the values. Expected during a rolling change."
+      - alert: BatonRulesDiffer
+        expr: evnode_failover_rules_differ == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has other rules or forks than the cluster"
+          description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
+      - alert: BatonRulesStopMember
+        expr: evnode_failover_ineligible{part="rules"} == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has stopped at a difference in the rules"
+          description: "It only votes. See docs/guides/cluster-settings.md for the repair."
       - alert: BatonNoSpareMember
         expr: sum by (chain_id) (evnode_node_eligible) < 2 and max by (chain_id) (evnode_node_raft_voters) > 1
         for: 1m

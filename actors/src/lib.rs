@@ -38,6 +38,7 @@ pub mod signer;
 pub mod snapshot_plan;
 pub mod supervisor;
 pub mod syncer;
+pub mod tally;
 #[cfg(test)]
 mod test_chain;
 pub mod timekeeper;

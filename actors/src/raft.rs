@@ -203,6 +203,8 @@ pub struct Raft {
     pub(crate) hints: crate::members::hints::Hints,
     /// State of the rounds that determine the commit index for reads.
     pub(crate) read_rounds: crate::members::read_index::ReadRounds,
+    /// State of the record of the cluster's settings.
+    pub(crate) keeper: crate::members::settings_record::Keeper,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
     /// The last `MembershipDenialChanged` notification.
@@ -282,6 +284,7 @@ impl Raft {
             reports_in_flight: BTreeSet::new(),
             hints: crate::members::hints::Hints::default(),
             read_rounds: crate::members::read_index::ReadRounds::default(),
+            keeper: crate::members::settings_record::Keeper::default(),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,

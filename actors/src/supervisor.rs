@@ -17,6 +17,7 @@ mod leading;
 mod metrics;
 pub mod peers;
 pub mod plan;
+mod settings;
 pub mod timeline;
 pub mod watchdog;
 
@@ -32,9 +33,10 @@ use baton_messages::cluster::{
     StartElection, TransferLeadership,
 };
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, LeadershipAudited, StartProducing};
-use baton_messages::types::{Grant, Hash, Height, LogIndex, MemberId, Role, Term};
+use baton_messages::types::{Grant, Hash, Height, LogIndex, MemberId, Role, Term, Timestamp};
 use baton_storage::{Reader, Store};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -42,6 +44,7 @@ use tracing::{Span, debug, error, info, warn};
 
 use crate::child::Child;
 use crate::log_throttle::LogThrottle;
+use crate::world::World;
 use da::DaWatch;
 use election::Gate;
 use eligibility_log::{EligibilityChange, EligibilityLog};
@@ -87,8 +90,8 @@ pub struct Config {
     pub rpc: String,
     /// Transaction intake address advertised to the other members.
     pub intake: String,
-    /// Hash of the settings that must be equal on all members.
-    pub settings: Hash,
+    /// This node's values of the settings that must be equal on all members.
+    pub settings: ClusterSettings,
     /// Maximum duration of one storage operation before the disk counts as stalled (hazard E3).
     pub disk_limit: Duration,
     /// Maximum time that a due block may remain unproduced before the leader counts as stalled (hazard L3).
@@ -114,7 +117,7 @@ impl Default for Config {
             begins_after: None,
             rpc: String::new(),
             intake: String::new(),
-            settings: Hash::default(),
+            settings: ClusterSettings::default(),
             disk_limit: Duration::from_millis(500),
             stalled_after: Duration::from_secs(5),
             da_limit: Duration::from_secs(60),
@@ -137,12 +140,14 @@ pub struct Sources {
     pub reader: Reader,
     /// Returns the duration of the storage thread's current operation, or `None` if the thread is idle.
     pub busy_for: Box<dyn Fn() -> Option<Duration>>,
+    /// Returns the timestamp that a block would get now.
+    pub now: Box<dyn Fn() -> Timestamp>,
 }
 
 impl Sources {
-    /// Creates the sources from a store.
+    /// Creates the sources from a store and a clock.
     #[must_use]
-    pub fn of(store: &Store) -> Self {
+    pub fn of(store: &Store, world: World) -> Self {
         let identity = store.identity();
         let busy = store.clone();
         Self {
@@ -151,6 +156,7 @@ impl Sources {
             command_version: store.known_command_version(),
             reader: store.reader(),
             busy_for: Box::new(move || busy.stats().busy_since.map(|since| since.elapsed())),
+            now: Box::new(move || world.now()),
         }
     }
 }
@@ -217,6 +223,10 @@ pub struct Supervisor {
     /// Tracing span of the failover in progress.
     failover: Span,
     leader: Option<MemberId>,
+    /// The settings hash that a leader last reported. `None` if it was a witness, or if this node has led since.
+    leader_settings: Option<Hash>,
+    /// The difference between this node's rules and the record.
+    conflict: Option<Conflict>,
     hand_over: Option<HandOver>,
     /// Number of hand-offs started, used to ignore replies that belong to an earlier hand-off.
     hand_overs: u64,
@@ -313,6 +323,8 @@ impl Supervisor {
             timeline: Timeline::default(),
             failover: Span::none(),
             leader: None,
+            leader_settings: None,
+            conflict: None,
             hand_over: None,
             hand_overs: 0,
             hand_off_reply: None,
@@ -534,6 +546,7 @@ impl Supervisor {
         if waits.is_some() != self.plan.parts().any(|part| part == Part::Takeover) {
             self.health(Part::Takeover, waits.map(|waits| waits.to_string()), ctx);
         }
+        self.review_settings(ctx);
         self.metrics.in_trouble(self.plan.parts());
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
@@ -551,6 +564,9 @@ impl Supervisor {
         match news {
             // Removal from the cluster is logged separately.
             EligibilityChange::Unfit { .. } if self.stranger_to.is_some() => {}
+            EligibilityChange::Unfit { .. } if self.leads().is_some() && self.differs_in_settings_only() => {
+                info!("this leader produces blocks until a member with the cluster's settings can: {reasons}")
+            }
             EligibilityChange::Unfit { .. } if self.leads().is_some() => {
                 warn!("this leader cannot produce blocks: {reasons}")
             }
@@ -592,7 +608,7 @@ impl Supervisor {
             last_log_term,
             first_body: self.sources.reader.complete_from(),
             command_version: self.sources.command_version,
-            config: self.config.settings,
+            config: self.config.settings.hash,
             rpc: self.config.rpc.clone(),
             intake: self.config.intake.clone(),
         }
@@ -679,9 +695,9 @@ pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 #[doc(hidden)]
 pub use self::NOT_A_VOTER as NO_SAY;
 
-/// Ineligibility reason for a member whose settings differ from the leader's. `baton cluster status` shows
+/// Ineligibility reason for a member whose settings differ from the cluster's. `baton cluster status` shows
 /// the differences.
-pub const DIFFERS: &str = "this node's settings differ from the leader's";
+pub const DIFFERS: &str = "this node's settings differ from the cluster's";
 
 /// Maximum number of reasons in a status report.
 const MAX_REASONS: usize = 8;
@@ -692,6 +708,7 @@ impl Actor for Supervisor {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.follow_pause();
+        self.review_settings(ctx);
         ctx.run_interval(self.config.look_after, |this, ctx| {
             this.check_producers(ctx);
             this.begin_signer_check(ctx);

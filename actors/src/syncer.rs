@@ -43,6 +43,7 @@ use baton_messages::engine::{
     EngineError, EnginePosition, ExecuteBlock, Executed, GetPosition, InitChain, Rollback, SetFinal,
 };
 use baton_messages::raft::{Applied, TermApplied};
+use baton_messages::settings::{Conflict, Difference, Rules};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::{Height, StateRoot};
@@ -180,6 +181,13 @@ pub enum Error {
         /// Number of missing bodies.
         left: u64,
     },
+    /// This node's rules differ from the cluster's at the next block. Executing it could store false results.
+    #[error("block {height} has other rules: on this node, {difference}")]
+    OtherRules {
+        /// The height of the next block.
+        height: Height,
+        difference: Difference,
+    },
     /// The parent of the next header is not the tip.
     #[error(
         "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store"
@@ -204,7 +212,7 @@ impl Error {
                 matches!(error, EngineError::Corrupt(_) | EngineError::CannotRollBack { .. })
             }
             Self::Store(error) => matches!(error, StoreError::Corrupt(_)),
-            Self::NoReply(_) | Self::Ahead { .. } | Self::NoBody { .. } => false,
+            Self::NoReply(_) | Self::Ahead { .. } | Self::NoBody { .. } | Self::OtherRules { .. } => false,
         }
     }
 }
@@ -237,6 +245,8 @@ pub struct Syncer {
     links: Links,
     metrics: Metrics,
     reader: Reader,
+    /// The engine's rules. Blocks that the cluster executes under other rules are not executed.
+    rules: Rules,
     /// The engine's height and state root. `None` until they have been checked against the store.
     position: Option<(Height, StateRoot)>,
     /// The last executed height sent to subscribers.
@@ -278,6 +288,7 @@ impl Syncer {
             links,
             metrics,
             reader,
+            rules: Rules::default(),
             position: None,
             notified_height: Height(0),
             final_height: Height(0),
@@ -295,6 +306,12 @@ impl Syncer {
             follow: None,
             closing: None,
         }
+    }
+
+    /// Sets the rules that are compared with the record of the cluster's settings.
+    #[must_use]
+    pub fn with_rules(self, rules: Rules) -> Self {
+        Self { rules, ..self }
     }
 
     /// Starts the next step, unless one is already running.
@@ -315,6 +332,9 @@ impl Syncer {
         }
         let tip = self.reader.tip().height;
         let included = self.reader.da_progress().included;
+        // Read the record after the tip, so that it is at least as recent as every block up to the tip.
+        let conflict = self.reader.settings().and_then(|record| self.rules.conflict(&record.settings.rules));
+        let conflict = conflict.filter(|conflict| conflict.affects(self.reader.tip().time));
         let engine = Engine {
             links: self.links.clone(),
             reader: self.reader.clone(),
@@ -325,7 +345,7 @@ impl Syncer {
         let snapshot = match &self.position {
             // The engine accepts no other calls while its state is being replaced.
             _ if self.snapshot.is_on() => self.snapshot_step(Height(0), tip),
-            Some((at, _)) if !self.recheck => self.snapshot_step(*at, tip),
+            Some((at, _)) if !self.recheck && conflict.is_none() => self.snapshot_step(*at, tip),
             Some(_) | None => None,
         };
         let position = self.position.clone();
@@ -333,7 +353,7 @@ impl Syncer {
             (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.run().await)) }),
             (None, None) => Box::pin(engine.locate()),
             (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
-            (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root)),
+            (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root, conflict)),
             (None, Some((at, _))) if self.final_height < included.min(at) => {
                 Box::pin(engine.make_final(included.min(at)))
             }
@@ -490,8 +510,8 @@ impl Syncer {
             _ => debug!("execution paused: {error}"),
         }
         // The engine may have lost its most recently executed blocks, so discard its position and locate it
-        // again. `NoBody` is an exception: it is not an engine failure, so the position is still valid.
-        if !integrity && !matches!(error, Error::NoBody { .. }) {
+        // again. `NoBody` and `OtherRules` are not engine failures, so the position is still valid.
+        if !integrity && !matches!(error, Error::NoBody { .. } | Error::OtherRules { .. }) {
             self.position = None;
         }
         self.in_trouble = true;
@@ -658,11 +678,19 @@ impl Engine {
         Ok(back)
     }
 
-    async fn execute_after(self, at: Height, root: StateRoot) -> Result<Step, Error> {
+    async fn execute_after(
+        self,
+        at: Height,
+        root: StateRoot,
+        conflict: Option<Conflict>,
+    ) -> Result<Step, Error> {
         let at = at.max(self.reader.initial_height().previous());
         let next = at.next();
         let missing = || Error::NoBody { left: self.reader.bodies_missing() };
         let block: Arc<Block> = self.reader.block(next)?.ok_or_else(missing)?;
+        if let Some(Conflict { difference, .. }) = conflict.filter(|it| it.affects(block.header().time)) {
+            return Err(Error::OtherRules { height: next, difference });
+        }
         let chain = StateRoot(block.header().app_hash.clone());
         if chain != root {
             return Err(Error::OtherRoot { height: at, own: root, chain });

@@ -62,6 +62,9 @@ pub enum ProposeError {
     /// later.
     #[error("the disks of {0} are full, and the other voters are no quorum: free space there")]
     NoRoom(String),
+    /// This node's rules differ from the cluster's at the block's timestamp. Nothing was appended.
+    #[error("this node's rules differ from the cluster's: {0}")]
+    OtherRules(String),
     /// The proposal may or may not be committed. Read the tip before doing anything else.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),

@@ -183,7 +183,8 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
 /// field only if the two values differ.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
-    let Replicated { log, tip, da, forced, command_version, pause, settings, membership, shared_queue: _ } = state;
+    let Replicated { log, tip, da, forced, command_version, pause, settings, membership, shared_queue: _ } =
+        state;
     assert!(*settings != empty.settings);
     assert!(*log != empty.log && *tip != empty.tip && *membership != empty.membership);
     assert!(*forced != empty.forced && *command_version != empty.command_version && *pause != empty.pause);

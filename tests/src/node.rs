@@ -25,6 +25,7 @@ use baton_messages::command::COMMAND_VERSION;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::sequencer::{AwaitTx, Level, Outcome, Receipt, SubmitError, SubmitTxs};
+use baton_messages::settings::ClusterSettings;
 use baton_messages::supervisor::{GetSupervisorView, IntegrityStop, SupervisorView};
 use baton_messages::types::{DaHeight, Hash, Height, Member, Place, Timestamp, Tip, Tx};
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
@@ -714,7 +715,10 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             witness: plan.witness,
             // Members compare a hash of the settings that they must agree on. A witness uses none of these
             // settings, so its hash differs from that of the other members.
-            settings: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
+            settings: ClusterSettings {
+                hash: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
+                ..ClusterSettings::default()
+            },
             ..supervisor::Config::default()
         },
         signer: signer::Config {

@@ -18,6 +18,7 @@ mod evm_abuse;
 mod evm_acknowledge;
 mod evm_differential;
 mod evm_fates;
+mod evm_forks;
 mod evm_full_node;
 mod evm_history;
 mod evm_kill;

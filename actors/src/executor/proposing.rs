@@ -59,6 +59,11 @@ impl Executor {
                 self.pause(Some(error.to_string()), false);
                 return self.schedule_round(self.config.retry_after, ctx);
             }
+            // The block stays due, because a leader with the cluster's rules can produce it.
+            Ok(Err(error @ ProposeError::OtherRules(_))) => {
+                self.pause(Some(error.to_string()), true);
+                return self.schedule_round(self.config.retry_after, ctx);
+            }
             // The log has decided this height, so the next round starts from the new tip.
             Ok(Err(error @ ProposeError::Refused { .. })) => {
                 self.in_doubt = None;

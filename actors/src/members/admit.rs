@@ -153,6 +153,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Reserved
         | Request::Hint(_)
         | Request::Report(_)
+        | Request::ClusterSettings
         | Request::Settings => match known {
             Some(known) if !known.eq_ignore_ascii_case(name) => Err(Denial::Impostor),
             Some(_) | None => Ok(()),
@@ -195,6 +196,7 @@ pub fn admit(
         | Request::Reserved
         | Request::Hint(_)
         | Request::Report(_)
+        | Request::ClusterSettings
         | Request::Settings => {
             if caller_status == MemberStatus::Stranger && here.initialised {
                 Err(Denial::Stranger)

@@ -22,6 +22,7 @@ use super::history;
 use super::pausing;
 use super::read_index;
 use super::relaying;
+use super::settings_record;
 use super::shared::{ClusterState, View, record};
 use super::snapshots;
 use super::transport::{Caller, Class, Serve};
@@ -149,8 +150,11 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             shared.hinted(caller.id, hint);
             Ok(Answer::Taken)
         }
-        Request::Settings if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
+        Request::Settings | Request::ClusterSettings if caller_status == MemberStatus::Stranger => {
+            Err(Denial::Stranger.into())
+        }
         Request::Settings => Ok(Answer::Settings(shared.settings.clone())),
+        Request::ClusterSettings => Ok(settings_record::answer(shared)),
         // While Raft is stopped, this node does not know whether it has a membership. Deny the request, so
         // that the caller does not mistake this node for an empty one.
         Request::Identify if view.is_none() => Err(Denial::Stopped.into()),
@@ -206,6 +210,7 @@ fn admit_disk(
         | Request::Report(_)
         | Request::Reserved
         | Request::Hint(_)
+        | Request::ClusterSettings
         | Request::Settings => Ok(()),
     };
     judged.map_err(|lost| {

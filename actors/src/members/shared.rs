@@ -17,6 +17,7 @@ use baton_messages::hint::{BuildHint, HintShared};
 use baton_messages::relay::AdmitPosts;
 use baton_messages::report::{DaReport, DaReported};
 use baton_messages::sequencer::CountAccepted;
+use baton_messages::settings::ClusterSettings;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, Snapshots, Store};
@@ -39,6 +40,8 @@ pub struct ClusterState {
     pub(crate) own: Member,
     /// This member's settings, served to operators for comparison.
     pub(crate) settings: MemberSettings,
+    /// This member's values of the settings that the log records. Unset on a witness.
+    pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) metrics: Metrics,
@@ -199,6 +202,7 @@ impl ClusterState {
         Self {
             own,
             settings,
+            cluster_settings: OnceLock::new(),
             store,
             transport,
             metrics,

@@ -15,6 +15,7 @@ use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
+use baton_messages::settings::ClusterSettings;
 use baton_messages::snapshot::Offer;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Tx};
 use baton_storage::raft_types::{Entry, Membership, Payload, TypeConfig};
@@ -117,6 +118,9 @@ pub enum Request {
     HistoryView,
     /// Requests the receiver's vote and, from a leader, its commit index. Requires command version 4.
     ReadIndex,
+    /// Requests the receiver's values of the settings that the log records. Sent only to members that report
+    /// command version 4.
+    ClusterSettings,
 }
 
 impl Request {
@@ -145,6 +149,7 @@ impl Request {
             Self::History(_) => "history",
             Self::HistoryView => "history_view",
             Self::ReadIndex => "read_index",
+            Self::ClusterSettings => "cluster_settings",
         }
     }
 }
@@ -307,6 +312,8 @@ pub enum Answer {
     HistoryView(Option<HistoryView>),
     /// Reply to `Request::ReadIndex`.
     ReadIndex(ReadReport),
+    /// The member's values of the settings that the log records, or `None` on a witness.
+    ClusterSettings(Option<ClusterSettings>),
 }
 
 /// The result of an append.
@@ -731,6 +738,8 @@ mod tests {
         golden(&Answer::App(Bytes::from_static(&[7])), "01100107");
         golden(&Answer::Offers(vec![]), "010d00");
         golden(&Answer::Chunk(None), "010e00");
+        golden(&Request::ClusterSettings, "0115");
+        golden(&Answer::ClusterSettings(None), "011400");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 

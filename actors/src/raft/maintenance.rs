@@ -5,6 +5,7 @@
 //! - Update the metrics.
 //! - Purge the log.
 //! - Activate a newer command version once all voters support it.
+//! - Keep the record of the cluster's settings current.
 //! - Complete interrupted membership changes.
 //! - Notify the leader if this node's address has changed.
 //! - Repeat the leader's report of a DA problem.
@@ -95,6 +96,10 @@ impl Raft {
         }
         self.metrics.age_contacts(|name| membership.nodes().any(|(_, member)| member.name == name));
         self.metrics.command_version.set(i64::from(self.shared.reader().command_version()));
+        let led = self
+            .notified_term
+            .filter(|term| view.state == ServerState::Leader && term.0 == view.current_term);
+        self.review_settings(&view, led, ctx);
         self.maintenance.beats = self.maintenance.beats.wrapping_add(1);
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);

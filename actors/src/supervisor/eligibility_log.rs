@@ -75,6 +75,7 @@ const fn resolves_by_itself(part: Part) -> bool {
         | Part::Signer
         | Part::Guard
         | Part::Progress
+        | Part::Rules
         | Part::Vote => false,
     }
 }

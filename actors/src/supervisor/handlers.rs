@@ -23,7 +23,7 @@ use super::metrics::ByCause;
 use super::peers::Unfit;
 use super::plan::{Halt, Part};
 use super::timeline::Cause;
-use super::{DIFFERS, NOT_A_VOTER, Supervisor};
+use super::{NOT_A_VOTER, Supervisor};
 
 impl Supervisor {
     /// Determines the cause of a leader change.
@@ -101,10 +101,10 @@ impl Handler<LeadershipChanged> for Supervisor {
         self.metrics.term.set(i64::try_from(message.term.0).unwrap_or(i64::MAX));
         self.follow_failover(&message);
         self.leader = message.leader;
-        // Members compare their settings with the leader's, so a leader has no settings mismatch.
-        if message.role == Role::Leader && self.plan.trouble(Part::Settings).is_some() {
-            self.health(Part::Settings, None, ctx);
+        if message.role == Role::Leader {
+            self.leader_settings = None;
         }
+        self.review_settings(ctx);
         self.gate.leader_changed(message.leader, self.now());
         let actions = self.plan.leadership_changed(message.term, message.role);
         self.act(actions, ctx);
@@ -116,6 +116,8 @@ impl Handler<TermApplied> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: TermApplied, ctx: &mut Context<Self>) {
+        // The entries of earlier terms may have changed the record.
+        self.review_settings(ctx);
         let actions = self.plan.term_applied(message.term, message.tip.height);
         self.act(actions, ctx);
         self.report_if_changed();
@@ -263,6 +265,7 @@ impl Handler<MembersChanged> for Supervisor {
         }
         self.peers.changed(message);
         self.metrics.heard.clear();
+        self.review_settings(ctx);
         self.review(ctx);
     }
 }
@@ -279,14 +282,10 @@ impl Handler<ConditionReceived> for Supervisor {
                 self.gate.on_leader_activity(condition.member, now);
             }
             // A witness produces no blocks, so its settings hash is not compared.
-            let has_settings = !condition.witness && !self.config.witness;
-            let differs = has_settings && condition.config != self.config.settings;
-            let differs = differs.then(|| DIFFERS.to_owned());
-            if self.plan.trouble(Part::Settings) != differs.as_deref() {
-                self.health(Part::Settings, differs, ctx);
-            }
+            self.leader_settings = (!condition.witness).then_some(condition.config);
         }
         self.peers.on_status(condition, now);
+        self.review_settings(ctx);
         self.review(ctx);
     }
 }

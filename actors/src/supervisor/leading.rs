@@ -9,7 +9,7 @@ use baton_messages::cluster::{
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{Failover, StopProducing};
-use baton_messages::types::{Hash, MemberId, Term};
+use baton_messages::types::{MemberId, Term};
 use tracing::{debug, info, warn};
 
 use super::handoff::{Action, HandOver, View, Why};
@@ -102,11 +102,6 @@ impl Supervisor {
         self.hand_over = Some(HandOver::new((to, name), term, why, times, now, within));
         self.review_hand_over(ctx);
         Ok(())
-    }
-
-    /// Returns the settings hash that a hand-off target must match, or `None` on a witness.
-    pub(super) fn settings(&self) -> Option<Hash> {
-        (!self.config.witness).then_some(self.config.settings)
     }
 
     /// Returns whether a member with different settings is an acceptable hand-off target as a last resort.
@@ -296,9 +291,9 @@ impl Supervisor {
             return self.review_silence(true);
         }
         let since = *self.unfit_since.get_or_insert(now);
-        // If execution is the only problem, the engine may just not have reported its height yet. Wait
-        // briefly before handing off.
-        let is_starting = self.plan.parts().all(|part| part == Part::Execution);
+        // If execution is the only problem, the engine may just not have reported its height yet. Likewise,
+        // the confirmation of a new leader's rules may be on its way. Wait briefly before handing off.
+        let is_starting = self.plan.parts().all(|part| matches!(part, Part::Execution | Part::Rules));
         let patience = if is_starting { self.config.times.election_max } else { Default::default() };
         if self.hand_over.is_some() || now.saturating_sub(since) < patience {
             return;
@@ -331,6 +326,7 @@ impl Supervisor {
             None => self.obstacle_log.is_over(),
             // Do not warn yet, because other members may still be starting.
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
+            Some(_) if self.differs_in_settings_only() => {}
             Some(reason) if self.obstacle_log.should_log(reason) => {
                 warn!("this leader cannot produce blocks, and no other member can take over: {reason}");
             }

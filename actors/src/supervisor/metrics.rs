@@ -31,6 +31,8 @@ crate::metrics! {
             pub slow_stops: Counter => "slow_stops", "Producers that did not stop in time";
             pub ineligible: Family<ByPart, Gauge>
                 => "ineligible", "1 for each part because of which this node cannot take over";
+            pub rules_differ: Gauge => "rules_differ",
+                "1 while this node's rules or fork schedule differ from the cluster's, even before that matters";
             pub abdications: Family<ByPart, Counter> => "abdications",
                 "Times this leader handed over or paused heartbeats because it was unhealthy, by part";
             pub hand_overs: Family<ByOutcome, Counter> => "hand_overs", "Hand-offs by reason and outcome";

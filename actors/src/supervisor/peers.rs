@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
 use super::plan::Part;
+use crate::tally::Tally;
 
 /// A point in time, measured from the start of the supervisor.
 pub type Moment = Duration;
@@ -76,8 +78,8 @@ pub enum Unfit {
     /// The member is shutting down.
     #[error("shutting down")]
     Closing,
-    /// The member's settings differ from this leader's.
-    #[error("its settings differ from this leader's (compare: baton cluster status)")]
+    /// The member's settings differ from the cluster's.
+    #[error("its settings differ from the cluster's (compare: baton cluster status)")]
     Settings,
     /// A hand-off to the member failed recently.
     #[error("a hand-off to it failed a moment ago")]
@@ -223,6 +225,16 @@ impl Peers {
         self.voters.keys().filter(|id| **id != self.own).filter_map(move |id| self.recent(*id, now, within))
     }
 
+    /// Counts the settings hashes of the voters with an engine. `own` is this node's hash.
+    #[must_use]
+    pub fn tally(&self, own: Hash, now: Moment, within: Duration) -> Tally {
+        let hash = |(id, _): (&MemberId, &Member)| match *id == self.own {
+            true => Some(own),
+            false => self.recent(*id, now, within).map(|report| report.config),
+        };
+        Tally(self.voters.iter().filter(|(_, member)| !member.witness).map(hash).collect())
+    }
+
     /// Returns whether this node sees a possible partial partition.
     ///
     /// Two conditions must hold. At least one other voter is reachable, and a non-witness voter is
@@ -249,7 +261,7 @@ impl Peers {
 
     /// Checks whether a member can take over leadership now.
     ///
-    /// `own_config` is this node's settings hash. A witness passes `None`, which skips the comparison.
+    /// `cluster_config` is the hash of the cluster's settings. A witness passes `None`, which skips the comparison.
     ///
     /// # Errors
     ///
@@ -257,7 +269,7 @@ impl Peers {
     pub fn fitness(
         &self,
         id: MemberId,
-        own_config: Option<Hash>,
+        cluster_config: Option<Hash>,
         now: Moment,
         within: Duration,
     ) -> Result<(), Unfit> {
@@ -272,10 +284,12 @@ impl Peers {
         if condition.closing {
             return Err(Unfit::Closing);
         }
-        if own_config.is_some_and(|own| own != condition.config) {
+        if cluster_config.is_some_and(|cluster| cluster != condition.config) {
             return Err(Unfit::Settings);
         }
-        if condition.is_eligible() {
+        // A member of an earlier version compares its settings with the leader's, even if the leader differs.
+        let has_cluster_settings = cluster_config.is_some() && condition.command_version < SHARED_VERSION;
+        if condition.is_eligible() || (has_cluster_settings && differs_in_settings_only(condition)) {
             return Ok(());
         }
         Err(condition.reasons.first().cloned().map_or(Unfit::Witness, Unfit::Reported))
@@ -313,7 +327,7 @@ impl Peers {
     pub fn can_spare_own(
         &self,
         position: &Position,
-        own_config: Option<Hash>,
+        cluster_config: Option<Hash>,
         is_eligible: bool,
         now: Moment,
         within: Duration,
@@ -333,7 +347,7 @@ impl Peers {
         if left < quorum {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
-        match self.best(position, own_config, now, within) {
+        match self.best(position, cluster_config, now, within) {
             Err(reasons) if is_eligible && self.best_with_other_settings(position, now, within).is_none() => {
                 Err(StopRefused::NobodyProduces(reasons))
             }
@@ -355,11 +369,11 @@ impl Peers {
     pub fn best(
         &self,
         position: &Position,
-        own_config: Option<Hash>,
+        cluster_config: Option<Hash>,
         now: Moment,
         within: Duration,
     ) -> Result<MemberId, String> {
-        self.best_of(position, own_config, now, within, |_| Ok(()))
+        self.best_of(position, cluster_config, now, within, |_| Ok(()))
     }
 
     /// Like `best`, but considers only voters that also pass the check `also`.
@@ -370,7 +384,7 @@ impl Peers {
     pub fn best_of(
         &self,
         position: &Position,
-        own_config: Option<Hash>,
+        cluster_config: Option<Hash>,
         now: Moment,
         within: Duration,
         also: impl Fn(MemberId) -> Result<(), Unfit>,
@@ -378,7 +392,7 @@ impl Peers {
         let mut reasons = Vec::new();
         let mut fit = Vec::new();
         for id in self.voters.keys().filter(|id| **id != self.own) {
-            match self.fitness(*id, own_config, now, within).and_then(|()| also(*id)) {
+            match self.fitness(*id, cluster_config, now, within).and_then(|()| also(*id)) {
                 Ok(()) => fit.push(*id),
                 Err(reason) => reasons.push(format!("{}: {reason}", self.name(*id))),
             }
@@ -582,6 +596,16 @@ pub(super) mod tests {
         let mut peers = cluster(2);
         peers.on_status(Condition { config: Hash::of(b"other"), ..fit(2, 10) }, at(0));
         assert_eq!(best(&peers, 1), two_is(&Unfit::Settings));
+    }
+
+    #[test]
+    fn an_old_member_with_the_clusters_settings_is_a_target() {
+        let mut peers = cluster(2);
+        let report = |command_version| Condition { command_version, ..unfit(2, 10, "settings: differ") };
+        peers.on_status(report(SHARED_VERSION - 1), at(0));
+        assert_eq!(best(&peers, 1), Ok(MemberId(2)));
+        peers.on_status(report(SHARED_VERSION), at(0));
+        assert!(best(&peers, 1).is_err());
     }
 
     #[test]

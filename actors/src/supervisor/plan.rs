@@ -37,6 +37,8 @@ pub enum Part {
     Progress,
     /// Settings that must be equal on all members.
     Settings,
+    /// The settings that determine the next block's results.
+    Rules,
     Witness,
     /// This node's status as a voter.
     Vote,
@@ -44,7 +46,7 @@ pub enum Part {
 
 impl Part {
     /// All variants.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Raft,
         Self::Engine,
         Self::Execution,
@@ -56,6 +58,7 @@ impl Part {
         Self::Guard,
         Self::Progress,
         Self::Settings,
+        Self::Rules,
         Self::Witness,
         Self::Vote,
     ];
@@ -75,6 +78,7 @@ impl Part {
             Self::Guard => "guard",
             Self::Progress => "progress",
             Self::Settings => "settings",
+            Self::Rules => "rules",
             Self::Witness => "witness",
             Self::Vote => "vote",
         }
@@ -508,7 +512,7 @@ mod tests {
 
     #[test]
     fn production_stops_on_a_health_problem_and_resumes_on_recovery() {
-        let parts = [Part::Raft, Part::Engine, Part::Execution, Part::Disk, Part::Signer];
+        let parts = [Part::Raft, Part::Engine, Part::Execution, Part::Disk, Part::Signer, Part::Rules];
         for part in parts.into_iter().chain([Part::Storage, Part::Bodies, Part::Takeover, Part::Witness]) {
             let mut plan = leading(1, 5);
             let actions = plan.health_changed(part, Some("broken".to_owned()));

@@ -14,6 +14,7 @@ pub mod evm;
 pub mod grpc;
 #[cfg(feature = "evm")]
 pub mod pool;
+mod repair;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -28,6 +29,7 @@ use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
 pub use baton_messages::reads::Stage;
 use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
+use baton_messages::settings::Rules;
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, Store};
@@ -35,6 +37,7 @@ use baton_web::pool::PoolGauges;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 
+pub use self::repair::{Fault, StoppedEngine};
 use crate::config::rules::roots;
 use crate::config::{Settings, table};
 use crate::engines;
@@ -65,6 +68,16 @@ pub trait App: Send + Sync + 'static {
     /// Returns an error if the app cannot start. The error carries the exit code, and its message should
     /// describe what the operator must fix.
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError>;
+
+    /// Opens only the engine, for a command on a stopped node such as `baton rollback`. Unlike `open`, it should
+    /// accept a state that a rollback can repair.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the engine's state cannot be opened.
+    fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {
+        Ok(StoppedEngine { engine: (self.open(site)?.engine)(), fault: None })
+    }
 
     /// Validates `engine.options`. This is not called on nodes without an engine.
     ///
@@ -157,6 +170,9 @@ pub struct Opened {
     /// A summary of the app settings that must be equal on all members. A member whose summary differs from
     /// that of the other members is not chosen as leader.
     pub agreement: String,
+    /// The settings that determine the results of execution. A member neither produces nor executes the blocks for
+    /// which its rules differ from the cluster's. `agreement` must change whenever the rules do.
+    pub rules: Rules,
     /// The admission check for transactions sent to `POST /tx`. With `None`, all are accepted, and the engine
     /// filters them later.
     pub admit: Option<Admit>,
@@ -206,6 +222,7 @@ impl Opened {
             routes: None,
             server: None,
             agreement: String::new(),
+            rules: Rules::default(),
             admit: None,
             explorer: None,
             rising_seconds: false,
@@ -318,14 +335,28 @@ pub fn engine(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<Box<dyn Execution>, ExitError> {
+    Ok(stopped_engine(files, settings, genesis, store)?.engine)
+}
+
+/// Like [`engine()`], but also returns what is wrong with the engine's state.
+///
+/// # Errors
+///
+/// Fails like [`engine()`].
+pub fn stopped_engine(
+    files: &Home,
+    settings: &Settings,
+    genesis: &Genesis,
+    store: &Store,
+) -> Result<StoppedEngine, ExitError> {
     let (kind, store) = (settings.value(table::ENGINE_KIND), store.backend());
     claim(store.as_ref(), &kind)?;
     match find(&kind) {
         None => {
             let config = kv::Config { roots: roots(settings), ..kv::Config::default() };
-            Ok(Box::new(Kv::open(store, config)?))
+            Ok(StoppedEngine { engine: Box::new(Kv::open(store, config)?), fault: None })
         }
-        Some(app) => Ok((app.open(&Site { files, settings, genesis, store, queued: vec![] })?.engine)()),
+        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, queued: vec![] }),
     }
 }
 

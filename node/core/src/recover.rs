@@ -241,6 +241,13 @@ fn recover(
     ));
     let queues = Queues::read(store, genesis, &args.merge)?;
     note(&queues.report());
+    if let Some(record) = store.reader().settings() {
+        note(&format!(
+            "The cluster's settings are {:?}. The rules of committed blocks stay. Everything else, including forks in the \
+             future, will follow this member's files: compare them before you start it.",
+            record.settings.named()
+        ));
+    }
     let Some(at) = args.at.map(Height) else {
         return Err(ExitError::usage(
             "nothing was changed: set --at HEIGHT to the newest block that full nodes, explorers or users have",

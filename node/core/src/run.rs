@@ -5,6 +5,7 @@
 
 mod admin_data;
 mod catch_up;
+mod cluster_settings;
 mod compared;
 mod execution;
 mod full;
@@ -289,6 +290,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         prepare_stop: node.prepare_stop.clone(),
         settings: node.cluster.settings.clone(),
         history: Some(node.compare_history.clone()),
+        adopt: node.cluster.adopt.clone(),
         plan: node.cluster.plan.clone(),
         stop,
         change: node.cluster.change.clone(),

@@ -20,9 +20,9 @@ use futures::executor::block_on;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use serde::Serialize;
 
-use crate::app::{self, MakeTx};
+use crate::app::{self, MakeTx, StoppedEngine};
 use crate::config::table;
-use crate::exit::ExitError;
+use crate::exit::{ExitCode, ExitError};
 use crate::keys;
 use crate::logging::print;
 use crate::place::NodeArgs;
@@ -86,6 +86,12 @@ pub struct View {
     pub engine_height: Option<u64>,
     /// The engine's state root in hex.
     pub engine_root: Option<String>,
+    /// The reason why the node cannot start with its engine's state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub engine_error: Option<String>,
+    /// The record of the cluster's settings, by name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_settings: Option<BTreeMap<String, String>>,
     /// Free bytes on the store's file system.
     pub free_space: Option<u64>,
 }
@@ -106,14 +112,20 @@ pub struct TipView {
 ///
 /// # Errors
 ///
-/// Returns an error if the store cannot be read or the engine cannot be opened.
+/// Returns an error if the store cannot be read.
 pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<View, ExitError> {
     let (reader, identity) = (store.reader(), store.identity());
     let tip = reader.tip();
-    let mut engine = app::engine(&place.files, &place.settings, genesis, store)?;
-    // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
-    // runtime, because an external engine needs one for its connection.
-    let position = this_thread()?.block_on(engine.position()).ok();
+    let (position, engine_error) = match app::stopped_engine(&place.files, &place.settings, genesis, store) {
+        // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
+        // runtime, because an external engine needs one for its connection.
+        Ok(StoppedEngine { mut engine, fault }) => {
+            (this_thread()?.block_on(engine.position()).ok(), fault.map(|fault| fault.reason))
+        }
+        // Wrong settings or files of the engine must not hide the rest of the store.
+        Err(error) if error.code == ExitCode::Config => (None, Some(error.message)),
+        Err(error) => return Err(error),
+    };
     let membership = reader.membership();
     let members = membership.membership().nodes();
     Ok(View {
@@ -135,6 +147,8 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
         queued: store.queue().load()?.len(),
         engine_height: position.as_ref().map(|position| position.height.0),
         engine_root: position.as_ref().map(|position| position.root.to_string()),
+        engine_error,
+        cluster_settings: reader.settings().map(|record| record.settings.named()),
         free_space: store.free_space()?,
     })
 }

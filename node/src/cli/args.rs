@@ -233,7 +233,7 @@ pub struct TlsArgs {
 /// Arguments of `rollback`.
 #[derive(Clone, Debug, Args)]
 pub struct RollbackArgs {
-    /// The height to roll back to [default: one below the engine's].
+    /// The height to roll back to [default: the last block before a missed fork, or else one below the engine's].
     #[arg(long, value_name = "HEIGHT")]
     pub height: Option<u64>,
 

@@ -121,6 +121,18 @@ pub enum ClusterCommand {
         #[command(flatten)]
         how: ChangeOptions,
     },
+    /// Make one voter's settings and fork schedule the cluster's, if no majority agrees.
+    AdoptSettings {
+        /// The voter.
+        #[arg(value_name = "NODE")]
+        name: String,
+        /// Allow rules that differ for blocks that are already committed.
+        #[arg(long)]
+        force: bool,
+        /// The running node.
+        #[command(flatten)]
+        node: RunningNodeArgs,
+    },
 }
 
 /// Options common to all membership changes.
@@ -151,7 +163,9 @@ impl ClusterCommand {
     #[must_use]
     pub fn with_home(mut self, before: Option<PathBuf>) -> Self {
         let node = match &mut self {
-            Self::Status { node, .. } | Self::Wait(WaitArgs { node, .. }) => node,
+            Self::Status { node, .. }
+            | Self::AdoptSettings { node, .. }
+            | Self::Wait(WaitArgs { node, .. }) => node,
             Self::Add { how, .. }
             | Self::Promote { how, .. }
             | Self::Demote { how, .. }
@@ -246,6 +260,9 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
         ClusterCommand::Status { json, node } => return status(&node, json).await,
         ClusterCommand::Wait(args) => return wait(args).await,
+        ClusterCommand::AdoptSettings { name, force, node } => {
+            return adopt_settings(&node, name, force).await;
+        }
         ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),
         ClusterCommand::Demote { name, how } => (Change::Demote { name }, how),
@@ -269,6 +286,15 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
             None => print(&format!("{done}; config version {version}\n")),
         },
         Answer::WouldChange(planned) => print(&planned_page(&planned)),
+        other => Err(unexpected_reply(&other)),
+    }
+}
+
+async fn adopt_settings(node: &RunningNodeArgs, name: String, force: bool) -> Result<(), ExitError> {
+    match ask(node, Command::AdoptSettings { name: name.clone(), force }).await? {
+        Answer::SettingsAdopted { revision } => {
+            print(&format!("the cluster has the settings of {name}; revision {revision}\n"))
+        }
         other => Err(unexpected_reply(&other)),
     }
 }

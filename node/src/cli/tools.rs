@@ -134,18 +134,12 @@ fn roll_back_engine(
     store: &Store,
     wanted: Option<Height>,
 ) -> Result<(Height, Height), ExitError> {
-    let mut engine = app::engine(&place.files, &place.settings, genesis, store)?;
+    let mut stopped = app::stopped_engine(&place.files, &place.settings, genesis, store)?;
     // An external engine needs a runtime for its connection.
     let runtime = this_thread()?;
-    let from = runtime.block_on(engine.position())?.height;
-    let wanted = wanted.unwrap_or_else(|| from.previous());
-    if wanted > from {
-        let message = format!(
-            "the engine is at height {from}, so it cannot roll back to {wanted}: `baton start` executes missing blocks"
-        );
-        return Err(ExitError::other(message));
-    }
-    let position = runtime.block_on(engine.rollback(wanted)).map_err(|error| match error {
+    let from = runtime.block_on(stopped.engine.position())?.height;
+    let wanted = stopped.rollback_target(from, wanted)?;
+    let position = runtime.block_on(stopped.engine.rollback(wanted)).map_err(|error| match error {
         EngineError::CannotRollBack { .. } => ExitError::other(error),
         other => ExitError::from(other),
     })?;

@@ -63,7 +63,12 @@ impl Handler<ProposeBlock> for Proposals {
             match &answer {
                 Ok(_) | Err(ProposeError::Refused { .. }) => this.undecided = None,
                 // Nothing was appended, so an earlier undecided proposal remains undecided.
-                Err(ProposeError::NotLeader { .. } | ProposeError::NoQuorum | ProposeError::NoRoom(_)) => {
+                Err(
+                    ProposeError::NotLeader { .. }
+                    | ProposeError::NoQuorum
+                    | ProposeError::NoRoom(_)
+                    | ProposeError::OtherRules(_),
+                ) => {
                     this.undecided = before;
                 }
                 Err(ProposeError::Unknown(_) | ProposeError::Stopped(_)) => {}

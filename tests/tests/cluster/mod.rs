@@ -19,6 +19,7 @@ mod reads;
 mod recovery;
 mod regressions;
 mod removal;
+mod rules;
 mod settings;
 mod shared_queue;
 mod snapshots;

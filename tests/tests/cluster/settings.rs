@@ -19,16 +19,18 @@ type Files = Rc<RefCell<Vec<Hash>>>;
 fn cluster(seed: u64, witness: Option<usize>, files: &Files) -> Cluster {
     let files = files.clone();
     let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
-        wiring.settings.supervisor.settings = files.borrow()[index];
+        wiring.settings.supervisor.settings.hash = files.borrow()[index];
     };
     let plan = ClusterPlan { witness, adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
     Cluster::start_with(3, seed, plan)
 }
 
-fn fill_disk(cluster: &mut Cluster, index: usize) {
+/// Reports a problem of a member's disk, or its end.
+pub(super) fn set_disk(cluster: &mut Cluster, index: usize, trouble: Option<&str>) {
+    let trouble = trouble.map(str::to_owned);
     let asked = cluster.ask(index, |node| async move {
         for port in &node.ports().disk {
-            port.do_send(DiskHealthChanged { trouble: Some("scripted".to_owned()) });
+            port.do_send(DiskHealthChanged { trouble: trouble.clone() });
         }
     });
     assert!(asked.is_some());
@@ -76,8 +78,8 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
     });
 }
 
-/// An operator is changing a setting on one member at a time, and only the leader still has the old value.
-/// The leader then becomes ineligible. A member with the new value must take over.
+/// An operator changes a setting on one member, and the third member differs too. The leader then becomes
+/// ineligible. A member with other settings must take over.
 #[test]
 fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
     listed_seeds("an_unfit_leader_is_replaced_during_a_rolling_settings_change", 6, |seed| {
@@ -87,28 +89,52 @@ fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
             cluster.reach_everywhere(5);
             let last = cluster.wait_for_leader();
             for index in (0..3).filter(|index| *index != last) {
-                files.borrow_mut()[index] = Hash::of(NEW);
+                files.borrow_mut()[index] = Hash::of(name(index).as_bytes());
                 cluster.kill(index);
                 cluster.restart(index);
                 let height = cluster.reader(last).tip().height.0;
                 cluster.reach_everywhere(height + 10);
             }
-            assert_eq!(cluster.leader(), Some(last), "the leader is changed last");
+            assert_eq!(cluster.leader(), Some(last), "no other settings have a majority");
             let before = cluster.reader(last).tip().height.0;
-            fill_disk(&mut cluster, last);
+            set_disk(&mut cluster, last, Some("scripted"));
             let since = cluster.elapsed();
             cluster.reach(before + 10);
             let took = cluster.elapsed() - since;
             assert!(took < Duration::from_secs(3), "L3: it took {took:?}");
             let next = cluster.wait_for_leader();
             assert_ne!(next, last);
-            let view = cluster.ask(next, |node| async move { node.supervisor().await }).expect("up");
-            assert_eq!(view.eligibility.reasons, [""; 0], "its settings are the leader's now");
-            files.borrow_mut()[last] = Hash::of(NEW);
+            files.borrow_mut()[last] = Hash::of(name(next).as_bytes());
             cluster.kill(last);
             cluster.restart(last);
+            cluster.reach_everywhere(cluster.reader(next).tip().height.0 + 10);
+            let view = cluster.ask(next, |node| async move { node.supervisor().await }).expect("up");
+            assert_eq!(view.eligibility.reasons, [""; 0], "its settings are the cluster's now");
             cluster.come_to_rest();
         });
+    });
+}
+
+#[test]
+fn the_record_follows_a_rolling_change_at_its_majority() {
+    cluster_run(5, |seed| {
+        let files = Files::new(RefCell::new(vec![Hash::of(OLD); 3]));
+        let mut cluster = cluster(seed, None, &files);
+        cluster.reach_everywhere(15);
+        let last = cluster.wait_for_leader();
+        for (step, expected) in [(1, (1, OLD)), (2, (2, NEW)), (3, (2, NEW))] {
+            let index = (last + step) % 3;
+            files.borrow_mut()[index] = Hash::of(NEW);
+            cluster.kill(index);
+            // The member misses enough entries to need a Raft snapshot, which must carry the record.
+            cluster.reach(super::highest_tip(&cluster).0 + 80);
+            cluster.restart(index);
+            cluster.reach_everywhere(super::highest_tip(&cluster).0 + 15);
+            let record = cluster.reader(index).settings().expect("recorded");
+            assert_eq!((record.revision, record.settings.hash), (expected.0, Hash::of(expected.1)));
+            assert_eq!(cluster.leader() == Some(last), step == 1, "the leader has the recorded settings");
+        }
+        cluster.come_to_rest();
     });
 }
 

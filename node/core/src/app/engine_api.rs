@@ -14,6 +14,7 @@ use baton_evm::remote::token::Secret;
 use baton_evm::remote::{self, Dialect, Remote, RemoteHandle};
 use baton_evm::rpc::{self, Server};
 use baton_evm::tx::Senders;
+use baton_messages::settings::Rules;
 use baton_messages::types::Tx;
 
 use super::{App, Opened, Serve, Site, pool};
@@ -162,6 +163,8 @@ impl App for EngineApi {
         let config = config(files, settings)?;
         let server = address(settings, &config.eth_url)?;
         let agreement = format!("engine-api {} {} {}", config.dialect, config.genesis, config.fee_recipient);
+        let fixed = [(table::EVM_GENESIS_HASH.name.to_owned(), config.genesis.to_string())].into();
+        let rules = Rules { fixed, ..Rules::default() };
         let rising_seconds = config.dialect.needs_rising_seconds();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let senders = Senders::default().on_threads(threads).with_rules(config.dialect.rules());
@@ -173,7 +176,7 @@ impl App for EngineApi {
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let engine = engine.with_proposer(genesis.proposer_address.clone());
         let opened = pool::add(Opened::engine(engine), pool, ledger);
-        Ok(Opened { server, agreement, rising_seconds, has_pool: true, shares_builds: true, ..opened })
+        Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }
 
     /// Validates the settings, so that `baton init` does not create a home that cannot start.

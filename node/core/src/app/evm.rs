@@ -5,6 +5,7 @@ mod explorer;
 mod genesis;
 mod member;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
@@ -14,12 +15,12 @@ use baton_evm::pool::StoreLedger;
 use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
 use baton_evm::tx::Senders;
-use baton_evm::{Config, Evm, EvmHandle, OpenError, admission};
+use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
 use baton_messages::types::Tx;
 use baton_storage::Backend;
 
 use self::explorer::Accounts;
-use super::{Admit, App, MakeExplorer, MakeTx, Opened, Serve, Site, pool};
+use super::{Admit, App, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::clock::SystemClock;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
@@ -68,10 +69,8 @@ impl App for EvmApp {
         let ledger = || StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store));
         let (pool, pool_ledger) = (shared.pool.clone(), ledger());
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
-        let engine = Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| match error {
-            OpenError::Store(error) => error.into(),
-            error @ OpenError::OtherChain(_) => ExitError::config(format!("{}: {error}", path.display())),
-        })?;
+        let engine =
+            Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| refusal(&path, error))?;
         let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
         if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
             tracing::warn!(
@@ -136,10 +135,27 @@ impl App for EvmApp {
         let server = server.map(|address| (address, serve(Arc::clone(store))));
         let (admit, explorer) = (Some(admit), Some(explorer));
         Ok(pool::add(
-            Opened { server, agreement, admit, explorer, ..Opened::engine(engine) },
+            Opened { server, agreement, rules: chain.rules(), admit, explorer, ..Opened::engine(engine) },
             pool,
             pool_ledger,
         ))
+    }
+
+    fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {
+        let Site { files, settings, store, .. } = site;
+        let path = genesis::path(files, settings);
+        let shared = EvmHandle::new(Arc::new(genesis::load(&path, store.as_ref())?));
+        let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
+        let engine =
+            Evm::open_for_repair(Arc::clone(store), shared, config).map_err(|error| refusal(&path, error))?;
+        let fault = engine.wrong_rules()?.map(|wrong| Fault {
+            valid_up_to: match wrong {
+                WrongRules::Above(height) => Some(height),
+                WrongRules::Unknown => None,
+            },
+            reason: format!("{}: {wrong}", path.display()),
+        });
+        Ok(StoppedEngine { engine: Box::new(engine), fault })
     }
 
     /// Generates transfers from the first development account, each to a new account.
@@ -156,5 +172,15 @@ impl App for EvmApp {
 
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
         genesis::init(files, settings, args)
+    }
+}
+
+/// Converts an error from opening the engine with the genesis file at `path`.
+fn refusal(path: &Path, error: OpenError) -> ExitError {
+    match error {
+        OpenError::Store(error) => error.into(),
+        OpenError::OtherChain(_) | OpenError::Rules(_) => {
+            ExitError::config(format!("{}: {error}", path.display()))
+        }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use baton_actors::engine::kv::Roots;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::{
     barrier, da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, signer, supervisor, syncer,
@@ -11,10 +10,9 @@ use baton_messages::chain::Signer;
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::Hash;
 use baton_storage::Store;
 
-use super::{compared, members, snapshots};
+use super::{cluster_settings, compared, members, snapshots};
 use crate::app::Opened;
 use crate::config::celestia::celestia_config;
 use crate::config::{Config, table};
@@ -37,7 +35,9 @@ pub(super) fn settings(
     signer: &Signer,
     app: Option<&Opened>,
 ) -> Settings {
-    let agreement = app.map_or("", |app| &app.agreement);
+    let cluster_settings = cluster_settings::of(config, app);
+    let mut compared = compared::settings(&config.settings, config.raft.witness);
+    compared.extend(app.into_iter().flat_map(|app| app.rules.named()));
     let has_pool = config.engine.kv_pool || app.is_some_and(|app| app.has_pool);
     let call_timeout = config.engine.call_timeout;
     let reply_within = call_timeout + Duration::from_secs(2);
@@ -45,7 +45,7 @@ pub(super) fn settings(
     Settings {
         raft: raft::Config {
             member: members::own(config, store),
-            settings: compared::settings(&config.settings, config.raft.witness),
+            settings: compared,
             heartbeat_interval: config.raft.heartbeat_interval,
             election_timeout_min: config.raft.election_timeout_min,
             election_timeout_max: config.raft.election_timeout_max,
@@ -145,7 +145,7 @@ pub(super) fn settings(
             witness: config.raft.witness,
             rpc: config.rpc.advertise.clone(),
             intake: config.kv.advertise.clone(),
-            settings: common_settings(config, agreement),
+            settings: cluster_settings,
             disk_limit: (config.raft.election_timeout_max * 3).max(Duration::from_millis(500)),
             stalled_after: (config.node.block_time * 10).max(config.raft.election_timeout_max * 10),
             // The limit is generous, so that neither a single hanging call nor a few full DA blocks count as
@@ -196,37 +196,10 @@ pub(super) fn largest_forced(max_blob_bytes: usize, chain_id: &str) -> usize {
 
 const FORCED_OVERHEAD: usize = 1 << 10;
 
-/// Hashes the settings that must be equal on all members. A member with a different hash is not chosen as
-/// leader.
-///
-/// A leader with different settings could post blobs to another namespace, or treat a duplicate transaction
-/// as new (hazard D11).
-///
-/// `block.max_bytes` is not hashed, because a member accepts the leader's blocks even if they exceed its own
-/// limit. A witness uses none of the hashed settings, so its hash is never compared.
-fn common_settings(config: &Config, agreement: &str) -> Hash {
-    let Config { da, replay_window, engine, .. } = config;
-    let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);
-    // Append the following values only if they differ from the default. With the defaults, the hash then
-    // stays the same as in older versions of Baton.
-    if engine.kv_roots == Roots::Testapp {
-        text.push_str("\ntestapp");
-    }
-    if !agreement.is_empty() {
-        text.push_str("\napp ");
-        text.push_str(agreement);
-    }
-    if let Some(namespace) = &da.forced_namespace {
-        text.push_str("\nforced ");
-        text.push_str(namespace);
-    }
-    Hash::of(text.as_bytes())
-}
-
 #[cfg(test)]
 mod tests {
     use baton_messages::chain::{Data, Metadata, SignedData};
-    use baton_messages::types::{Height, Timestamp, Tx};
+    use baton_messages::types::{Hash, Height, Timestamp, Tx};
     use bytes::Bytes;
 
     use super::*;

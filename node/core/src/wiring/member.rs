@@ -1,6 +1,7 @@
 //! Starts the actors of a cluster member.
 
 use std::mem;
+use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext};
 use baton_actors::barrier::{Barrier, Reads};
@@ -95,7 +96,9 @@ impl Wiring {
         }
         if runs_syncer {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
-            syncer_ctx.run(Syncer::new(config, links.syncer, metrics, builder.store.reader()));
+            let rules = self.settings.supervisor.settings.rules.clone();
+            syncer_ctx
+                .run(Syncer::new(config, links.syncer, metrics, builder.store.reader()).with_rules(rules));
         }
         let history = history_ctx.run(self.history(&actors));
         let node = self.node(&actors, &producers, &history);
@@ -295,7 +298,7 @@ impl Wiring {
             signer_view: (!self.settings.supervisor.witness).then(|| actors.signer.view.clone()),
             audit: mem::take(&mut self.leadership_audit),
         };
-        let sources = supervisor::Sources::of(&self.parts.store);
+        let sources = supervisor::Sources::of(&self.parts.store, self.parts.world.clone());
         Supervisor::new(
             self.settings.supervisor.clone(),
             links,
@@ -435,7 +438,9 @@ impl Wiring {
         };
         links.leadership.extend(actors.barrier.as_ref().map(port));
         links.applied.extend(actors.barrier.as_ref().map(port));
+        let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
+            .with_settings((!witness).then(|| Arc::new(settings)))
     }
 }
 

@@ -28,6 +28,7 @@ use baton_messages::sequencer::{
     AwaitTx, AwaitTxs, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch,
     PostEach, PostTxs, QueueChanged, SubmitTxs,
 };
+use baton_messages::settings::AdoptSettings;
 use baton_messages::signer::{
     CheckGuard, GetSignerView, NoteSigned, SignAgain, SignData, SignEnvelope, SignHeader,
 };
@@ -146,6 +147,7 @@ ports! {
         fetch: FetchBlocks,
         plan: PlanChange,
         settings: CompareSettings,
+        adopt: AdoptSettings,
     }
 }
 

@@ -8,6 +8,7 @@ use baton_messages::cluster::{
     ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop, Repost, Resume,
 };
 use baton_messages::history::CompareHistory;
+use baton_messages::settings::AdoptSettings;
 use baton_messages::snapshot::TakeSnapshot;
 use baton_messages::status::{GetNodeStatus, NodeChanged};
 use baton_messages::types::{Height, LogIndex};
@@ -52,6 +53,8 @@ pub struct Links {
     pub settings: Recipient<CompareSettings>,
     /// Collects the extent of each member's history. Handled by Raft.
     pub history: Option<Recipient<CompareHistory>>,
+    /// Records a member's settings as the cluster's. Handled by Raft.
+    pub adopt: Recipient<AdoptSettings>,
     /// Validates a membership change without applying it. Handled by Raft.
     pub plan: Recipient<PlanChange>,
     /// Triggers the same graceful shutdown as SIGTERM.
@@ -170,6 +173,10 @@ impl AdminService {
                 Some(history) => ask("raft", history, CompareHistory, look).await?,
                 None => Histories::new(),
             })),
+            Command::AdoptSettings { name, force } => {
+                let revision = ask("raft", &self.links.adopt, AdoptSettings { name, force }, long).await??;
+                Ok(Answer::SettingsAdopted { revision })
+            }
             Command::CanStop => {
                 ask("the supervisor", prepare_stop, PrepareStop { force: false }, look).await??;
                 Ok(Answer::CanStop)
@@ -281,6 +288,7 @@ fn check_limits(command: &Command) -> Result<(), Refusal> {
         Command::HandOff { to } | Command::LogLevel { to } => to.iter().collect(),
         Command::Checkpoint | Command::QueueList { .. } | Command::QueueImport { .. } => vec![],
         Command::Pause { reason } | Command::QueueDrop { reason, .. } => vec![reason],
+        Command::AdoptSettings { name, .. } => vec![name],
         Command::Change { change, .. } => match change {
             Change::Add { name, address } => vec![name, address],
             Change::Promote { names } => names.iter().collect(),

@@ -113,6 +113,14 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "is_false")]
         dry_run: bool,
     },
+    /// Record a member's settings as the cluster's.
+    AdoptSettings {
+        /// The member's name.
+        name: String,
+        /// Allow rules that differ for committed blocks.
+        #[serde(default)]
+        force: bool,
+    },
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands over a reference")]
@@ -170,6 +178,7 @@ impl Command {
             | Self::Resume
             | Self::Stop { .. }
             | Self::Repost { .. }
+            | Self::AdoptSettings { .. }
             | Self::TakeSnapshot => true,
         }
     }
@@ -200,6 +209,8 @@ impl Command {
                 let ids: Vec<_> = ids.iter().map(|id| hex::encode(&id.0)).collect();
                 format!("queue drop {}{}{reason}", ids.join(" "), if reason.is_empty() { "" } else { ": " })
             }
+            Self::AdoptSettings { name, force: false } => format!("adopt the settings of {name}"),
+            Self::AdoptSettings { name, force: true } => format!("adopt the settings of {name} by force"),
             Self::Change { change, version, force, dry_run: _ } => {
                 let change = match change {
                     Change::Add { name, address } => format!("add {name}@{address}"),
@@ -281,6 +292,11 @@ pub enum Answer {
         /// The new config version.
         version: u64,
     },
+    /// The log records the member's settings as the cluster's.
+    SettingsAdopted {
+        /// The record's revision.
+        revision: u64,
+    },
     /// The command was rejected or failed.
     Refused(Refusal),
 }
@@ -304,6 +320,7 @@ impl Answer {
             Self::Queue(page) => format!("listed {} transactions", page.txs.len()),
             Self::Outcomes(outcomes) => Outcome::tally(outcomes),
             Self::Changed { version } => format!("changed: version {version}"),
+            Self::SettingsAdopted { revision } => format!("recorded: revision {revision}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }
     }

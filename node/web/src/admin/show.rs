@@ -121,6 +121,8 @@ enum Note {
     Idle { node: String, reason: String },
     #[error("{node} cannot take over: {reasons}")]
     Ineligible { node: String, reasons: String },
+    #[error("{node} is not preferred as leader: {notes}")]
+    Advisory { node: String, notes: String },
     #[error("{node} cannot produce: {reason}")]
     Alone { node: String, reason: String },
     #[error("no quorum: no majority of the {0} voters is connected to this node")]
@@ -149,6 +151,9 @@ fn notes(status: &Status) -> Vec<Note> {
     }
     for line in status.members.iter().filter(|line| !line.reasons.is_empty() && !line.witness) {
         notes.push(Note::Ineligible { node: line.name.clone(), reasons: line.reasons.join("; ") });
+    }
+    for line in status.members.iter().filter(|line| !line.notes.is_empty() && line.reasons.is_empty()) {
+        notes.push(Note::Advisory { node: line.name.clone(), notes: line.notes.join("; ") });
     }
     if status.members.is_empty() {
         let alone = |reason: &String| Note::Alone { node: node(), reason: reason.clone() };

@@ -182,6 +182,7 @@ async fn handle_connection(
             | Answer::SnapshotBegun { .. }
             | Answer::Checkpoint { .. }
             | Answer::Outcomes(_)
+            | Answer::SettingsAdopted { .. }
             | Answer::Changed { .. } => metrics.done.inc(),
         };
         let stops = answer == Answer::Stopping;

@@ -12,6 +12,7 @@ use baton_messages::cluster::{
     LeaderHint, MemberChange, MemberSettings, Pause, PlanChange, PlannedChange, PrepareStop, Repost, Resume,
     StopRefused,
 };
+use baton_messages::settings::AdoptSettings;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
 use baton_messages::types::{Height, LogIndex, Role, Term};
 use tempfile::TempDir;
@@ -133,6 +134,14 @@ impl Handler<CompareSettings> for FakeActors {
     }
 }
 
+impl Handler<AdoptSettings> for FakeActors {
+    type Result = Result<u64, ChangeError>;
+
+    fn handle(&mut self, _: AdoptSettings, _: &mut Context<Self>) -> Self::Result {
+        self.change.clone().map(|index| index.0)
+    }
+}
+
 impl Handler<CommandAudited> for FakeActors {
     type Result = ();
 
@@ -179,6 +188,7 @@ impl TestSocket {
             prepare_stop: address.clone().recipient(),
             settings: address.clone().recipient(),
             plan: address.clone().recipient(),
+            adopt: address.clone().recipient(),
             stop: stop.clone(),
             change: address.clone().recipient(),
             repost: address.clone().recipient(),

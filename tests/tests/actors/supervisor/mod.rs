@@ -132,6 +132,7 @@ impl Rig {
             command_version: 1,
             reader: stage.reader(),
             busy_for: Box::new(move || busy_for.get()),
+            now: Box::new(Default::default),
         };
         let metrics = supervisor::Metrics::default();
         let supervisor = Supervisor::new(config, links, metrics, sources, producers).start();

@@ -1,5 +1,7 @@
 //! Tests eligibility and leadership transfers among members with differing settings.
 
+use baton_messages::settings::ClusterSettings;
+
 use super::*;
 
 #[test]
@@ -45,7 +47,7 @@ fn shutdown_transfers_leadership_despite_differing_settings() {
     });
 }
 
-/// Returns the ineligibility reason of a member whose settings differ from the leader's.
+/// Returns the ineligibility reason of a member whose settings differ from the cluster's.
 fn differs() -> String {
     format!("settings: {DIFFERS}")
 }
@@ -57,7 +59,7 @@ fn a_leading_witness_transfers_despite_differing_settings() {
     sim_run(1, || async {
         let config = supervisor::Config {
             witness: true,
-            settings: Hash::of(b"none"),
+            settings: ClusterSettings { hash: Hash::of(b"none"), ..ClusterSettings::default() },
             ..supervisor::Config::default()
         };
         let rig = Rig::with(config, vec![]).of_three();
@@ -86,16 +88,28 @@ fn settings_do_not_count_as_different_while_a_witness_leads() {
     });
 }
 
-/// An operator is changing a setting on one member at a time, and only the leader still has the old value.
-/// The leader then becomes unable to produce. It must transfer leadership, although the target's settings
-/// differ.
+#[test]
+fn a_leader_transfers_to_the_majoritys_settings() {
+    sim_run(1, || async {
+        let rig = Rig::new(vec![]).leading();
+        let others = [2, 3].map(|id| Condition { config: Hash::of(b"new"), ..fit(id) });
+        rig.advance(60, &others[..1]).await;
+        assert_eq!(rig.transfers.count(), 0);
+        rig.advance(60, &others).await;
+        assert_eq!(rig.transfers.take(), [transfer_to(2)], "D11");
+    });
+}
+
+/// Every member has other settings, so none have a majority. The leader then becomes unable to produce. It must
+/// transfer leadership, although the target's settings differ.
 ///
 /// The transfer adds no risk: a crash of the leader also puts a member with the new settings in charge.
 #[test]
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
-        let others = [2, 3].map(|id| Condition { config: Hash::of(b"new"), ..unfit(id, &differs()) });
+        let others =
+            [2_u64, 3].map(|id| Condition { config: Hash::of(&id.to_be_bytes()), ..unfit(id, &differs()) });
         rig.advance(60, &others).await;
         assert_eq!(rig.transfers.count(), 0, "D11: it makes blocks");
         rig.engine_trouble(Some("away"));

@@ -1,0 +1,60 @@
+//! This member's values of the settings that the log records for the whole cluster.
+
+use baton_actors::engine::kv::Roots;
+use baton_messages::settings::{ClusterSettings, MAX_SETTING_BYTES, Rules};
+use baton_messages::types::Hash;
+
+use crate::app::Opened;
+use crate::config::{Config, table};
+
+/// Returns the settings that must be equal on all members. `app` is `None` for the key-value app.
+///
+/// A leader with different settings could post blobs to another namespace, or treat a duplicate transaction as
+/// new (hazard D11). `block.max_bytes` is not among them, because a member accepts the leader's blocks even if they
+/// exceed its own limit.
+pub(super) fn of(config: &Config, app: Option<&Opened>) -> ClusterSettings {
+    let agreement = app.map_or("", |app| &app.agreement);
+    let values = [
+        (table::DA_NAMESPACE.name, config.da.namespace.clone()),
+        (table::DA_DATA_NAMESPACE.name, config.da.data_namespace.clone()),
+        (table::DA_FORCED_INCLUSION_NAMESPACE.name, config.da.forced_namespace.clone().unwrap_or_default()),
+        (table::SEQUENCER_REPLAY_WINDOW.name, config.replay_window.to_string()),
+        (table::ENGINE_KIND.name, config.settings.value(table::ENGINE_KIND)),
+        // Named so that it sorts after the settings that it may repeat.
+        ("summary of the engine", agreement.to_owned()),
+    ];
+    let rules = app.map_or_else(|| kv_rules(config.engine.kv_roots), |app| app.rules.clone());
+    let values = values.map(|(name, value)| (name.to_owned(), bounded(value))).into();
+    let fixed = rules.fixed.into_iter().map(|(name, value)| (name, bounded(value))).collect();
+    ClusterSettings { hash: hash(config, agreement), values, rules: Rules { fixed, ..rules } }
+}
+
+fn kv_rules(roots: Roots) -> Rules {
+    let roots = if roots == Roots::Testapp { "testapp" } else { "tree" };
+    Rules { fixed: [(table::ENGINE_KV_ROOTS.name.to_owned(), roots.to_owned())].into(), ..Rules::default() }
+}
+
+/// Replaces a value that is too long for the record by its hash.
+fn bounded(value: String) -> String {
+    if value.len() <= MAX_SETTING_BYTES { value } else { Hash::of(value.as_bytes()).to_string() }
+}
+
+/// Returns the hash that members report to each other. It must equal that of earlier versions.
+fn hash(config: &Config, agreement: &str) -> Hash {
+    let Config { da, replay_window, engine, .. } = config;
+    let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);
+    // Append the following values only if they differ from the default. With the defaults, the hash then
+    // stays the same as in older versions of Baton.
+    if engine.kv_roots == Roots::Testapp {
+        text.push_str("\ntestapp");
+    }
+    if !agreement.is_empty() {
+        text.push_str("\napp ");
+        text.push_str(agreement);
+    }
+    if let Some(namespace) = &da.forced_namespace {
+        text.push_str("\nforced ");
+        text.push_str(namespace);
+    }
+    Hash::of(text.as_bytes())
+}
