@@ -80,16 +80,18 @@ pub fn evnode_level(level: &str) -> Option<&'static str> {
 /// Noisy libraries get a lower verbosity than the configured level, unless `log.filter` overrides it:
 ///
 /// - openraft reports an unreachable member forty times per second.
-/// - `openraft::raft` logs an error when it is called after a clean stop. Silencing it loses nothing, because
-///   Baton itself logs every other reason why Raft stops.
+/// - `openraft::raft` and openraft's heartbeat tasks log errors when they outlive a clean stop. Silencing them
+///   loses nothing, because Baton itself logs every other reason why Raft stops.
 /// - libp2p's Kademlia warns until the node knows a peer.
 /// - The HTTP libraries log every message.
 #[must_use]
 pub fn directives(log: &Log) -> String {
     let level = evnode_level(&log.level).unwrap_or(&log.level);
     let quiet = match level {
-        "info" => ",openraft=error,openraft::raft=off,libp2p_kad=error,hyper=warn,h2=warn,tower=warn",
-        "warn" => ",openraft=error,openraft::raft=off,libp2p_kad=error",
+        "info" => {
+            ",openraft=error,openraft::raft=off,openraft::core::heartbeat=off,libp2p_kad=error,hyper=warn,h2=warn,tower=warn"
+        }
+        "warn" => ",openraft=error,openraft::raft=off,openraft::core::heartbeat=off,libp2p_kad=error",
         "debug" => ",openraft=info,hyper=info,h2=info,tower=info",
         _ => "",
     };
