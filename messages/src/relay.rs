@@ -4,6 +4,8 @@
 //!
 //! See `docs/adr/0027-shared-queue.md`.
 
+use std::fmt;
+
 use actix::Message;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +33,16 @@ pub enum Acknowledging {
     Quorum,
     /// `Quorum` is configured, but acknowledgements are local until every voter supports the shared queue.
     AwaitingVersion,
+}
+
+impl fmt::Display for Acknowledging {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Local => "local",
+            Self::Quorum => "quorum",
+            Self::AwaitingVersion => "local, quorum once every voter is upgraded",
+        })
+    }
 }
 
 /// Append a change of the shared queue to the log, and reply once it is applied on this node.

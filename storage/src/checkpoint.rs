@@ -44,6 +44,7 @@ const CLUSTER_RECORDS: &[&[u8]] = &[
     meta::OTHERS_SIGN,
     meta::DA_NOTES,
     meta::SHARED_QUEUE,
+    meta::SETTINGS,
 ];
 
 /// Number of DA blocks that a converted store reads again. Submissions run concurrently, so the blobs of a later block

@@ -46,8 +46,9 @@ impl Gate {
         self.backend.generation()
     }
 
+    /// A node that has not applied its own addition yet knows an outdated version, and has an outdated state.
     pub(super) fn mode(&self) -> ReadMode {
-        match self.reader.command_version() >= SHARED_VERSION {
+        match self.reader.command_version() >= SHARED_VERSION || self.reader.has_belonged() == Ok(false) {
             true => ReadMode::Consistent,
             false => ReadMode::AwaitingVersion,
         }

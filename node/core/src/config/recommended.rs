@@ -91,6 +91,13 @@ pub const RECOMMENDED: &[Recommendation] = &[
         reason: "one client cannot take all filters",
     },
     Recommendation {
+        key: table::SEQUENCER_ACKNOWLEDGE.name,
+        value: "quorum",
+        scope: Scope::Node,
+        nodes: Nodes::Members,
+        reason: "an acknowledged transaction survives the loss of this machine",
+    },
+    Recommendation {
         key: table::RPC_READS.name,
         value: "consistent",
         scope: Scope::Node,

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use baton_messages::settings::MAX_SETTING_BYTES;
+
 use super::Role;
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table};
@@ -64,6 +66,7 @@ pub(crate) const KEYS: &[Key] = {
         key(&table::NODE_MAX_PENDING_HEADERS_AND_DATA, Shared, PRODUCERS),
         key(&table::SEQUENCER_REPLAY_WINDOW, Shared, EXECUTORS),
         key(&table::SEQUENCER_ACKNOWLEDGE, Shared, PRODUCERS),
+        key(&table::RPC_READS, Shared, VOTERS),
         key(&table::ENGINE_KV_POOL, Shared, PRODUCERS).with(&["kv"]),
         key(&table::ETH_ORDER, Shared, EXECUTORS).with(&["evm", "engine-api"]),
         key(&table::ETH_MIN_TIP, Shared, EXECUTORS).with(&["evm", "engine-api"]),
@@ -96,6 +99,20 @@ pub(crate) fn values(settings: &Settings, role: Role) -> Values {
     used.map(|key| (key.name.to_owned(), settings.get(key.name).value.to_string())).collect()
 }
 
+/// Replaces a member's values by those in the cluster's record, where they differ.
+///
+/// `engine.kind` stays, because the engine's file and settings belong to it. A long value stays too, because the
+/// record has only its hash.
+pub(crate) fn with_recorded(mut own: Values, recorded: &Values) -> Values {
+    for Key { name, .. } in KEYS.iter().filter(|key| key.name != table::ENGINE_KIND.name) {
+        let Some((value, wanted)) = effective(&own, name).zip(recorded.get(*name)) else { continue };
+        if value.len() <= MAX_SETTING_BYTES && value != *wanted {
+            own.insert((*name).to_owned(), wanted.clone());
+        }
+    }
+    own
+}
+
 /// Returns a setting in a form in which equivalent values are equal.
 pub(crate) fn effective(values: &Values, name: &str) -> Option<String> {
     let value = values.get(name)?;
@@ -114,6 +131,22 @@ pub(crate) fn effective(values: &Values, name: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::config::value::Rule;
+
+    #[test]
+    fn recorded_values_replace_those_that_differ() {
+        let of = |kind: &str, namespace: &str, data: &str, window: &str| -> Values {
+            let names = ["engine.kind", "da.namespace", "da.data_namespace", "sequencer.replay_window"];
+            names
+                .into_iter()
+                .zip([kind, namespace, data, window])
+                .map(|(k, v)| (k.into(), v.into()))
+                .collect()
+        };
+        let own = of("evm", "a", "", "5");
+        assert_eq!(with_recorded(own.clone(), &of("engine-api", "a", "a", "5")), own);
+        assert_eq!(with_recorded(own.clone(), &of("evm", "b", "b", "9")), of("evm", "b", "", "9"));
+        assert_eq!(with_recorded(own, &of("evm", "a", "c", "5")), of("evm", "a", "c", "5"));
+    }
 
     #[test]
     fn no_key_is_a_secret_an_address_or_a_path() {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use baton_actors::signer::files::read_public;
 use baton_messages::genesis::Genesis;
+use baton_messages::settings::Rules;
 use baton_storage::{Snapshots, Store};
 use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
 use bytes::Bytes;
@@ -21,6 +22,7 @@ pub(crate) struct Publisher {
     first_standing: Standing,
     genesis: String,
     settings: Values,
+    rules: Rules,
     digest: Option<FileDigest>,
     /// The engine's file as of the node's start, or the reason why it is not sent.
     file: Result<Bytes, String>,
@@ -33,6 +35,7 @@ impl Publisher {
     pub(crate) fn open(
         config: &Config,
         genesis: &Genesis,
+        rules: Rules,
         store: &Store,
         snapshots: Option<Snapshots>,
     ) -> Result<Arc<Self>, ExitError> {
@@ -54,6 +57,7 @@ impl Publisher {
             first_standing: if is_founder { Standing::Founder } else { Standing::New },
             genesis: genesis.to_json().map_err(ExitError::config)?,
             settings: keys::values(&config.settings, role),
+            rules,
             digest,
             file,
             store: store.clone(),
@@ -94,11 +98,18 @@ impl Publisher {
                 "a witness or light node does not know the chain's settings: use another node".to_owned()
             );
         }
-        let profile = Profile {
-            genesis: self.genesis.clone(),
-            settings: self.settings.clone(),
-            file: self.digest.clone(),
-        };
+        let mut settings = self.settings.clone();
+        if let Some(record) = self.store.reader().settings() {
+            // The record has no copy of the engine's file, so a member with other rules cannot give the right one.
+            if let Some(conflict) = self.rules.conflict(&record.settings.rules) {
+                return Err(format!(
+                    "that member differs from its cluster ({}): use another node",
+                    conflict.difference
+                ));
+            }
+            settings = keys::with_recorded(settings, &record.settings.values);
+        }
+        let profile = Profile { genesis: self.genesis.clone(), settings, file: self.digest.clone() };
         Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))
     }
 

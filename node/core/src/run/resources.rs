@@ -123,7 +123,8 @@ impl Resources {
             false => None,
         };
         let snapshot_files = snapshots.as_ref().map(|plan| plan.snapshots.clone());
-        let publisher = Publisher::open(&config, &genesis, &store, snapshot_files.clone())?;
+        let rules = super::cluster_settings::of(&config, app.as_ref()).rules;
+        let publisher = Publisher::open(&config, &genesis, rules, &store, snapshot_files.clone())?;
         let network_metrics = p2p::Metrics::default();
         let (network, network_config) =
             open_network(&config, &genesis, &signer, network_metrics.clone(), publisher.responder()).await?;

@@ -10,7 +10,32 @@ use super::error::RpcError;
 
 /// The result of the read barrier for requests that had all arrived before it began. Empty until one needs it.
 #[derive(Debug, Default)]
-pub(super) struct Pass(Option<Result<(), RpcError>>);
+pub(super) struct Pass {
+    result: Option<Result<(), RpcError>>,
+    has_waited: bool,
+}
+
+impl Pass {
+    /// Returns whether the barrier was involved, so that this node may just have applied another member's entries.
+    pub(super) const fn has_waited(&self) -> bool {
+        self.has_waited
+    }
+}
+
+/// Returns whether a method reports pending transactions. It must then wait until the pool has the applied entries.
+/// Other reads do not, because a flood of transactions would delay them.
+pub(super) fn reads_pool(method: &str) -> bool {
+    method.starts_with("txpool_")
+        || matches!(
+            method,
+            "eth_getTransactionCount"
+                | "eth_getTransactionByHash"
+                | "eth_getRawTransactionByHash"
+                | "eth_pendingTransactions"
+                | "eth_fillTransaction"
+                | "baton_getTransactionStatus"
+        )
+}
 
 /// Returns whether the answer to a method may depend on the chain or the pool. This holds for unknown methods.
 pub(super) fn reads_state(method: &str) -> bool {
@@ -33,10 +58,11 @@ impl Server {
     ///
     /// Returns an error if the member has not caught up in time.
     pub(super) async fn pass_barrier(&self, pass: &mut Pass) -> Result<(), RpcError> {
-        if let Some(result) = &pass.0 {
+        if let Some(result) = &pass.result {
             return result.clone();
         }
+        pass.has_waited = self.config().reads.must_wait();
         let result = self.config().reads.wait(Stage::Executed).await;
-        pass.0.insert(result.map_err(|error| RpcError::unavailable(error.for_client()))).clone()
+        pass.result.insert(result.map_err(|error| RpcError::unavailable(error.for_client()))).clone()
     }
 }

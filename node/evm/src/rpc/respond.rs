@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
-use super::freshness::{Pass, reads_state};
+use super::freshness::{Pass, reads_pool, reads_state};
 use super::front::FilterMethod;
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
@@ -80,6 +80,10 @@ impl Server {
             if let Err(error) = self.pass_barrier(pass).await {
                 *cost = Err(error);
             }
+        }
+        if pass.has_waited() && left.iter().any(|(request, cost)| cost.is_ok() && reads_pool(&request.method))
+        {
+            self.pool().settled().await;
         }
         let mut out = Outgoing::new(self.capacity().answer_buffer(), is_batch, self.result_bytes());
         while let Some((request, cost)) = left.pop_front() {

@@ -55,6 +55,9 @@ fn head(status: &Status) -> String {
     if let Some(view) = &status.history {
         let _ = writeln!(head, "history  {}", history::describe(view));
     }
+    if let Some(acknowledge) = status.acknowledge {
+        let _ = writeln!(head, "acks     {acknowledge}");
+    }
     if let Some(reads) = status.reads {
         let _ = writeln!(head, "reads    {reads}");
     }

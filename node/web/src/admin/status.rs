@@ -7,6 +7,7 @@ use baton_actors::supervisor::plan::is_advisory;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
+use baton_messages::relay::Acknowledging;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,9 @@ pub struct Status {
     /// The guarantee of this node's reads. Earlier versions omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<ReadMode>,
+    /// The durability of this node's acknowledgements. Earlier versions omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acknowledge: Option<Acknowledging>,
     /// The condition that this node is waiting for, if it has not joined a cluster yet.
     pub waits_for: Option<String>,
     /// The reason why this node produces no blocks although it is the leader.
@@ -196,6 +200,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         joint: view.joint,
         command_version: view.command_version,
         reads: status.reads.as_ref().map(|reads| reads.mode),
+        acknowledge: status.queue.map(|queue| queue.acknowledging),
         waits_for: view.waits_for.clone(),
         pause: supervisor.and_then(|supervisor| supervisor.pause.clone()),
         reasons: supervisor.map(|view| split(&view.eligibility.reasons).0).unwrap_or_default(),

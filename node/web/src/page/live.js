@@ -204,6 +204,9 @@ function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
     text: queue ? `${count(queue.txs)} of ${count(queue.max_txs)} transactions, ${bytes(queue.bytes)} of ${bytes(queue.max_bytes)}` : 'none',
     name: full ? 'odd' : '',
   });
+  const acks = queue?.acknowledge;
+  $('node-acks').parentElement.hidden = !acks;
+  put($('node-acks'), acks === 'awaiting_version' ? 'local, quorum once every voter is upgraded' : acks);
   $('node-reads').parentElement.hidden = !reads;
   put($('node-reads'), reads === 'awaiting_version' ? 'local, consistent once every voter is upgraded' : reads);
   $('node-pool').parentElement.hidden = !pool;
