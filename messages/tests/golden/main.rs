@@ -14,7 +14,7 @@ use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{Command, Lane, QueueEntry, Refusal, Submitted, Verdict};
 use baton_messages::engine::TxResult;
 use baton_messages::settings::{ClusterSettings, Rules, SettingsEntry};
-use baton_messages::types::{DaHeight, Hash, Height, MemberId, Role, StateRoot, Timestamp};
+use baton_messages::types::{DaHeight, Hash, Height, MemberId, Role, StateRoot, Timestamp, Tx};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -249,7 +249,7 @@ async fn batched_transactions_share_one_write_but_fail_separately() {
     );
     assert_eq!(errors_of_all[4], known);
     assert!(errors_of_all[1].is_string() && errors_of_all[3].is_string());
-    assert_eq!(posts, [3]);
+    assert_eq!(posts, [4], "the repeated one is known only once the first is durable");
 
     let (errors, posts) = errors(json!([send(3), send(4)])).await;
     assert_eq!(errors, [null, json!("txpool is full")]);
