@@ -193,6 +193,7 @@ impl Barrier {
             Some(_) => Height(0),
         };
         let is_alone = reader.is_only_member();
+        self.gate.note_executed(executed);
         Progress { applied, tip: reader.tip().height, executed, is_alone }
     }
 
@@ -306,6 +307,7 @@ impl Handler<BlockExecuted> for Barrier {
 
     fn handle(&mut self, BlockExecuted(executed): BlockExecuted, ctx: &mut Context<Self>) {
         self.execution.executed = executed.height;
+        self.gate.note_executed(executed.height);
         self.release(ctx);
     }
 }

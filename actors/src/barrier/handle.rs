@@ -8,6 +8,7 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::{AwaitFresh, ReadError, ReadMode, Stage};
+use baton_messages::types::Height;
 use baton_storage::{Backend, Reader, Store};
 
 /// The value of `Gate::open_in` while the gate is closed.
@@ -15,14 +16,16 @@ const CLOSED: u64 = u64::MAX;
 
 /// The conditions under which a read needs no message to the barrier. Clones share their state.
 ///
-/// The gate is open on the only member of a cluster, once that member has caught up. No other node can then show
-/// a newer block.
+/// The gate is open on the only member of a cluster, once that member has caught up and while it has executed
+/// its tip. No node can then show a newer block.
 #[derive(Clone)]
 pub struct Gate {
     reader: Reader,
     backend: Arc<dyn Backend>,
     /// The store's generation in which the gate is open. Only the barrier writes it.
     open_in: Arc<AtomicU64>,
+    /// The height of the last executed block. Only the barrier writes it.
+    executed: Arc<AtomicU64>,
 }
 
 impl fmt::Debug for Gate {
@@ -35,7 +38,12 @@ impl Gate {
     /// Creates a closed gate.
     #[must_use]
     pub fn new(store: &Store) -> Self {
-        Self { reader: store.reader(), backend: store.backend(), open_in: Arc::new(AtomicU64::new(CLOSED)) }
+        Self {
+            reader: store.reader(),
+            backend: store.backend(),
+            open_in: Arc::new(AtomicU64::new(CLOSED)),
+            executed: Arc::default(),
+        }
     }
 
     pub(super) const fn reader(&self) -> &Reader {
@@ -58,12 +66,18 @@ impl Gate {
         self.open_in.store(generation, Ordering::Release);
     }
 
+    pub(super) fn note_executed(&self, height: Height) {
+        self.executed.store(height.0, Ordering::Release);
+    }
+
     pub(super) fn close(&self) {
         self.open_in.store(CLOSED, Ordering::Release);
     }
 
     fn is_open(&self) -> bool {
-        self.open_in.load(Ordering::Acquire) == self.generation() && self.reader.is_only_member()
+        self.open_in.load(Ordering::Acquire) == self.generation()
+            && self.reader.is_only_member()
+            && self.executed.load(Ordering::Acquire) >= self.reader.tip().height.0
     }
 }
 

@@ -93,7 +93,7 @@ pub(crate) async fn record(
 }
 
 /// Returns the newest command version that every voter supports. Waits briefly for missing status reports.
-async fn supported_version(shared: &ClusterState, view: &View) -> Result<u8, Refusal> {
+pub(super) async fn supported_version(shared: &ClusterState, view: &View) -> Result<u8, Refusal> {
     let deadline = Instant::now() + shared.silent_after().min(shared.times.request_timeout / 2);
     loop {
         let silent = shared.quorum(view).map(|quorum| quorum.silent).unwrap_or_default();

@@ -9,6 +9,7 @@ use hashbrown::HashSet;
 use openraft::ServerState;
 use tokio::time::timeout;
 
+use super::pausing::supported_version;
 use super::shared::ClusterState;
 use super::transport::{CallError, Class};
 use super::wire::{Answer, Request};
@@ -72,10 +73,17 @@ fn no_leader(reason: impl ToString) -> RelayError {
 }
 
 async fn send(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
-    if shared.reader().command_version() < SHARED_VERSION {
-        return Err(if has_old_voter(shared) { RelayError::Unsupported } else { no_leader(ACTIVATING) });
+    let is_active = shared.reader().command_version() >= SHARED_VERSION;
+    if !is_active && has_old_voter(shared) {
+        return Err(RelayError::Unsupported);
     }
     let (leader, hint) = shared.leader().ok_or_else(|| no_leader("no leader is known"))?;
+    let supports = || {
+        shared.conditions().get(&hint.id).is_some_and(|(report, _)| report.command_version >= SHARED_VERSION)
+    };
+    if !is_active && hint.id != shared.id() && !supports() {
+        return Err(no_leader(ACTIVATING));
+    }
     if hint.id == shared.id() {
         return admit(shared, posts).await;
     }
@@ -110,16 +118,21 @@ pub(super) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Ad
             .ok_or_else(|| no_leader(format!("{} is not the leader", shared.own.name)))
     };
     let (term, reader, within) = (led_term()?, shared.reader(), shared.times.request_timeout);
+    let append = |command| async move {
+        let written = timeout(within, write(shared.raft().map_err(no_leader)?, term, command)).await;
+        written.map_err(|_| no_leader("the leader has no quorum"))?.map_err(no_leader)
+    };
+    // A new cluster would otherwise activate its version only at the leader's next maintenance run.
     if reader.command_version() < SHARED_VERSION {
-        return Err(no_leader(ACTIVATING));
+        let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
+        match supported_version(shared, &view).await {
+            Ok(version) if version >= SHARED_VERSION => append(Command::Activate(version)).await?,
+            Ok(_) | Err(_) => return Err(no_leader(ACTIVATING)),
+        };
     }
     // An entry in this term makes the sequencer share its queue, even if its own setting is `local`.
     if reader.shared_queue_term() != term {
-        let written = write(shared.raft().map_err(no_leader)?, term, Command::Queue(QueueEntry::default()));
-        timeout(within, written)
-            .await
-            .map_err(|_| no_leader("the leader has no quorum"))?
-            .map_err(no_leader)?;
+        append(Command::Queue(QueueEntry::default())).await?;
     }
     let results = shared.admit.send(posts).timeout(within).await;
     let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;

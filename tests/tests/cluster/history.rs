@@ -140,6 +140,7 @@ fn a_full_node_passes_over_peers_with_false_history() {
             assert_eq!(reader.block(height), cluster.reader(1).block(height));
             assert_eq!(reader.signature(height), cluster.reader(1).signature(height));
         }
+        cluster.until("blocks beyond the snapshot", |cluster| cluster.full_is_level(Height(SNAPSHOT + 10)));
         cluster.come_to_rest();
     });
 }

@@ -203,6 +203,7 @@ fn a_snapshot_carries_a_queue_of_several_parts() {
         cluster.pass(Duration::from_millis(100));
         cluster.until("the member has the queue", |cluster| shared(cluster, follower) == 300);
         assert!(cluster.metrics(follower).raft.snapshots_installed.get() > 0, "it did not replay the log");
+        cluster.pass(Duration::from_secs(1));
         assert_eq!(view(&mut cluster, follower).txs, 300);
     });
 }
