@@ -410,6 +410,10 @@ impl Sequencer {
         self.undo_old_drops();
         self.begin_append(ctx);
         self.waiters.forget_absent();
+        // A snapshot removes shared transactions without reporting what became of them.
+        if self.trouble.is_none() && self.scanned >= self.reader.tip().height {
+            self.waiters.fail_unless(|hash| self.queue.contains(hash) || self.dropping.contains_key(hash));
+        }
         self.review_leaving();
         self.idle.retain(|waiting| !waiting.is_closed());
         let oldest = self.queue.oldest().map_or(0, |since| since.elapsed().as_secs());

@@ -510,7 +510,13 @@ async fn a_single_node_grows_to_three_voters_and_shrinks_by_command() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leaders_reaper_feeds_an_engine_pool_into_the_chain() {
-    let site = Site::start(&["--", "--engine.kv_pool=true", "--evnode.node.scrape_interval=50ms"]).await;
+    let site = Site::start(&[
+        "--",
+        "--engine.kv_pool=true",
+        "--sequencer.acknowledge=local",
+        "--evnode.node.scrape_interval=50ms",
+    ])
+    .await;
     let leader = site.leader().await;
     let post = async |name: &str, tx: &str, wait: &str| {
         let url = format!("{}/tx{wait}", site.nodes[name]["kv"].as_str().expect("a URL"));

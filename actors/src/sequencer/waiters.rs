@@ -79,6 +79,17 @@ impl Waiters {
         }
     }
 
+    /// Fails the requests for transactions that are no longer pending, although no block or drop was seen for them.
+    pub fn fail_unless(&mut self, is_pending: impl Fn(&Hash) -> bool) {
+        let mut gone: Vec<Hash> = self.for_commit.keys().filter(|hash| !is_pending(hash)).copied().collect();
+        // The map's order is random, and a simulation must be repeatable.
+        gone.sort_unstable();
+        for (_, reply) in gone.iter().filter_map(|hash| self.for_commit.remove(hash)).flatten() {
+            self.count -= 1;
+            let _ = reply.send(Err(AwaitError::Unknown));
+        }
+    }
+
     /// Records that all blocks up to `height` are executed, without results for their transactions.
     pub fn followed(&mut self, height: Height) {
         self.executed(height, Results::default());

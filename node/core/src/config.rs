@@ -400,6 +400,12 @@ impl From<ConfigError> for ExitError {
 }
 
 impl Config {
+    /// Returns whether `POST /tx` fills the key-value app's own pool. That pool is in one node's memory, so it
+    /// cannot acknowledge for a quorum.
+    pub(crate) fn posts_to_engine(&self) -> bool {
+        self.engine.kv_pool && self.acknowledge == Acknowledge::Local
+    }
+
     /// Reads `<home>/config/evnode.yaml`, the environment and the flags, and runs all checks that need no
     /// other file.
     ///

@@ -32,7 +32,6 @@ use baton_actors::signer::key::FileKey;
 use baton_actors::signer::{self, FileGuard};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
-use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use newcomer::Newcomer;
@@ -209,8 +208,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
     let mut servers = Servers::new();
     servers.add(|closed| socket.serve(desk, closed));
-    // The engine's pool is in one node's memory, so it cannot acknowledge for a quorum.
-    let posts_to_engine = config.engine.kv_pool && config.acknowledge == Acknowledge::Local;
+    let posts_to_engine = config.posts_to_engine();
     let intake = intake(&node, posts_to_engine, &condition);
     let running = Running {
         condition,

@@ -103,6 +103,8 @@ pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
 fn shared_queue(draw: &mut Draw<'_>) {
     let some = u32::try_from(draw.rng.between(1, 255)).expect("it is small");
     draw.shape.tuning.quorum_nodes = if draw.rng.percent(75) { Tuning::ALL_NODES } else { some };
+    // The reduced limit is sized for blocks. An entry of the shared queue can have a megabyte, which real limits allow.
+    draw.shape.tuning.append_bytes = None;
 }
 
 /// Draws chains of faults: a first fault causes events, and each event triggers the next fault.
