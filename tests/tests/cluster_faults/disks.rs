@@ -136,7 +136,9 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
 /// repeatedly, so the boot counter soon exceeds the original one. The rollback must be detected anyway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_member_never_counts_towards_a_quorum() {
-    let (mut members, load) = under_load(Wish::of(3, &TIMES)).await;
+    // A snapshot would give the member everything that it has lost, and it would then rightly count again.
+    let flags = [&TIMES[..], &["--raft.snapshot_threshold=1000000"]].concat();
+    let (mut members, load) = under_load(Wish::of(3, &flags)).await;
     let leader = members.leader().await;
     let (reverted, other) = ((leader + 1) % 3, (leader + 2) % 3);
     members.terminate(reverted).await;
