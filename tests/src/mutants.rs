@@ -24,7 +24,8 @@ const ORDER_ATTEMPTS: u64 = 50;
 const MAX_LISTED_SEEDS: usize = 8;
 
 /// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
-const SHORT_HISTORIES: [(&str, &str); 7] = [
+const SHORT_HISTORIES: [(&str, &str); 8] = [
+    ("accept before the quorum", include_str!("mutants/accept-before-the-quorum.json")),
     ("executed at commit", include_str!("mutants/executed-at-commit.json")),
     ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
     ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
