@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_actors::history::Metrics;
 use baton_messages::cluster::MemberChange;
+use baton_messages::cluster::{Pause, Resume};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::history::CompareHistory;
 use baton_messages::snapshot::SnapshotAnswer;
@@ -125,6 +126,14 @@ fn a_full_node_passes_over_peers_with_false_history() {
                 answer => Some(answer),
             });
         }
+        // The full node would otherwise skip ahead to each later snapshot.
+        cluster.reach(SNAPSHOT + 20);
+        let (leader, pause) = (cluster.wait_for_leader(), Pause { reason: "one snapshot".to_owned() });
+        cluster
+            .ask(leader, |node| async move { node.ports().pause.send(pause).await })
+            .unwrap()
+            .unwrap()
+            .unwrap();
         cluster.add_full(Sources { peers: true, da: true }, false);
         cluster.start_full();
         let banned = || net.bans().into_iter().map(|(_, peer)| peer.to_string()).collect::<Vec<_>>();
@@ -141,6 +150,11 @@ fn a_full_node_passes_over_peers_with_false_history() {
             assert_eq!(reader.signature(height), cluster.reader(1).signature(height));
         }
         cluster.until("blocks beyond the snapshot", |cluster| cluster.full_is_level(Height(SNAPSHOT + 10)));
+        cluster
+            .ask(leader, |node| async move { node.ports().resume.send(Resume).await })
+            .unwrap()
+            .unwrap()
+            .unwrap();
         cluster.come_to_rest();
     });
 }
