@@ -126,6 +126,8 @@ pub struct Relay {
     /// The time until which posts wait for earlier, locally acknowledged ones to reach the leader. `Some(None)` if
     /// such posts may exist and the wait has not begun.
     local_first: Option<Option<Instant>>,
+    /// Whether this node's own intake has answered a batch since the start.
+    has_answered_locally: bool,
     is_stranger: bool,
     has_disk_trouble: bool,
     /// Signals applied entries.
@@ -154,6 +156,7 @@ impl Relay {
             attempt: 0,
             last_failure: String::new(),
             leadership: None,
+            has_answered_locally: false,
             is_stranger: false,
             has_disk_trouble: false,
             applied: watch::Sender::new(()),
@@ -271,9 +274,12 @@ impl Relay {
             .filter(|_| is_active)
             .map(|until| *until.get_or_insert(now + self.config.within / 2));
         let (posts, waits_for_local) = (batch.posts.len(), until.is_some_and(|until| now < until));
+        // The leader may have activated the shared queue before this node has applied that.
+        let stays_local = !is_active && self.has_answered_locally && self.local_first.is_some();
         let sent = async move {
             // A client's earlier transactions may still be in the local queue, and must not be overtaken (hazard B7).
-            if waits_for_local && links.count_local.send(CountAccepted).await != Ok(Some(0)) {
+            if (waits_for_local || stays_local) && links.count_local.send(CountAccepted).await != Ok(Some(0))
+            {
                 return None;
             }
             Some(links.send.send(SendToLeader(batch)).await)
@@ -290,6 +296,7 @@ impl Relay {
             match sent {
                 Ok(Some(Ok(result))) => this.end_send(posts, result, ctx),
                 Ok(Some(Err(error))) => this.retry(posts, format!("no reply from raft: {error}"), ctx),
+                Ok(None) if stays_local => this.begin_local(ctx),
                 Ok(None) => this.retry(0, "earlier transactions have not reached the leader".to_owned(), ctx),
                 // An attempt that begins just before the deadline says less than the failures before it.
                 Err(_) if deadline - now < this.config.within / 2 => {
@@ -324,7 +331,7 @@ impl Relay {
         let is_retry = self.waiting.iter().take(batch.posts.len()).any(|waiting| waiting.is_retry);
         let results = self.admit_here(AdmitPosts { checked: batch.checked.filter(|_| is_retry), ..batch });
         self.local_first = self.links.pool.is_none().then_some(None);
-        self.phase = Phase::Local;
+        (self.phase, self.has_answered_locally) = (Phase::Local, true);
         ctx.spawn(results.into_actor(self).map(|results, this, ctx| {
             // The sequencer refuses the posts if the shared queue was activated meanwhile.
             let is_active = this.reader.command_version() >= SHARED_VERSION && !this.answers_locally();

@@ -7,11 +7,14 @@ use baton_evm::dev::Key;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, Follower, Wish, baton};
 
-/// Short blocks, and long election timeouts, so that a busy machine causes no failover.
-const FLAGS: [&str; 6] = [
+/// Short blocks, and long election timeouts, so that a busy machine causes no failover. The log is short, so
+/// that a new member begins far behind instead of executing blocks as they arrive.
+const FLAGS: [&str; 8] = [
     "--evnode.node.block_time=10ms",
     "--evnode.da.block_time=200ms",
-    "--snapshot.join_blocks=300",
+    "--snapshot.join_blocks=50",
+    "--raft.snapshot_threshold=100",
+    "--raft.trailing_logs=10",
     "--raft.heartbeat_interval=300ms",
     "--raft.election_timeout_min=3s",
     "--raft.election_timeout_max=6s",
