@@ -23,7 +23,7 @@ pub enum Ack {
 /// Stands for a node in an acknowledgement by quorum, which no loss of a minority excuses.
 pub(crate) const QUORUM: usize = usize::MAX;
 
-/// Determines who vouches for a node's acknowledgement. Create it before the request.
+/// Classifies a node's acknowledgement as local or by quorum. Create it before the request.
 #[derive(Debug)]
 pub(crate) struct Voucher {
     node: usize,

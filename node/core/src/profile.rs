@@ -140,7 +140,7 @@ pub enum Standing {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     pub tip: u64,
-    /// The highest block whose body the node lacks for good, or zero.
+    /// The highest block whose body is permanently unavailable on the node, or zero.
     pub pruned: u64,
     /// The height of the newest complete state snapshot.
     pub snapshot: Option<u64>,

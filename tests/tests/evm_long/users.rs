@@ -193,7 +193,7 @@ impl Users {
         for (user, nonce, hash) in sent {
             let blocks = blocks_of.get(&hash).map_or(&[][..], Vec::as_slice);
             let evidence = || format!("nonce {nonce} of user {user}, {hash}, is in the blocks {blocks:?}");
-            // One lost transaction holds back all later nonces. They are counted apart, so that the loss stands out.
+            // One lost transaction holds back all later nonces. They are counted separately, to expose the loss.
             match stuck.contains(&user) {
                 true => clients.checks.check(
                     "no transaction waits behind a lost one",

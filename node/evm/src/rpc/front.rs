@@ -26,7 +26,7 @@ use super::pending::TransactionStatus;
 use crate::tx::Refusal;
 
 /// HTTP header that is equal in all attempts of one request: `MICROSECONDS.SERIAL`, the time of its arrival at
-/// the load balancer and a number that tells simultaneous requests apart.
+/// the load balancer and a number that distinguishes simultaneous requests.
 pub const REQUEST_HEADER: &str = "baton-request";
 
 /// Maximum size of a response that is checked for the error `RpcError::UNAVAILABLE`.
