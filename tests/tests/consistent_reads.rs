@@ -3,9 +3,15 @@
 use alloy_primitives::{Address, U256};
 use baton_evm::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
-use sim::process::{EthCluster, Members, Wish, quantity};
+use sim::process::{CALM_FLAGS, EthCluster, Members, Wish, quantity};
+
+fn three_members() -> Wish {
+    Wish::of(3, &[&CALM_FLAGS[..], &["--evnode.node.block_time=100ms"]].concat())
+}
 
 async fn until_consistent(members: &Members) {
+    // A member also reports consistent reads until it has applied its first membership.
+    members.reach_everywhere(1).await;
     for number in 0..members.count() {
         let is_consistent =
             || async { members.status(number).await.is_some_and(|s| s["reads"] == "consistent") };
@@ -16,8 +22,7 @@ async fn until_consistent(members: &Members) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_member_has_a_receipt_that_the_leader_has_shown() {
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
-    let wish = Wish::of(3, &["--evnode.node.block_time=100ms"]);
-    let cluster = EthCluster::start(wish, &EthCluster::genesis([key.address()]), &[]).await;
+    let cluster = EthCluster::start(three_members(), &EthCluster::genesis([key.address()]), &[]).await;
     until_consistent(&cluster.members).await;
     for nonce in 0..15 {
         let (leader, _) = cluster.leader().await;
@@ -39,7 +44,7 @@ async fn every_member_has_a_receipt_that_the_leader_has_shown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_quorum_reads_fail_and_status_answers() {
-    let mut members = Members::new(Wish::of(3, &["--evnode.node.block_time=100ms"])).await;
+    let mut members = Members::new(three_members()).await;
     members.start_all().await;
     until_consistent(&members).await;
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
@@ -57,10 +62,14 @@ async fn without_a_quorum_reads_fail_and_status_answers() {
         assert_eq!(reply(post.body(format!("k={round}"))).await.0, 200);
         assert_eq!(reply(get("/kv?key=k")).await, (200, round.to_string()));
     }
-    assert!(members.command(follower, &["cluster", "status"]).await.1.contains("\nreads    consistent\n"));
+    let is_shown = || async {
+        members.command(follower, &["cluster", "status"]).await.1.contains("\nreads    consistent\n")
+    };
+    members.until("the read mode in `baton cluster status`", is_shown).await;
 
-    members.kill(leader).await;
+    // In this order, the follower cannot win an election between the kills.
     members.kill(other).await;
+    members.kill(leader).await;
     let reads = [
         get("/kv?key=k"),
         get("/store"),
@@ -75,7 +84,7 @@ async fn without_a_quorum_reads_fail_and_status_answers() {
         members.answer(follower, "/health/ready").await.is_some_and(|(_, why)| why.contains("reads fail: "))
     };
     members.until("a member that is not ready", is_unready).await;
-    assert_eq!(members.status(follower).await.expect("it answers")["supervisor"]["eligible"], true);
+    assert_eq!(members.complete_status(follower).await["supervisor"]["eligible"], true);
     assert_eq!(reply(call("HealthService/Livez", json!({}))).await.0, 200);
     let (_, metrics) = members.answer(follower, "/metrics").await.expect("it answers");
     assert!(metrics.contains("evnode_reads_failures_total{"), "{metrics}");

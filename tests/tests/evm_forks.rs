@@ -8,7 +8,7 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Bytes, TxKind, bytes};
 use baton_evm::dev::Key;
 use serde_json::{Value, json};
-use sim::process::{Eth, EthCluster, Follower, Site, Wish, baton, free_ports, quantity};
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Follower, Site, Wish, baton, free_ports, quantity};
 
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is set").as_secs()
@@ -44,7 +44,7 @@ async fn has_succeeded(eth: &Eth, hash: &Value) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_missed_a_fork_waits_for_its_repair() {
-    let wish = Wish::of(3, &["--evnode.node.block_time", "100ms"]);
+    let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--evnode.node.block_time", "100ms"]].concat());
     let mut cluster = EthCluster::start(wish, &genesis(None), &[]).await;
     // During the pause, the fork stays ahead of the chain however long the restarts take.
     cluster.pause().await;
@@ -61,6 +61,8 @@ async fn a_leader_that_missed_a_fork_waits_for_its_repair() {
     let (members, named) = (&cluster.members, format!("rules: eth.osakaTime is unset instead of {fork}"));
     let is_named = || async { members.command(updated[0], &["cluster", "status"]).await.1.contains(&named) };
     members.until("a status that names the fork", is_named).await;
+    // After fast restarts, an earlier block could include the transaction under the old rules.
+    members.until("the time of the fork", || async { now() >= fork }).await;
     cluster.resume().await;
 
     let hash = cluster.eth[updated[0]].get("eth_sendRawTransaction", json!([counting_zeros()])).await;
@@ -68,8 +70,10 @@ async fn a_leader_that_missed_a_fork_waits_for_its_repair() {
         members.until("a receipt under Osaka's rules", || has_succeeded(&cluster.eth[number], &hash)).await;
     }
     members.reach(members.height().await + 3).await;
-    let (_, status) = members.answer(forgotten, "/status").await.expect("it keeps running");
-    assert!(status.contains(&named), "{status}");
+    let reports_fork = || async {
+        members.answer(forgotten, "/status").await.is_some_and(|(_, status)| status.contains(&named))
+    };
+    members.until("the fork in the forgotten member's status", reports_fork).await;
     let leader = members.leader().await;
     let (code, refusal) =
         members.command(leader, &["cluster", "adopt-settings", members.name(forgotten)]).await;

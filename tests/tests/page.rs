@@ -239,7 +239,7 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
         let paused = "document.getElementById('state')?.className === 'warn' \
                       && document.getElementById('state').innerText.includes('Paused by an operator')";
         until(&mut browser, &format!("{name} shows the pause"), paused).await;
-        assert_eq!(browser.evaluate("judge(known.status, 3600000).level").await, "warn", "an hour later");
+        until(&mut browser, "a warning an hour later", "judge(known.status, 3600000).level === 'warn'").await;
     }
     assert_eq!(net.command(served, "resume").await.0, Some(0));
 

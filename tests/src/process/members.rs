@@ -541,6 +541,18 @@ impl Members {
         self.get(number, "/status").await
     }
 
+    /// Waits for a member's `/status` with all its sections. On a busy machine, the node omits the section of an
+    /// actor that replies late.
+    pub async fn complete_status(&self, number: usize) -> Value {
+        let last = std::cell::RefCell::new(Value::Null);
+        let is_complete = || async {
+            last.replace(self.status(number).await.unwrap_or_default());
+            ["raft", "cluster", "supervisor", "queue"].iter().all(|part| last.borrow()[part].is_object())
+        };
+        self.until("a complete status", is_complete).await;
+        last.into_inner()
+    }
+
     /// Returns the peer-to-peer multiaddress of a running member.
     pub async fn peer_address(&self, number: usize) -> String {
         let url = format!("{}/evnode.v1.P2PService/GetNetInfo", self.rpc_url(number));
@@ -593,6 +605,13 @@ impl Members {
     /// Waits until any member reaches `height`.
     pub async fn reach(&self, height: u64) {
         self.until("a height", || async { self.height().await >= height }).await;
+    }
+
+    /// Waits until every running member reaches `height`. `start_all` does not wait for the followers.
+    pub async fn reach_everywhere(&self, height: u64) {
+        for number in (0..self.count()).filter(|number| self.is_up(*number)) {
+            self.until("a height on every member", || async { self.height_of(number).await >= height }).await;
+        }
     }
 
     /// Waits until `holds` returns `true`.

@@ -48,7 +48,9 @@ async fn a_destroyed_cluster_continues_its_chain_from_a_backup() {
     let load = async {
         while !is_done.load(Ordering::Relaxed) {
             let nonce = sent.load(Ordering::Relaxed);
-            if eth.ask("eth_sendRawTransaction", json!([transfer(0, nonce)])).await.is_ok() {
+            let refusal = eth.ask("eth_sendRawTransaction", json!([transfer(0, nonce)])).await.err();
+            // An attempt that has timed out can still succeed.
+            if refusal.is_none_or(|refusal| ["already known", "nonce too low"].contains(&refusal.kind())) {
                 sent.store(nonce + 1, Ordering::Relaxed);
             }
             tokio::time::sleep(Duration::from_millis(20)).await;

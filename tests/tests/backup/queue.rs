@@ -30,9 +30,11 @@ async fn list_drop_and_import(acknowledge: &str) {
     let [home, other] = [leader, follower].map(|number| cluster.members.home(number).root().to_owned());
     let txs = [transfer(0, 0), transfer(0, 1), transfer(1, 0)];
     let hashes = txs.each_ref().map(|tx| keccak256(tx).to_string());
-    for tx in &txs {
+    for (tx, hash) in txs.iter().zip(&hashes) {
         cluster.eth[follower].get("eth_sendRawTransaction", json!([tx])).await;
-        cluster.members.until("the leader's copy", || cluster.eth[leader].knows(keccak256(tx))).await;
+        // The leader's pool shows a forwarded transaction before its store has it.
+        let is_stored = || async { run_in(&home, 0, &["queue", "list", "--json"]).await.out.contains(hash) };
+        cluster.members.until("the leader's copy", is_stored).await;
     }
 
     let page = run_in(&home, 0, &["queue", "list", "--json", "--limit=2"]).await.json();
@@ -114,10 +116,12 @@ async fn accept_alone(members: &mut Members, number: usize, txs: &[String]) {
 async fn recovery_reports_and_merges_the_queues_of_other_disks() {
     let mut members = Members::new(three_members(&["--sequencer.acknowledge=local"])).await;
     members.start_all().await;
+    members.reach_everywhere(1).await;
     let left = members.leader().await;
     let other = (left + 1) % 3;
     members.kill(other).await;
-    members.reach(members.height().await + 2).await;
+    // The killed member's log can be ahead of the tip in a cached status.
+    members.reach_everywhere(members.height_of(left).await + 4).await;
     let shown = members.height_of(left).await.to_string();
     members.kill((left + 2) % 3).await;
     members.kill(left).await;

@@ -5,10 +5,10 @@ use sim::process::CALM_FLAGS;
 
 use super::*;
 
-/// Returns the number of lines in a member's log that contain `text`.
-fn lines_with(members: &Members, number: usize, text: &str) -> usize {
+/// Returns the number of lines in a member's log that contain all `parts`.
+fn lines_with(members: &Members, number: usize, parts: &[&str]) -> usize {
     let log = fs::read_to_string(members.log(number)).expect("it has a log");
-    log.lines().filter(|line| line.contains(text)).count()
+    log.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
 }
 
 /// Waits until the status of each of the three members satisfies `holds`.
@@ -24,11 +24,14 @@ async fn everywhere(members: &Members, what: &str, holds: impl Fn(&Value) -> boo
 async fn followers_report_a_pause_da_trouble_and_a_lost_quorum() {
     let mut members = Members::new(Wish::of(3, &[&TIMES[..4], &CALM_FLAGS].concat())).await;
     members.start_all().await;
+    members.reach_everywhere(1).await;
     let (code, output) = members.command(0, &["pause", "--reason", "maintenance"]).await;
     assert_eq!(code, Some(0), "right after the first start: {output}");
     everywhere(&members, "the pause", |status| status["supervisor"]["paused"] == "maintenance").await;
     assert_eq!(members.command(0, &["resume"]).await.0, Some(0));
-    assert!((0..3).all(|number| lines_with(&members, number, "block production pauses") == 0));
+    // A busy machine can cause this warning for other reasons.
+    let warning = ["block production pauses", "operator"];
+    assert!((0..3).all(|number| lines_with(&members, number, &warning) == 0));
 
     members.end_da().await;
     let names_trouble = |status: &Value| {
@@ -39,17 +42,21 @@ async fn followers_report_a_pause_da_trouble_and_a_lost_quorum() {
 
     let leader = members.leader().await;
     let (other, alone) = ((leader + 1) % 3, (leader + 2) % 3);
+    let count = |text| lines_with(&members, alone, &[text]);
+    // A stall of the machine can have caused an earlier loss.
+    members.until("a quorum", || async { count("quorum lost") == count("quorum restored") }).await;
+    let earlier = count("quorum lost");
     members.kill(other).await;
     members.kill(leader).await;
     members
         .until("the loss in the log", || async {
-            let status = members.status(alone).await.unwrap_or_default();
+            let status = members.complete_status(alone).await;
             let is_lost = status["cluster"]["spare_voters"].is_null();
             assert!(!is_lost || status["ready"] != true, "{status}");
-            lines_with(&members, alone, "quorum lost") > 0
+            lines_with(&members, alone, &["quorum lost"]) > earlier
         })
         .await;
-    let status = members.status(alone).await.expect("it answers");
+    let status = members.complete_status(alone).await;
     let leaders = [&status["raft"]["leader"], &status["cluster"]["leader"], &status["leadership"]];
     assert!(leaders.iter().all(|leader| leader.is_null()) && lacks_quorum(&members, alone).await, "{status}");
     let rows = status["cluster"]["members"].as_array().expect("a list");
@@ -60,7 +67,12 @@ async fn followers_report_a_pause_da_trouble_and_a_lost_quorum() {
         .until("readiness", || async { members.status(alone).await.unwrap_or_default()["ready"] == true })
         .await;
     members
-        .until("the recovery in the log", || async { lines_with(&members, alone, "quorum restored") > 0 })
+        .until("the recovery in the log", || async {
+            lines_with(&members, alone, &["quorum restored"]) > earlier
+        })
         .await;
-    assert_eq!(["quorum lost", "quorum restored"].map(|text| lines_with(&members, alone, text)), [1, 1]);
+    assert_eq!(
+        ["quorum lost", "quorum restored"].map(|text| lines_with(&members, alone, &[text]) - earlier),
+        [1, 1]
+    );
 }

@@ -161,7 +161,13 @@ async fn a_new_node_that_differs_is_refused_by_name() {
     }
     homes.start_refuses(1, "--da.forced_inclusion_namespace f", "da.forced_inclusion_namespace").await;
     fs::remove_file(homes.log(1)).unwrap();
-    assert_eq!(homes.json(0, "/raft/node").await["learners"], json!([]));
+    // The field is absent while Raft replies late.
+    let has_no_learners = || async {
+        let learners = homes.json(0, "/raft/node").await["learners"].clone();
+        assert!(learners.is_null() || learners == json!([]), "{learners}");
+        learners.is_array()
+    };
+    homes.until(0, "its list of learners", has_no_learners).await;
 
     let _corrected = [1, 2].map(|node| homes.start(node, ""));
     homes.is_eligible(1).await;

@@ -4,7 +4,8 @@ use std::fs;
 
 use super::{FOUNDER, Homes};
 
-const PRUNING: &str = "--node.keep_blocks 8 --sequencer.replay_window 4 --snapshot.interval 10 \
+/// Snapshots are kept for long, because a node that loses one during its download waits 30 s before the next attempt.
+const PRUNING: &str = "--node.keep_blocks 8 --sequencer.replay_window 4 --snapshot.interval 10 --snapshot.keep 100 \
                        --raft.snapshot_threshold 10 --raft.trailing_logs 2";
 
 #[tokio::test]
