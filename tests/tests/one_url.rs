@@ -34,6 +34,18 @@ async fn heads(eth: &Eth) -> EthSocket {
     socket
 }
 
+/// Waits until HAProxy passes web sockets to these members. Returns the number of their state changes so far.
+async fn until_up(cluster: &EthCluster, proxy: &Haproxy, members: &[usize]) -> usize {
+    let total = Cell::new(0);
+    let are_up = || async {
+        let changes: Vec<_> = members.iter().map(|member| proxy.socket_state_changes(*member)).collect();
+        total.set(changes.iter().sum());
+        changes.iter().all(|count| count.is_multiple_of(2))
+    };
+    cluster.members.until("members that HAProxy considers up", are_up).await;
+    total.get()
+}
+
 /// Polls a block filter until it has reported `height`, and checks that it reports consecutive blocks.
 async fn follow(eth: &Eth, filter: &Value, last: &mut Option<u64>, height: u64) {
     while last.is_none_or(|last| last < height) {
@@ -97,15 +109,21 @@ async fn haproxy_hides_a_killed_leader_and_a_frozen_member() {
     // Members limit each client, and not the proxy.
     let installed = eth.with_source(7).batch("eth_newBlockFilter", &vec![json!([]); 3]).await;
     assert_eq!(installed.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false]);
-    for _ in &direct {
-        eth.with_source(8).get("eth_newBlockFilter", json!([])).await;
+    for client in 8..11 {
+        eth.with_source(client).get("eth_newBlockFilter", json!([])).await;
     }
 
-    // Each member gets one web socket. Only HAProxy can close that of a frozen member.
-    let mut sockets = vec![];
-    for _ in &direct {
-        sockets.push(heads(eth).await);
-    }
+    // Each member gets one web socket, unless it fails a health check meanwhile. Only HAProxy can close that of a
+    // frozen member.
+    let mut sockets = loop {
+        let (changes, mut sockets) = (until_up(&cluster, &proxy, &[0, 1, 2]).await, vec![]);
+        for _ in &direct {
+            sockets.push(heads(eth).await);
+        }
+        if until_up(&cluster, &proxy, &[0, 1, 2]).await == changes {
+            break sockets;
+        }
+    };
     let frozen = (cluster.leader().await.0 + 1) % direct.len();
     under_load(eth, &keys, &mut nonces, async {
         cluster.members.signal(frozen, Signal::STOP);
@@ -133,6 +151,8 @@ async fn haproxy_hides_a_killed_leader_and_a_frozen_member() {
         tokio::join!(follow(eth, &filter, &mut last, height), cluster.members.kill(leader));
     })
     .await;
+    // A slow election takes the survivors out of the rotation for web sockets.
+    until_up(&cluster, &proxy, &[1, 2].map(|offset| (leader + offset) % direct.len())).await;
     for _ in &direct {
         let refusal = eth.ask("eth_getFilterChanges", json!([doomed])).await.expect_err("its owner is dead");
         assert_eq!((refusal.code, &*refusal.message), (-32000, "filter not found"));
@@ -173,10 +193,19 @@ async fn the_devnets_url_survives_the_kill_that_it_suggests() {
         let response = client.get(format!("{url}{path}")).send().await.expect("the devnet answers");
         response.text().await.expect("text")
     };
-    let reaches_a_follower = async { while !get("/raft/node").await.contains(r#""role":"follower""#) {} };
-    timeout(PATIENCE, reaches_a_follower).await.expect("a follower is ready");
-    let mut socket = heads(&eth).await;
-    let (filter, mut last) = (eth.get("eth_newBlockFilter", json!([])).await, None);
+    // While both followers lag, the proxy prefers the leader, whose sockets and filters end with it.
+    let reaches_a_follower = async || get("/raft/node").await.contains(r#""role":"follower""#);
+    let on_a_follower = async {
+        loop {
+            while !reaches_a_follower().await {}
+            let opened = (heads(&eth).await, eth.get("eth_newBlockFilter", json!([])).await);
+            if reaches_a_follower().await {
+                break opened;
+            }
+        }
+    };
+    let (mut socket, filter) = timeout(PATIENCE, on_a_follower).await.expect("a follower is ready");
+    let mut last = None;
 
     let leader = sample["kill"].as_str().and_then(|kill| kill.strip_prefix("kill -9 ")?.parse().ok());
     kill_process(leader.and_then(Pid::from_raw).expect("a kill is suggested"), Signal::KILL)

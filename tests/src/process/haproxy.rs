@@ -57,6 +57,14 @@ impl Haproxy {
         proxy
     }
 
+    /// Returns how often HAProxy has marked a member as down or up for web sockets. An even number means up.
+    #[must_use]
+    pub fn socket_state_changes(&self, member: usize) -> usize {
+        let log = self.log();
+        let count = |state| log.matches(&format!("Server sockets/member{} is {state}", member + 1)).count();
+        count("DOWN") + count("UP")
+    }
+
     /// Returns HAProxy's log, which records the members that went up and down.
     #[must_use]
     pub fn log(&self) -> String {
