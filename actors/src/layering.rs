@@ -4,8 +4,10 @@
 //! An actor is a top-level module that implements `Actor`. The rule also binds modules without an actor, so
 //! that they cannot re-export a part of an actor. The check scans the source text and assumes rustfmt's
 //! layout.
+//!
+//! `members` has no actor, so the rule keeps it below `raft`. Its own modules must not form a cycle.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The production code of one file.
@@ -53,13 +55,9 @@ fn production_code(text: &str) -> String {
     code.join("\n")
 }
 
-/// Returns the top-level module that a path starts with. For `members` it returns `raft`, because that module
-/// is a part of the Raft actor.
+/// Returns the module that a path starts with.
 fn owner(path: &str) -> &str {
-    match path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_' && c != '*').next() {
-        Some("members") => "raft",
-        name => name.unwrap_or_default(),
-    }
+    path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_' && c != '*').next().unwrap_or_default()
 }
 
 /// Returns the start of each path in `a::b` or in a group such as `{a::{b, c}, d}`.
@@ -102,9 +100,30 @@ fn no_module_imports_another_actor() {
     let sources = read_modules(&read("lib"), "");
     let with_actor = sources.iter().filter(|source| source.code.contains("Actor for "));
     let actors: BTreeSet<_> = with_actor.map(|source| owner(&source.module)).collect();
+    assert!(!actors.contains("members"), "the Raft actor's code belongs in raft/");
     assert!(actors.contains("raft") && actors.contains("sequencer"), "the scan missed actors: {actors:?}");
     let found: Vec<_> = sources.iter().flat_map(|source| violations(source, &actors)).collect();
     assert!(found.is_empty(), "move the shared code to a module without an actor:\n{}", found.join("\n"));
+}
+
+#[test]
+fn the_modules_of_members_form_no_import_cycle() {
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for Source { module, code } in read_modules(&read("members"), "members/") {
+        let name = owner(&module["members/".len()..]);
+        let siblings = "super::".repeat(module.matches('/').count());
+        let trees = ["crate::members::", &siblings].into_iter().flat_map(|root| code.split(root).skip(1));
+        let targets = trees.flat_map(branches).map(owner).filter(|target| *target != name);
+        imports.entry(name.to_owned()).or_default().extend(targets.map(str::to_owned));
+    }
+    assert!(imports["admit"].contains("wire"), "the scan missed imports: {imports:?}");
+    // Only modules in or above a cycle remain.
+    while let Some((leaf, _)) =
+        imports.iter().find(|(_, used)| used.iter().all(|it| !imports.contains_key(it)))
+    {
+        imports.remove(&leaf.clone());
+    }
+    assert!(imports.is_empty(), "these modules import each other: {imports:#?}");
 }
 
 #[test]

@@ -43,4 +43,5 @@ pub mod tally;
 mod test_chain;
 pub mod timekeeper;
 mod timer;
+pub mod vote_store;
 pub mod world;

@@ -1,31 +1,23 @@
-//! Requests between cluster members, including Raft's calls: wire format, admission, replies and transport.
+//! The protocol between cluster members: wire format, transport, admission, and the state that requests share.
 //!
-//! Incoming requests are served directly from `shared::ClusterState`, without the Raft actor's mailbox. Local
-//! actors send their outgoing requests through the Raft actor, which knows the membership. Each kind of
-//! request has its own submodule.
+//! This module is the layer below the Raft actor and never imports it. A test in `layering.rs` checks this. The
+//! handlers of requests are in `raft::requests` and `raft::serve`.
 
 pub mod admit;
-mod app_calls;
-mod compare_settings;
-mod da_heads;
-mod deposing;
+pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
 pub mod head_parts;
-pub(crate) mod hints;
 pub mod history;
-pub(crate) mod joining;
+pub(crate) mod legacy;
 pub mod liveness;
+pub mod metrics;
 pub mod pausing;
-mod peer_addresses;
-pub mod read_index;
-mod relaying;
+pub(crate) mod pledge;
+pub(crate) mod process_voter;
 pub mod removal;
-mod reporting;
-mod reposting;
-pub(crate) mod serve;
-pub(crate) mod settings_record;
 pub(crate) mod shared;
-mod snapshots;
 pub mod transport;
+pub mod validate;
+pub(crate) mod voter;
 pub mod wire;

@@ -10,23 +10,25 @@
 //! exponential backoff and starts a new instance (P8).
 
 pub mod bootstrap;
-pub(crate) mod change;
+mod change;
 mod coalescing;
+mod deposing;
 mod election_backoff;
 mod handlers;
+mod joining;
 mod maintenance;
 pub mod membership;
-pub mod metrics;
 pub mod network;
 mod notify;
 mod opening;
-pub(crate) mod pledge;
-pub(crate) mod proposing;
+mod proposing;
 mod quorum_log;
+mod requests;
 pub mod retention;
-pub(crate) mod succession;
+mod serve;
+mod settings_record;
+mod succession;
 mod transfer;
-pub mod validate;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -56,23 +58,23 @@ use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_messages::types::{Hash, LogIndex, Member, MemberId, Term};
 use baton_storage::backend::StoreError;
 use baton_storage::raft_types::TypeConfig;
-use baton_storage::{OpenError, Snapshots, StateMachine, Store};
+use baton_storage::{OpenError, Snapshots, Store};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use tracing::{debug, error, warn};
 use uuid::Uuid;
 
-pub use crate::members::{admit, removal, transport, wire};
+pub use crate::members::{admit, metrics, removal, transport, validate, wire};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
 
-use crate::members::shared::{ClusterState, Times};
+use crate::members::process_voter::Calls;
+use crate::members::shared::{ClusterState, Openraft, Times};
 use crate::members::transport::Transport;
+use crate::vote_store::ThirdVote;
 use network::{Network, Pulse};
 use notify::role;
 use opening::{open, released};
-
-pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Raft settings. The node checks that the durations are consistent with each other when it validates its
 /// configuration.
@@ -158,11 +160,11 @@ enum Error {
 /// The Raft actor.
 #[derive(Debug)]
 pub struct Raft {
-    pub(crate) config: Config,
+    config: Config,
     links: Links,
     metrics: Metrics,
     store: Store,
-    pub(crate) shared: Arc<ClusterState>,
+    shared: Arc<ClusterState>,
     raft: Option<Openraft>,
     /// Token that shows whether a state machine is still alive. Each state machine holds a clone of the
     /// token.
@@ -177,7 +179,7 @@ pub struct Raft {
     instance: u64,
     /// Start time of the current instance.
     opened_at: Option<tokio::time::Instant>,
-    pub(crate) notified_leadership: Option<LeadershipChanged>,
+    notified_leadership: Option<LeadershipChanged>,
     notified_term: Option<Term>,
     notified_members: Option<MembersChanged>,
     /// Scales the election timeouts. Preserved across instances.
@@ -198,24 +200,24 @@ pub struct Raft {
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
     /// Members that have not yet replied to this node's last status report.
-    pub(crate) reports_in_flight: BTreeSet<MemberId>,
+    reports_in_flight: BTreeSet<MemberId>,
     /// State of the hints that this node sends to other members' engines.
-    pub(crate) hints: crate::members::hints::Hints,
+    hints: requests::hints::Hints,
     /// State of the rounds that determine the commit index for reads.
-    pub(crate) read_rounds: crate::members::read_index::ReadRounds,
+    read_rounds: requests::read_index::ReadRounds,
     /// State of the record of the cluster's settings.
-    pub(crate) keeper: crate::members::settings_record::Keeper,
+    keeper: settings_record::Keeper,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
     /// The last `MembershipDenialChanged` notification.
     notified_denial: MembershipDenialChanged,
     /// Names of the voters that are low on disk space. Set only if the remaining voters are too few for a
     /// quorum.
-    pub(crate) full: Option<String>,
+    full: Option<String>,
     /// Hash of the last proposed block.
     appended: Option<Hash>,
     /// The last proposed block, unless its proposal has failed.
-    pub(crate) proposed: Rc<RefCell<Option<Arc<Block>>>>,
+    proposed: Rc<RefCell<Option<Arc<Block>>>>,
     proposing: Rc<Cell<bool>>,
     /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,
@@ -282,9 +284,9 @@ impl Raft {
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
-            hints: crate::members::hints::Hints::default(),
-            read_rounds: crate::members::read_index::ReadRounds::default(),
-            keeper: crate::members::settings_record::Keeper::default(),
+            hints: requests::hints::Hints::default(),
+            read_rounds: requests::read_index::ReadRounds::default(),
+            keeper: settings_record::Keeper::default(),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,
@@ -296,6 +298,13 @@ impl Raft {
         }
     }
 
+    /// Sets this node's access to the record that holds a third vote.
+    #[must_use]
+    pub fn with_third_vote(self, third_vote: ThirdVote) -> Self {
+        self.shared.third_vote.get_or_init(|| third_vote);
+        self
+    }
+
     fn begin_open(&mut self, ctx: &mut Context<Self>) {
         let opening = self.opening();
         ctx.spawn(opening.into_actor(self).map(|raft, this, ctx| this.end_open(raft, ctx)));
@@ -304,17 +313,20 @@ impl Raft {
     /// Returns a future that waits until the previous openraft instance has released the store, and then
     /// starts a new instance.
     fn opening(&self) -> impl Future<Output = Result<Openraft, Error>> + use<> {
-        let network = Network {
+        let calls = Calls {
             transport: self.shared.transport.clone(),
             store: self.store.clone(),
-            own: self.shared.id(),
             metrics: self.metrics.clone(),
             rollbacks: self.shared.rollbacks.clone(),
             moved: self.shared.moved.clone(),
-            pledges: self.shared.pledges.clone(),
-            heartbeat: self.config.heartbeat_interval,
             append_within: self.config.election_timeout_max,
             snapshot_within: self.config.question_within,
+        };
+        let network = Network {
+            calls,
+            own: self.shared.id(),
+            pledges: self.shared.pledges.clone(),
+            heartbeat: self.config.heartbeat_interval,
             appends_paused: self.appends_paused.clone(),
             pulse: self.pulse.clone(),
         };
@@ -439,7 +451,7 @@ impl Actor for Raft {
         }
         let shared = Arc::downgrade(&self.shared);
         self.shared.transport.know(Some(Arc::new(move |storage| shared.upgrade()?.name_of(storage))));
-        self.shared.transport.serve(Some(crate::members::serve::serve(&self.shared)));
+        self.shared.transport.serve(Some(serve::serve(&self.shared)));
         self.shared.transport.watch(Some(succession::watch(&self.shared, ctx)));
         self.begin_open(ctx);
         ctx.run_interval(self.config.heartbeat_interval, |this, ctx| {

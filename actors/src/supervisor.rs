@@ -219,6 +219,8 @@ pub struct Supervisor {
     abdication: Abdication,
     da: DaWatch,
     silence: HeartbeatPause,
+    /// The disk space that the disk watch last reported.
+    space: baton_messages::cluster::DiskSpace,
     timeline: Timeline,
     /// Tracing span of the failover in progress.
     failover: Span,
@@ -320,6 +322,7 @@ impl Supervisor {
             abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
             silence: HeartbeatPause::new(times),
+            space: baton_messages::cluster::DiskSpace::Enough,
             timeline: Timeline::default(),
             failover: Span::none(),
             leader: None,
@@ -611,6 +614,7 @@ impl Supervisor {
             config: self.config.settings.hash,
             rpc: self.config.rpc.clone(),
             intake: self.config.intake.clone(),
+            space: self.space,
         }
     }
 

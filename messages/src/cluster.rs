@@ -54,6 +54,19 @@ pub struct Condition {
     pub rpc: String,
     /// The `host:port` of the member's transaction intake, or empty if it has none.
     pub intake: String,
+    /// The member's free disk space. It is sent beside this struct, whose encoding is fixed.
+    #[serde(skip)]
+    pub space: DiskSpace,
+}
+
+/// Whether a node has room for more blocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DiskSpace {
+    /// The free space is above `disk.min_free`, or unknown.
+    #[default]
+    Enough,
+    /// The free space is below `disk.min_free`.
+    Low,
 }
 
 impl Condition {

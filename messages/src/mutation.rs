@@ -118,9 +118,9 @@ mutations! {
         "A full or light node moves its stored DA cursor past blobs that it holds only in memory.";
     LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/supervisor/da.rs",
         "A leader that has lost its DA connection never requests the other voters' DA heads.";
-    ReadBeforeCommitIsKnown: "read before the commit is known", "P12", "actors/src/members/read_index.rs",
+    ReadBeforeCommitIsKnown: "read before the commit is known", "P12", "actors/src/raft/requests/read_index.rs",
         "A read waits only for the entries that this member already knows to be committed.";
-    ReadFromDeposedLeader: "read from a deposed leader", "P12", "actors/src/members/read_index.rs",
+    ReadFromDeposedLeader: "read from a deposed leader", "P12", "actors/src/raft/requests/read_index.rs",
         "A read uses a leader's commit index although no quorum has confirmed that leader.";
     DeafToDenial: "deaf to denial", "B15, P3", "actors/src/members/removal.rs",
         "A node keeps accepting transactions although the other members deny its membership.";

@@ -38,8 +38,8 @@ pub struct CheckAgain {
     pub max_block_bytes: Option<usize>,
 }
 
-/// A substring of the reason that a member reports when its disk space is low. To detect low disk space on
-/// another member, a node searches for this substring in that member's `Condition::reasons`.
+/// A substring of the reason that a member reports when its disk space is low. Until command version 4 is
+/// active, the other members search for this substring in `Condition::reasons`.
 pub const LOW_DISK_MARKER: &str = "bytes are free";
 
 #[doc(hidden)]
@@ -51,6 +51,8 @@ pub use self::LOW_DISK_MARKER as FILLS_UP;
 pub struct DiskHealthChanged {
     /// A description of the problem. `None` if the disk is healthy.
     pub trouble: Option<String>,
+    /// Whether the problem is a lack of space.
+    pub space: crate::cluster::DiskSpace,
 }
 
 /// Exit the process with code 70, because of a problem that requires manual intervention.

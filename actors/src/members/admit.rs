@@ -8,12 +8,11 @@
 //! - A member that was down for a long time may not know the current leader. The member accepts an unknown
 //!   leader of its own cluster, because only that leader can send it the new membership.
 
-use std::fmt;
-
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
 use uuid::Uuid;
 
+pub use super::denial::Denial;
 use super::wire::{Call, RaftCall, Request};
 
 /// The local state that admission depends on.
@@ -45,86 +44,6 @@ pub enum MemberStatus {
 #[doc(hidden)]
 pub use self::MemberStatus as Standing;
 
-/// The reason why a request is denied. Also used as a metric label.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Denial {
-    /// The request cannot be decoded or is invalid.
-    Malformed,
-    /// The request is for another cluster.
-    OtherCluster,
-    /// The caller is not a member.
-    Stranger,
-    /// The caller requests votes, but is not a voter.
-    NotVoter,
-    /// The caller uses another member's id or disk.
-    Impostor,
-    /// The caller's disk has lost acknowledged entries.
-    Reverted,
-    /// Raft is not running on this node.
-    Stopped,
-    /// This node is already serving too many requests.
-    Busy,
-}
-
-impl Denial {
-    /// All variants.
-    pub const ALL: [Self; 8] = [
-        Self::Malformed,
-        Self::OtherCluster,
-        Self::Stranger,
-        Self::NotVoter,
-        Self::Impostor,
-        Self::Reverted,
-        Self::Stopped,
-        Self::Busy,
-    ];
-
-    /// Returns the metric label.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Malformed => "malformed",
-            Self::OtherCluster => "other_cluster",
-            Self::Stranger => "stranger",
-            Self::NotVoter => "not_voter",
-            Self::Impostor => "impostor",
-            Self::Reverted => "reverted",
-            Self::Stopped => "stopped",
-            Self::Busy => "busy",
-        }
-    }
-
-    /// Returns whether a member's error text denotes this denial. Denials are sent as text, which must be the
-    /// same in all versions of Baton.
-    #[must_use]
-    pub fn matches_text(self, reason: &str) -> bool {
-        reason.starts_with(&self.to_string())
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_said_in(self, reason: &str) -> bool {
-        self.matches_text(reason)
-    }
-}
-
-impl fmt::Display for Denial {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Malformed => "the bytes are no call that this version of baton knows",
-            Self::OtherCluster => "this node belongs to another cluster",
-            Self::Stranger => "the caller's storage is not in the membership: add it as a learner first",
-            Self::NotVoter => "the caller does not vote",
-            Self::Impostor => "the caller speaks in the name of another member",
-            Self::Reverted => {
-                "the caller's disk was put back to an earlier state: wipe it and add the node anew"
-            }
-            Self::Stopped => "raft does not run here now",
-            Self::Busy => "too much is being served already",
-        })
-    }
-}
-
 /// Checks that the caller's name matches the name that the membership records for the caller's storage UUID.
 /// `Identify` and `Join` requests are exempt.
 ///
@@ -154,6 +73,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Hint(_)
         | Request::Report(_)
         | Request::ClusterSettings
+        | Request::Status(..)
         | Request::Settings => match known {
             Some(known) if !known.eq_ignore_ascii_case(name) => Err(Denial::Impostor),
             Some(_) | None => Ok(()),
@@ -197,6 +117,7 @@ pub fn admit(
         | Request::Hint(_)
         | Request::Report(_)
         | Request::ClusterSettings
+        | Request::Status(..)
         | Request::Settings => {
             if caller_status == MemberStatus::Stranger && here.initialised {
                 Err(Denial::Stranger)
@@ -257,7 +178,7 @@ mod tests {
     use baton_storage::VoteRecord;
 
     use super::*;
-    use crate::raft::wire::{Append, Ballot};
+    use crate::members::wire::{Append, Ballot};
 
     const OWN: Uuid = Uuid::from_u128(1);
     const OTHER: Uuid = Uuid::from_u128(2);

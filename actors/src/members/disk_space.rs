@@ -3,19 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use baton_messages::cluster::Condition;
-use baton_messages::supervisor::LOW_DISK_MARKER;
+use baton_messages::cluster::{Condition, DiskSpace};
 use baton_messages::types::MemberId;
 use baton_storage::raft_types::Membership;
 
 /// Time without a status report after which an unreachable member is considered down. Long enough to cover a
 /// restart.
 const DOWN_AFTER: Duration = Duration::from_secs(60);
-
-/// Returns whether a status report shows low disk space.
-pub(crate) fn is_full(report: &Condition) -> bool {
-    report.reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER))
-}
 
 /// Returns the names of the live voters that are low on disk space, if a quorum depends on them.
 ///
@@ -34,6 +28,7 @@ pub(crate) fn without(
     let report =
         |id: &MemberId| conditions.get(id).filter(|(_, age)| *age < DOWN_AFTER).map(|(report, _)| report);
     let live: Vec<_> = voters.iter().filter(|id| report(id).is_some() || reachable.contains(id)).collect();
+    let is_full = |report: &Condition| report.space == DiskSpace::Low;
     let full: Vec<_> = live.iter().copied().filter(|id| report(id).is_some_and(is_full)).copied().collect();
     let quorum = voters.len() / 2 + 1;
     // Ignore the case that only this node is low on disk space, because the supervisor handles that case.
@@ -57,7 +52,7 @@ mod tests {
         let membership = Membership::new(vec![ids], (1..=3).map(member).collect::<BTreeMap<_, _>>());
         let condition = |reason: &str| {
             let reasons = if reason.is_empty() { vec![] } else { vec![reason.to_owned()] };
-            Condition { reasons, ..Condition::default() }
+            Condition { space: crate::members::legacy::disk_space(&reasons), reasons, ..Condition::default() }
         };
         let report =
             report.iter().map(|(id, reason, age)| (*id, condition(reason), Duration::from_secs(*age)));

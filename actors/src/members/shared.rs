@@ -10,7 +10,8 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::app_calls::AppHandler;
 use baton_messages::cluster::{
-    ClusterView, Condition, ConditionReceived, ForwardedTxs, LeaderHint, MemberSettings, MemberView,
+    ClusterView, Condition, ConditionReceived, DiskSpace, ForwardedTxs, LeaderHint, MemberSettings,
+    MemberView,
 };
 use baton_messages::da::GetDaHead;
 use baton_messages::hint::{BuildHint, HintShared};
@@ -20,7 +21,7 @@ use baton_messages::sequencer::CountAccepted;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
-use baton_storage::{LogIdRecord, Reader, Snapshots, Store};
+use baton_storage::{LogIdRecord, Reader, Snapshots, StateMachine, Store};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 use tokio::time::Instant;
@@ -29,11 +30,12 @@ use uuid::Uuid;
 use super::admit::{Denial, LocalState, MemberStatus};
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts::{Assembly, HeadPart, PartError};
+use super::metrics::Metrics;
+use super::pledge::Pledges;
 use super::transport::{CallError, Class, Transport};
 use super::wire::{self, Answer, Request};
-use crate::raft::Openraft;
-use crate::raft::metrics::Metrics;
-use crate::raft::pledge::Pledges;
+
+pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// The state needed to send and serve requests between members.
 pub struct ClusterState {
@@ -42,6 +44,8 @@ pub struct ClusterState {
     pub(crate) settings: MemberSettings,
     /// This member's values of the settings that the log records. Unset on a witness.
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
+    /// This node's access to the vote record.
+    pub(crate) third_vote: OnceLock<crate::vote_store::ThirdVote>,
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) metrics: Metrics,
@@ -203,6 +207,7 @@ impl ClusterState {
             own,
             settings,
             cluster_settings: OnceLock::new(),
+            third_vote: OnceLock::new(),
             store,
             transport,
             metrics,
@@ -396,7 +401,7 @@ impl ClusterState {
 
     /// Returns whether any member reports low disk space.
     pub(crate) fn any_disk_is_full(&self) -> bool {
-        self.state().conditions.values().any(|(report, _)| super::disk_space::is_full(report))
+        self.state().conditions.values().any(|(report, _)| report.space == DiskSpace::Low)
     }
 
     /// Returns each member's latest status report and its age.
@@ -558,8 +563,15 @@ impl ClusterState {
             .call(member, class, bytes, within)
             .await
             .inspect_err(|error| self.metrics.call_failed(&name, class, error))?;
-        self.metrics.record_contact(&name);
-        wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")))
+        let answer =
+            wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")));
+        match &answer {
+            Ok(Answer::Denied { reason, .. }) => {
+                self.metrics.call_failed(&name, class, &CallError::Denied(reason.clone()));
+            }
+            Ok(_) | Err(_) => self.metrics.record_contact(&name),
+        }
+        answer
     }
 }
 

@@ -66,6 +66,10 @@ pub enum CallError {
     /// The handshake failed because of a mismatch in cluster, chain, version, boot counter or certificate.
     #[error("refused in the handshake: {0}")]
     Refused(String),
+    /// The handshake failed because the remote node has recorded a conflicting boot counter for this node's
+    /// storage, which indicates a copied or rolled-back disk.
+    #[error("refused in the handshake: {0}")]
+    Outlived(String),
     /// The receiver read the call and denied it.
     #[error("refused: {0}")]
     Denied(String),
@@ -78,17 +82,13 @@ pub enum CallError {
     },
 }
 
-impl CallError {
-    /// Error text of a handshake that failed because of this node's boot counter. The remote node has
-    /// recorded a conflicting boot counter for the same storage, which indicates a copied or rolled-back
-    /// disk.
-    pub const OUTLIVED: &str = "it knows another life of this storage";
-
-    /// Returns whether the handshake failed with `OUTLIVED`.
-    #[must_use]
-    pub fn is_outlived(&self) -> bool {
-        matches!(self, Self::Refused(reason) if reason.contains(Self::OUTLIVED))
-    }
+/// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
+///
+/// Callers add this time to their timeouts, so that a large block can arrive in time. A block that times out
+/// on every attempt prevents the commit of all later entries.
+pub(crate) fn transfer_time(bytes: usize) -> Duration {
+    let units = u64::try_from(bytes >> 16).unwrap_or(u64::MAX);
+    Duration::from_millis(units.saturating_mul(16))
 }
 
 /// Handler for incoming calls. The caller receives an error as [`CallError::Denied`].

@@ -5,11 +5,12 @@
 //! Nodes of two Baton versions communicate during a rolling upgrade, so changing any type here requires a new
 //! format version. The tests detect such a change by comparing the encoding with fixed bytes.
 
+mod consensus;
+
 use baton_messages::cluster::{
-    ChangeError, Condition, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
+    ChangeError, Condition, DiskSpace, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
 };
 use baton_messages::codec::{self, CodecError};
-use baton_messages::command::Command;
 use baton_messages::hint::BuildHint;
 use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
@@ -17,20 +18,20 @@ use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::snapshot::Offer;
-use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Tx};
-use baton_storage::raft_types::{Entry, Membership, Payload, TypeConfig};
-use baton_storage::{Head, LogIdRecord, MembersRecord, VoteRecord};
+use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
+use baton_storage::raft_types::TypeConfig;
+use baton_storage::{LogIdRecord, VoteRecord};
 use bytes::Bytes;
-use openraft::EntryPayload;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
-};
+use openraft::raft::VoteResponse;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::head_parts::HeadPart;
-use super::read_index::ReadReport;
+use super::denial::Denial;
+use super::legacy;
+pub use consensus::{
+    Append, Appended, Ballot, Call, Commit, Content, RaftCall, ReadReport, Record, TransferRefusal, entry_of,
+    head_bytes, record_of,
+};
 
 /// Maximum number of problem descriptions (`reasons`) in a member's status report.
 const MAX_REASONS: usize = 8;
@@ -121,6 +122,9 @@ pub enum Request {
     /// Requests the receiver's values of the settings that the log records. Sent only to members that report
     /// command version 4.
     ClusterSettings,
+    /// A status report with the typed state that `Condition` does not encode. Requires command version 4.
+    /// [`request`] converts it to [`Request::Condition`].
+    Status(Condition, DiskSpace),
 }
 
 impl Request {
@@ -129,7 +133,7 @@ impl Request {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Raft(call) => call.call.name(),
-            Self::Condition(_) => "condition",
+            Self::Condition(_) | Self::Status(..) => "condition",
             Self::Forward { .. } => "forward",
             Self::Fetch { .. } => "fetch",
             Self::Identify => "identify",
@@ -152,114 +156,6 @@ impl Request {
             Self::ClusterSettings => "cluster_settings",
         }
     }
-}
-
-/// A Raft protocol call, with the cluster that it is meant for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RaftCall {
-    /// The caller's cluster. It is sent with every call, because the handshake may have taken place before
-    /// the caller joined a cluster.
-    pub cluster: Uuid,
-    pub call: Call,
-}
-
-/// The calls of the Raft protocol.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Call {
-    /// Requests a vote.
-    Vote(Ballot),
-    /// Checks whether a vote would be granted.
-    PreVote(Ballot),
-    /// Log entries or a heartbeat.
-    Append(Append),
-    /// Installs a Raft snapshot, sent as an encoded [`Head`].
-    Snapshot {
-        /// The leader's vote.
-        vote: VoteRecord,
-        head: Bytes,
-    },
-    /// Transfers leadership.
-    Transfer {
-        /// The leader's vote.
-        from: VoteRecord,
-        /// The designated successor.
-        to: MemberId,
-        /// The last entry that the successor must have.
-        last: Option<LogIdRecord>,
-    },
-    /// A part of a large Raft snapshot. The last part installs the snapshot, and the others get [`Answer::Taken`].
-    SnapshotPart {
-        /// The leader's vote.
-        vote: VoteRecord,
-        part: HeadPart,
-    },
-}
-
-impl Call {
-    /// Returns the name used in logs and metrics.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Vote(_) => "vote",
-            Self::PreVote(_) => "pre-vote",
-            Self::Append(_) => "append",
-            Self::Snapshot { .. } | Self::SnapshotPart { .. } => "snapshot",
-            Self::Transfer { .. } => "transfer",
-        }
-    }
-
-    /// Returns the candidate or leader that the call claims to come from.
-    #[must_use]
-    pub const fn speaker(&self) -> MemberId {
-        match self {
-            Self::Vote(ballot) | Self::PreVote(ballot) => ballot.vote.voted_for,
-            Self::Append(append) => append.vote.voted_for,
-            Self::Snapshot { vote, .. } | Self::SnapshotPart { vote, .. } => vote.voted_for,
-            Self::Transfer { from, .. } => from.voted_for,
-        }
-    }
-}
-
-/// A vote or pre-vote request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ballot {
-    /// The requested vote.
-    pub vote: VoteRecord,
-    /// The candidate's last log entry.
-    pub last: Option<LogIdRecord>,
-    /// In a vote, whether the leader chose this candidate in a transfer. If so, voters ignore the leader's
-    /// lease. In a pre-vote, whether the election is early (see `raft::pledge`); earlier versions ignore that.
-    pub transfer: bool,
-}
-
-/// Entries to append.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Append {
-    /// The leader's vote.
-    pub vote: VoteRecord,
-    /// The entry that must precede `entries` in the receiver's log.
-    pub previous: Option<LogIdRecord>,
-    /// The leader's last committed entry.
-    pub committed: Option<LogIdRecord>,
-    pub entries: Vec<Record>,
-}
-
-/// A log entry with its full payload.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
-    /// The entry's term and index.
-    pub id: LogIdRecord,
-    /// The entry's payload.
-    pub content: Content,
-}
-
-/// The payload of a log entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Content {
-    /// The empty entry that starts a leader's term.
-    Blank,
-    Membership(MembersRecord),
-    Command(Command),
 }
 
 /// The reply to a [`Request`].
@@ -314,37 +210,12 @@ pub enum Answer {
     ReadIndex(ReadReport),
     /// The member's values of the settings that the log records, or `None` on a witness.
     ClusterSettings(Option<ClusterSettings>),
-}
-
-/// The result of an append.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Appended {
-    /// All entries are durable on the receiver.
-    Success,
-    /// The entries up to this one are durable on the receiver.
-    Partial(Option<LogIdRecord>),
-    /// The receiver's log does not contain the previous entry.
-    Conflict,
-    /// The receiver has a higher vote.
-    HigherVote(VoteRecord),
-}
-
-/// The reason why a member refuses a leadership transfer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TransferRefusal {
-    /// The sender's term has ended.
-    VoteChanged {
-        /// The vote in the request.
-        expected: VoteRecord,
-        /// The receiver's current vote.
-        actual: VoteRecord,
-    },
-    /// The receiver has not flushed the required log entries yet.
-    NotFlushed {
-        /// The required last entry.
-        expected: Option<LogIdRecord>,
-        /// The receiver's last flushed entry.
-        actual: Option<LogIdRecord>,
+    /// The denial of a status report. Sent only to members that report command version 4. Earlier versions get
+    /// `reason` as the error of the call.
+    Denied {
+        denial: Denial,
+        /// A description for the operator.
+        reason: String,
     },
 }
 
@@ -361,6 +232,16 @@ pub struct Identity {
     pub leader: Option<LeaderHint>,
     /// The sorted member names of the cluster that the node wants to form. Empty if it has no peer list.
     pub forming: Vec<String>,
+}
+
+impl From<VoteResponse<TypeConfig>> for Answer {
+    fn from(response: VoteResponse<TypeConfig>) -> Self {
+        Self::Vote {
+            vote: response.vote.into(),
+            granted: response.vote_granted,
+            last: response.last_log_id.map(Into::into),
+        }
+    }
 }
 
 /// The reason why a join request failed.
@@ -386,7 +267,13 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 ///
 /// Returns an error if the bytes are not a valid request.
 pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
-    let mut request = codec::decode(bytes)?;
+    let mut request = match codec::decode(bytes)? {
+        Request::Status(condition, space) => Request::Condition(Condition { space, ..condition }),
+        Request::Condition(condition) => {
+            Request::Condition(Condition { space: legacy::disk_space(&condition.reasons), ..condition })
+        }
+        other => other,
+    };
     if let Request::Report(report) = &mut request {
         report.shorten();
     }
@@ -415,161 +302,19 @@ pub fn answer(bytes: &[u8]) -> Result<Answer, CodecError> {
     codec::decode(bytes)
 }
 
-/// Converts a log entry to its wire form.
-#[must_use]
-pub fn record_of(entry: Entry) -> Record {
-    let content = match entry.payload {
-        EntryPayload::Blank => Content::Blank,
-        EntryPayload::Membership(membership) => Content::Membership((&membership).into()),
-        EntryPayload::Normal(command) => Content::Command(command),
-    };
-    Record { id: entry.log_id.into(), content }
-}
-
-/// Converts a log entry from its wire form.
-///
-/// # Errors
-///
-/// Returns an error if the entry contains an inconsistent membership.
-pub fn entry_of(record: Record) -> Result<Entry, String> {
-    let payload: Payload = match record.content {
-        Content::Blank => EntryPayload::Blank,
-        Content::Membership(members) => {
-            let membership = Membership::try_from(members).map_err(|error| error.to_string())?;
-            EntryPayload::Membership(membership)
-        }
-        Content::Command(command) => EntryPayload::Normal(command),
-    };
-    Ok(Entry { log_id: record.id.into(), payload })
-}
-
-impl From<VoteRequest<TypeConfig>> for Ballot {
-    fn from(request: VoteRequest<TypeConfig>) -> Self {
-        Self {
-            vote: request.vote.into(),
-            last: request.last_log_id.map(Into::into),
-            transfer: request.leadership_transfer,
-        }
-    }
-}
-
-impl From<Ballot> for VoteRequest<TypeConfig> {
-    fn from(ballot: Ballot) -> Self {
-        let mut request = Self::new(ballot.vote.into(), ballot.last.map(Into::into));
-        request.leadership_transfer = ballot.transfer;
-        request
-    }
-}
-
-impl From<VoteResponse<TypeConfig>> for Answer {
-    fn from(response: VoteResponse<TypeConfig>) -> Self {
-        Self::Vote {
-            vote: response.vote.into(),
-            granted: response.vote_granted,
-            last: response.last_log_id.map(Into::into),
-        }
-    }
-}
-
-impl From<AppendEntriesRequest<TypeConfig>> for Append {
-    fn from(request: AppendEntriesRequest<TypeConfig>) -> Self {
-        Self {
-            vote: request.vote.into(),
-            previous: request.prev_log_id.map(Into::into),
-            committed: request.leader_commit.map(Into::into),
-            entries: request.entries.into_iter().map(record_of).collect(),
-        }
-    }
-}
-
-impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
-    type Error = String;
-
-    fn try_from(append: Append) -> Result<Self, String> {
-        Ok(Self {
-            vote: append.vote.into(),
-            prev_log_id: append.previous.map(Into::into),
-            entries: append.entries.into_iter().map(entry_of).collect::<Result<_, _>>()?,
-            leader_commit: append.committed.map(Into::into),
-        })
-    }
-}
-
-impl From<AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(to) => Self::Partial(to.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-impl From<Appended> for AppendEntriesResponse<TypeConfig> {
-    fn from(appended: Appended) -> Self {
-        match appended {
-            Appended::Success => Self::Success,
-            Appended::Partial(to) => Self::PartialSuccess(to.map(Into::into)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-impl From<TransferLeaderRequest<TypeConfig>> for Call {
-    fn from(request: TransferLeaderRequest<TypeConfig>) -> Self {
-        Self::Transfer {
-            from: (*request.from_leader()).into(),
-            to: *request.to_node_id(),
-            last: request.last_log_id().copied().map(Into::into),
-        }
-    }
-}
-
-impl From<TransferLeaderError<TypeConfig>> for TransferRefusal {
-    fn from(error: TransferLeaderError<TypeConfig>) -> Self {
-        match error {
-            TransferLeaderError::VoteChanged { expected, actual } => {
-                Self::VoteChanged { expected: expected.into(), actual: actual.into() }
-            }
-            TransferLeaderError::LogNotFlushed { expected, actual } => {
-                Self::NotFlushed { expected: expected.map(Into::into), actual: actual.map(Into::into) }
-            }
-        }
-    }
-}
-
-impl From<TransferRefusal> for TransferLeaderError<TypeConfig> {
-    fn from(refusal: TransferRefusal) -> Self {
-        match refusal {
-            TransferRefusal::VoteChanged { expected, actual } => {
-                Self::VoteChanged { expected: expected.into(), actual: actual.into() }
-            }
-            TransferRefusal::NotFlushed { expected, actual } => {
-                Self::LogNotFlushed { expected: expected.map(Into::into), actual: actual.map(Into::into) }
-            }
-        }
-    }
-}
-
-/// Encodes a snapshot for sending.
-#[must_use]
-pub fn head_bytes(head: &Head) -> Bytes {
-    head.encode().into()
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::fmt::Debug;
 
-    use baton_messages::command::Lane;
+    use baton_messages::command::{Command, Lane};
     use baton_messages::relay::{RelayedPost, Repeats};
     use baton_messages::report::{Outcome, Submission};
     use baton_messages::sequencer::{Posted, SubmitError};
-    use baton_messages::types::{Term, Timestamp};
-    use baton_storage::raft_types::log_id;
+    use baton_messages::types::{MemberId, Term, Timestamp};
+    use baton_storage::MembersRecord;
+    use baton_storage::raft_types::{Entry, Membership, log_id};
+    use openraft::EntryPayload;
     use serde::de::DeserializeOwned;
 
     use super::*;
@@ -648,11 +393,15 @@ mod tests {
             config: Hash([9; 32]),
             rpc: "h:1".into(),
             intake: "h:2".into(),
+            space: DiskSpace::Enough,
         };
         let nines = "09".repeat(32);
         let expected =
             format!("0101010203010172010000010405060b0708{nines}03683a3103683a32").replace(' ', "");
+        golden(&Request::Status(condition.clone(), DiskSpace::Low), &format!("0116{}01", &expected[4..]));
         golden(&Request::Condition(condition), &expected);
+        golden(&Answer::Denied { denial: Denial::Stranger, reason: "r".into() }, "0115020172");
+        golden(&Answer::Denied { denial: Denial::Reverted, reason: "r".into() }, "0115050172");
         let forward = Request::Forward { txs: vec![Tx(Bytes::from_static(b"a"))], checked: Height(3) };
         golden(&forward, "010201016103");
         let fetch =
@@ -745,8 +494,6 @@ mod tests {
 
     #[test]
     fn the_encoding_of_read_rounds_is_stable() {
-        use crate::members::read_index::Commit;
-
         golden(&Request::ReadIndex, "0114");
         golden(&Answer::ReadIndex(ReadReport { vote: vote(), commit: None }), "011303050100");
         let commit = Some(Commit { id: id(3, 9), voters: vec![BTreeSet::from([MemberId(5), MemberId(6)])] });
@@ -809,6 +556,19 @@ mod tests {
         let bytes = encode(&Request::Condition(Condition { reasons, ..Condition::default() }));
         let Ok(Request::Condition(condition)) = request(&bytes) else { panic!("a condition") };
         assert_eq!(condition.reasons, vec!["ä".repeat(100); 8]);
+    }
+
+    #[test]
+    fn only_untyped_reports_are_searched_for_low_disk_space() {
+        let space = |sent: Request| match request(&encode(&sent)) {
+            Ok(Request::Condition(condition)) => condition.space,
+            other => panic!("{other:?}"),
+        };
+        let worded = Condition { reasons: vec!["disk: 7 bytes are free".into()], ..Condition::default() };
+        assert_eq!(space(Request::Condition(worded.clone())), DiskSpace::Low);
+        assert_eq!(space(Request::Condition(Condition::default())), DiskSpace::Enough);
+        assert_eq!(space(Request::Status(worded, DiskSpace::Enough)), DiskSpace::Enough);
+        assert_eq!(space(Request::Status(Condition::default(), DiskSpace::Low)), DiskSpace::Low);
     }
 
     #[test]

@@ -14,9 +14,9 @@ use baton_messages::sequencer::Receipt;
 use baton_messages::types::{LogIndex, Member};
 use tracing::{debug, warn};
 
-use super::network::transfer_time;
 use super::{Raft, change};
 use crate::members::shared::ClusterState;
+use crate::members::transport::transfer_time;
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Request};
 

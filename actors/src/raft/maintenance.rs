@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, MembershipDenialChanged};
-use baton_messages::command::Command;
+use baton_messages::command::{Command, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{MemberId, Term};
 use baton_storage::raft_types::TypeConfig;
@@ -27,14 +27,15 @@ use openraft::errors::Fatal;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::metrics::Metrics;
+use super::joining;
 use super::retention::{self, Holder, Limits, Situation};
 use super::{Raft, change};
 use crate::members::admit::Denial;
-use crate::members::joining;
+use crate::members::legacy;
+use crate::members::metrics::Metrics;
 use crate::members::shared::View;
 use crate::members::transport::CallError;
-use crate::members::wire::Answer;
+use crate::members::wire::{Answer, Request};
 
 /// Age at which a status report is ignored, in heartbeat intervals.
 const REPORT_MAX_AGE_BEATS: u32 = 100;
@@ -261,7 +262,10 @@ impl Raft {
                 continue;
             }
             let (shared, member, id) = (self.shared.clone(), member.clone(), *id);
-            let request = crate::members::wire::Request::Condition(condition.clone());
+            let request = match self.shared.reader().command_version() >= SHARED_VERSION {
+                true => Request::Status(condition.clone(), condition.space),
+                false => Request::Condition(condition.clone()),
+            };
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
             let sent = async move {
                 let name = member.name.clone();
@@ -281,16 +285,26 @@ impl Raft {
 
 impl Raft {
     fn on_status_reply(&mut self, id: MemberId, name: &str, answer: Result<Answer, CallError>) {
-        let denied = match answer {
-            Ok(_) => false,
-            Err(CallError::Denied(reason)) if Denial::Stranger.matches_text(&reason) => true,
-            Err(error) if is_outlived(&error) => {
-                self.maintenance.reverted.insert(id, (format!("{name}: {error}"), Instant::now()));
+        let (denial, reason) = match answer {
+            Ok(Answer::Denied { denial, reason }) => (Some(denial), CallError::Denied(reason).to_string()),
+            Ok(_) => (None, String::new()),
+            Err(error @ CallError::Outlived(_)) => (Some(Denial::Reverted), error.to_string()),
+            Err(CallError::Denied(reason)) => match legacy::denial(&reason) {
+                Some(denial) => (Some(denial), CallError::Denied(reason).to_string()),
+                None => return,
+            },
+            Err(_) => return,
+        };
+        let denied = match denial {
+            None => false,
+            Some(Denial::Stranger) => true,
+            Some(Denial::Reverted) => {
+                self.maintenance.reverted.insert(id, (format!("{name}: {reason}"), Instant::now()));
                 let leads = self.shared.view().is_some_and(|view| view.state == ServerState::Leader);
                 return self.notify_denial(leads);
             }
-            // Other errors reveal nothing about this node's membership.
-            Err(_) => return,
+            // Other failures reveal nothing about this node's membership.
+            Some(_) => return,
         };
         self.maintenance.reverted.remove(&id);
         self.maintenance.is_accepted |= !denied;
@@ -322,11 +336,6 @@ impl Raft {
 /// Time for which a rejection because of a rolled-back disk stays in effect, in maximum election timeouts.
 /// While the rejecting member runs, it repeats the rejection every heartbeat interval.
 const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
-
-/// Returns whether a member rejected the request because this node's disk was rolled back or copied.
-fn is_outlived(error: &CallError) -> bool {
-    error.is_outlived() || matches!(error, CallError::Denied(reason) if Denial::Reverted.matches_text(reason))
-}
 
 /// Returns the newest version that all voters support, or `None` if any voter's version is unknown.
 fn common_version(voters: impl Iterator<Item = Option<u8>>) -> Option<u8> {

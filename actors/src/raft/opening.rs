@@ -11,10 +11,11 @@ use openraft::errors::Fatal;
 use openraft::{SnapshotPolicy, StepDownPolicy};
 use tracing::debug;
 
+use super::joining;
 use super::network::Network;
 use super::{Bootstrap, Config, Error, Openraft};
-use crate::members::joining;
 use crate::members::shared::ClusterState;
+use crate::members::voter::MAX_ENTRIES;
 
 /// Waits until the previous instance's state machine has been dropped.
 ///
@@ -72,9 +73,6 @@ pub(crate) async fn open(
     }
     Ok(raft)
 }
-
-/// Maximum number of log entries per append request. The transport's frame limit bounds their total size.
-pub(crate) const MAX_ENTRIES: u64 = 256;
 
 fn settings(config: &Config) -> Result<Arc<openraft::Config>, openraft::ConfigError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);

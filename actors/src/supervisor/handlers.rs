@@ -210,6 +210,7 @@ impl Handler<DiskHealthChanged> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, ctx: &mut Context<Self>) {
+        self.space = message.space;
         self.health(Part::Disk, message.trouble, ctx);
     }
 }

@@ -20,6 +20,7 @@ use actix::{
 };
 use actix_rt::Arbiter;
 use baton_actors::log_throttle::LogThrottle;
+use baton_messages::cluster::DiskSpace;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
@@ -306,8 +307,9 @@ impl DiskWatch {
     }
 
     fn notify_listeners(&self, trouble: Option<String>) {
+        let space = if self.low.is_some() && !self.hangs { DiskSpace::Low } else { DiskSpace::Enough };
         for listener in &self.listeners {
-            listener.do_send(DiskHealthChanged { trouble: trouble.clone() });
+            listener.do_send(DiskHealthChanged { trouble: trouble.clone(), space });
         }
     }
 }

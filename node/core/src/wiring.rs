@@ -169,6 +169,8 @@ pub struct Wiring {
     pub settings: Settings,
     pub metrics: Metrics,
     pub parts: Parts,
+    /// Access to the record that holds the third vote of a cluster with two machines.
+    pub third_vote: baton_actors::vote_store::ThirdVote,
     /// A replacement for the Raft actor.
     pub raft: Option<RaftPorts>,
     /// An interceptor between the producers and Raft.
@@ -272,6 +274,7 @@ impl Wiring {
             settings,
             metrics: Metrics::default(),
             parts,
+            third_vote: baton_actors::vote_store::ThirdVote::default(),
             raft: None,
             proposals: None,
             told: None,

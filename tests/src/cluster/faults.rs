@@ -9,6 +9,7 @@ use baton_actors::signer::guard::Guard;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::supervisor::ByPart;
 use baton_actors::supervisor::plan::Part;
+use baton_messages::cluster::DiskSpace;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};
 use baton_messages::types::{Height, MemberId, Term};
 use baton_storage::memory::Disk;
@@ -214,9 +215,10 @@ impl Cluster {
     /// selects whether the report is of low or of sufficient space.
     pub(crate) fn report_low_space(&mut self, index: usize, is_low: bool) {
         let trouble = is_low.then(|| format!("7 {LOW_DISK_MARKER}"));
+        let space = if is_low { DiskSpace::Low } else { DiskSpace::Enough };
         drop(self.begin(index, move |node| async move {
             for port in &node.ports().disk {
-                port.do_send(DiskHealthChanged { trouble: trouble.clone() });
+                port.do_send(DiskHealthChanged { trouble: trouble.clone(), space });
             }
         }));
     }

@@ -6,6 +6,7 @@ use baton_actors::raft::Bootstrap;
 use baton_actors::raft::admit::Denial;
 use baton_actors::raft::transport::{CallError, Class};
 use baton_actors::raft::wire::{self, Append, Ballot, Call, Content, RaftCall, Record, Request};
+use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{ChangeMembers, GetCluster, MemberChange};
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use baton_messages::types::{MemberId, Term};
@@ -21,9 +22,11 @@ fn make_ineligible(cluster: &mut Cluster, index: usize) {
 }
 
 fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
+    let is_low = trouble.as_ref().is_some_and(|trouble| trouble.contains(LOW_DISK_MARKER));
+    let space = if is_low { DiskSpace::Low } else { DiskSpace::Enough };
     let told = cluster.ask(index, |node| async move {
         for disk in &node.ports().disk {
-            disk.do_send(DiskHealthChanged { trouble: trouble.clone() });
+            disk.do_send(DiskHealthChanged { trouble: trouble.clone(), space });
         }
     });
     told.expect("the node is up");

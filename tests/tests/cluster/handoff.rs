@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff};
 use baton_messages::supervisor::{DiskHealthChanged, Shutdown};
 use baton_messages::types::Height;
@@ -109,7 +110,7 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
         let mut cluster = running_cluster(seed);
         let ill = cluster.wait_for_leader();
         let before = cluster.reader(ill).tip().height.0;
-        let trouble = || DiskHealthChanged { trouble: Some("scripted".to_owned()) };
+        let trouble = || DiskHealthChanged { trouble: Some("scripted".to_owned()), space: DiskSpace::Enough };
         cluster.ask(ill, move |node| async move {
             for port in &node.ports().disk {
                 port.do_send(trouble());

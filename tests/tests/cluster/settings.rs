@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{CompareSettings, HandOff};
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::types::Hash;
@@ -30,7 +31,7 @@ pub(super) fn set_disk(cluster: &mut Cluster, index: usize, trouble: Option<&str
     let trouble = trouble.map(str::to_owned);
     let asked = cluster.ask(index, |node| async move {
         for port in &node.ports().disk {
-            port.do_send(DiskHealthChanged { trouble: trouble.clone() });
+            port.do_send(DiskHealthChanged { trouble: trouble.clone(), space: DiskSpace::Enough });
         }
     });
     assert!(asked.is_some());

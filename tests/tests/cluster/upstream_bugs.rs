@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::{Actor, Context};
 use baton::wiring::producer;
 use baton_actors::supervisor::plan::{Action, Plan};
+use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{HandOff, HandOffError, MemberChange};
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, SupervisorView};
 use baton_messages::types::{Grant, Height, Role, Term};
@@ -317,7 +318,10 @@ fn async_raft_d60f1e85_an_isolated_leader_reports_its_lost_quorum() {
 fn report_disk_trouble(cluster: &mut Cluster, index: usize) {
     cluster.ask(index, |node| async move {
         for port in &node.ports().disk {
-            port.do_send(DiskHealthChanged { trouble: Some("scripted".to_owned()) });
+            port.do_send(DiskHealthChanged {
+                trouble: Some("scripted".to_owned()),
+                space: DiskSpace::Enough,
+            });
         }
     });
 }

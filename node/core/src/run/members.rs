@@ -217,7 +217,7 @@ impl Transport for Redialled {
                 // The refusal may come from a different node that now has this address, so try the other
                 // address. Do not retry if the refusal reports that this node's own disk was copied or rolled
                 // back.
-                Err(error @ CallError::Refused(_)) => !error.is_outlived(),
+                Err(CallError::Refused(_)) => true,
                 Err(CallError::TimedOut(_)) if class == Class::Urgent => {
                     preferences.timed_out(&name, by_settings);
                     false
@@ -321,7 +321,7 @@ mod tests {
     async fn a_member_at_a_reused_address_is_called_at_the_configured_one() {
         let refused = || CallError::Refused("n3 answers".to_owned());
         let away = || CallError::Unreachable("nobody".to_owned());
-        let outlived = || CallError::Refused(CallError::OUTLIVED.to_owned());
+        let outlived = || CallError::Outlived("another life".to_owned());
         for (old, new, wanted) in [
             (Some(away()), None, Ok("new")),
             (Some(refused()), None, Ok("new")),

@@ -441,6 +441,7 @@ impl Wiring {
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
             .with_settings((!witness).then(|| Arc::new(settings)))
+            .with_third_vote(self.third_vote)
     }
 }
 

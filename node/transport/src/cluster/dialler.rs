@@ -111,7 +111,9 @@ impl<N: Net> Dialler<N> {
                 }
                 Err(error) => {
                     let reason = match &error {
-                        CallError::Unreachable(reason) | CallError::Refused(reason) => reason.clone(),
+                        CallError::Unreachable(reason)
+                        | CallError::Refused(reason)
+                        | CallError::Outlived(reason) => reason.clone(),
                         error => error.to_string(),
                     };
                     let around = format!("{}: ", describe(&self.member));
@@ -160,9 +162,9 @@ impl<N: Net> Dialler<N> {
             gate.refusals.note(by, &refusal, peer_info);
             match by {
                 By::Us => CallError::Refused(format!("{to}: {refusal}")),
-                By::Them if matches!(refusal.cause, Cause::Clone | Cause::OlderBoot) => {
-                    CallError::Refused(format!("{to} refuses this node, {}: {refusal}", CallError::OUTLIVED))
-                }
+                By::Them if matches!(refusal.cause, Cause::Clone | Cause::OlderBoot) => CallError::Outlived(
+                    format!("{to} refuses this node, it knows another life of this storage: {refusal}"),
+                ),
                 By::Them => CallError::Refused(format!("{to} refuses this node: {refusal}")),
             }
         };

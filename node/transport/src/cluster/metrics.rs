@@ -146,7 +146,7 @@ pub(super) const fn outcome(result: Result<(), &CallError>) -> &'static str {
         Ok(()) => "answered",
         Err(CallError::Unreachable(_)) => "unreachable",
         Err(CallError::TimedOut(_)) => "timed_out",
-        Err(CallError::Refused(_)) => "refused",
+        Err(CallError::Refused(_) | CallError::Outlived(_)) => "refused",
         Err(CallError::Denied(_)) => "denied",
         Err(CallError::TooLarge { .. }) => "too_large",
     }

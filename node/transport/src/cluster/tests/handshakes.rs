@@ -94,7 +94,7 @@ async fn a_second_process_with_the_same_life_is_refused_whoever_calls() {
     let elsewhere = |spec: Spec| spec.with(|config| config.listen = "127.0.0.9:100".to_owned());
     let clone = elsewhere(spec_at_boot(2, 5, 21)).start(&wires).await;
     let refused = clone.call(&one.member, Class::Urgent, b"x").await;
-    assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(CallError::Outlived(_))), "{refused:?}");
     let refused = one.call(&clone.member, Class::Append, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
     tokio::time::sleep(Duration::from_millis(10)).await;
@@ -120,7 +120,7 @@ async fn a_newer_boot_is_refused_while_the_older_process_is_running() {
     let copy = copy.start(&wires).await;
     copy.echo();
     let refused = copy.call(&one.member, Class::Urgent, b"x").await;
-    assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(CallError::Outlived(_))), "{refused:?}");
     let refused = one.call(&copy.member, Class::Append, b"x").await;
     assert!(matches!(&refused, Err(CallError::Refused(_))), "whoever calls: {refused:?}");
     assert!(one.audited_refusals().contains(&(By::Us, Cause::Clone)));
@@ -150,7 +150,7 @@ async fn a_newer_boot_of_a_member_disconnects_and_bars_the_older_one() {
     for class in [Class::Urgent, Class::Bulk] {
         let refused = older.call(&one.member, class, b"x").await;
         assert!(
-            matches!(&refused, Err(CallError::Refused(reason)) if reason.contains(&storage)),
+            matches!(&refused, Err(CallError::Outlived(reason)) if reason.contains(&storage)),
             "{refused:?}"
         );
         let refused = one.call(&older.member, class, b"x").await;
@@ -203,7 +203,7 @@ async fn boot_records_of_non_members_are_dropped_when_there_are_many() {
     two.call(&one.member, Class::Urgent, b"x").await.unwrap();
     let older = spec_at_boot(5, 2, 50).identity(|identity| identity.storage = member).start(&wires).await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
-    assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(CallError::Outlived(_))), "{refused:?}");
     assert_eq!(one.audited_refusals().last(), Some(&(By::Us, Cause::OlderBoot)), "a member is not forgotten");
 }
 
@@ -222,7 +222,7 @@ async fn an_older_boot_is_still_refused_after_this_node_restarts() {
     one.echo();
     let older = spec_at_boot(2, 5, 20).start_on_tcp().await;
     let refused = older.call(&one.member, Class::Urgent, b"x").await;
-    assert!(matches!(&refused, Err(CallError::Refused(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(CallError::Outlived(_))), "{refused:?}");
     assert_eq!(one.audited_refusals(), [(By::Us, Cause::OlderBoot)]);
     newer.call(&one.member, Class::Urgent, b"x").await.unwrap();
 }

@@ -11,7 +11,7 @@ use baton_messages::types::{Hash, MemberId};
 use openraft::raft::TransferLeaderRequest;
 use tracing::{debug, warn};
 
-use super::shared::View;
+use crate::members::shared::View;
 use crate::raft::Raft;
 
 /// Returns the voter that replaces `leader`, if one must. `majority` is the majority's settings hash.

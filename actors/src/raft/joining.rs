@@ -14,10 +14,10 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use super::shared::{self, ClusterState};
-use super::transport::{CallError, Class};
-use super::wire::{Answer, Identity, JoinRefusal, Request};
 use crate::log_throttle::LogThrottle;
+use crate::members::shared::{self, ClusterState};
+use crate::members::transport::{CallError, Class};
+use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
 use crate::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
 use crate::raft::{Openraft, Raft};
 

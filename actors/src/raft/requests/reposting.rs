@@ -9,7 +9,7 @@ use baton_messages::command::{Command, DaNote, Lane, Submitted, Verdict};
 use baton_messages::types::{Height, Term};
 use tokio::time::timeout;
 
-use super::shared::ClusterState;
+use crate::members::shared::ClusterState;
 use crate::raft::proposing::write;
 use crate::raft::{Raft, change};
 

@@ -6,9 +6,9 @@
 use actix::{AsyncContext, Context, Handler, WrapFuture};
 use baton_messages::report::DaReport;
 
-use super::shared::View;
-use super::transport::Class;
-use super::wire::Request;
+use crate::members::shared::View;
+use crate::members::transport::Class;
+use crate::members::wire::Request;
 use crate::raft::Raft;
 
 impl Raft {

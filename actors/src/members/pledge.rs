@@ -19,7 +19,7 @@ use std::time::Duration;
 use baton_messages::types::MemberId;
 use tokio::time::Instant;
 
-use crate::members::wire::Ballot;
+use super::wire::Ballot;
 
 /// Returns whether `ballot` takes precedence over `other`. The more recent log wins, then the lower id.
 fn outranks(ballot: &Ballot, other: &Ballot) -> bool {

@@ -13,8 +13,8 @@ use baton_messages::types::{MemberId, Role};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::transport::{CallError, Class};
-use super::wire::Request;
+use crate::members::transport::{CallError, Class};
+use crate::members::wire::Request;
 use crate::raft::Raft;
 
 /// Timeout for sending a hint. A hint that arrives later is useless.

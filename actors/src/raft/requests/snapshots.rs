@@ -11,13 +11,13 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tracing::{debug, warn};
 
-use super::admit::Denial;
-use super::shared::ClusterState;
-use super::transport::Class;
-use super::wire::{Answer, Request};
 use crate::blocking::blocking;
+use crate::members::admit::Denial;
+use crate::members::shared::ClusterState;
+use crate::members::transport::Class;
+use crate::members::transport::transfer_time;
+use crate::members::wire::{Answer, Request};
 use crate::raft::Raft;
-use crate::raft::network::transfer_time;
 
 /// Maximum number of snapshots offered in one reply.
 const MAX_OFFERS: usize = 4;

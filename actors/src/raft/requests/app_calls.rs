@@ -7,10 +7,10 @@ use baton_messages::app_calls::{AppCallError, CallApp, ServeApp};
 use baton_messages::command::SHARED_VERSION;
 use bytes::Bytes;
 
-use super::admit::Denial;
-use super::shared::ClusterState;
-use super::transport::Class;
-use super::wire::{Answer, Request};
+use crate::members::admit::Denial;
+use crate::members::shared::ClusterState;
+use crate::members::transport::Class;
+use crate::members::wire::{Answer, Request};
 use crate::raft::Raft;
 
 /// Minimum time without a status report after which a member is considered lost. Requests to a lost member
@@ -52,7 +52,7 @@ async fn send(shared: &ClusterState, request: CallApp) -> Result<Bytes, AppCallE
 }
 
 /// Passes another member's request to this member's server.
-pub(super) async fn answer(shared: &ClusterState, request: Bytes) -> Result<Answer, Denial> {
+pub(crate) async fn answer(shared: &ClusterState, request: Bytes) -> Result<Answer, Denial> {
     let handler = shared.app_handler.get().ok_or(Denial::Stopped)?;
     handler(request).await.map(Answer::App).ok_or(Denial::Malformed)
 }

@@ -5,31 +5,31 @@ use std::sync::Arc;
 use baton_messages::cluster::{
     ConditionReceived, FetchError, FetchedBlock, ForwardError, ForwardedTxs, MemberChange,
 };
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::types::{Hash, Height, Member, MemberId, Term, Tx};
 use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Completion, Head, Reader, Snapshot, StoreError, VoteRecord};
-use bytes::Bytes;
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-use super::admit::{self, Denial, MemberStatus};
-use super::da_heads;
-use super::history;
-use super::pausing;
-use super::read_index;
-use super::relaying;
+use super::requests::da_heads;
+use super::requests::history;
+use super::requests::pausing;
+use super::requests::read_index;
+use super::requests::relaying;
+use super::requests::snapshots;
 use super::settings_record;
-use super::shared::{ClusterState, View, record};
-use super::snapshots;
-use super::transport::{Caller, Class, Serve};
-use super::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
+use crate::members::admit::{self, Denial, MemberStatus};
+use crate::members::shared::{ClusterState, View, record};
+use crate::members::transport::{Caller, Class, Serve};
+use crate::members::validate::{self, Known};
+use crate::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
 use crate::raft::change;
 use crate::raft::succession;
-use crate::raft::validate::{self, Known};
 
 /// Maximum size of the blocks in one reply, in bytes, regardless of the requested limit.
 const MAX_FETCH: u64 = 4 << 20;
@@ -45,13 +45,20 @@ pub(crate) fn serve(shared: &Arc<ClusterState>) -> Serve {
         Box::pin(async move {
             let shared = shared.ok_or_else(|| Denial::Stopped.to_string())?;
             let name = caller.name.clone();
-            answer(&shared, &caller, bytes).await.map(|answer| wire::encode(&answer)).map_err(|refusal| {
-                if let Some(denial) = refusal.denial {
-                    shared.metrics.deny(denial);
-                }
-                debug!(%name, class = class.name(), reason = %refusal.reason, "denied a call");
-                refusal.reason
-            })
+            let request = wire::request(&bytes).map_err(malformed);
+            let is_typed = matches!(&request, Ok(Request::Condition(report)) if report.command_version >= SHARED_VERSION);
+            let Refusal { denial, reason } = match async { answer(&shared, &caller, request?).await }.await {
+                Ok(answer) => return Ok(wire::encode(&answer)),
+                Err(refusal) => refusal,
+            };
+            if let Some(denial) = denial {
+                shared.metrics.deny(denial);
+            }
+            debug!(%name, class = class.name(), %reason, "denied a call");
+            match denial.filter(|_| is_typed) {
+                Some(denial) => Ok(wire::encode(&Answer::Denied { denial, reason })),
+                None => Err(reason),
+            }
         })
     })
 }
@@ -88,8 +95,7 @@ fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
 
-async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Result<Answer, Refusal> {
-    let request = wire::request(&bytes).map_err(malformed)?;
+async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
     let (here, view) = shared.here();
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, caller_status, &request)?;
@@ -143,9 +149,10 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, bytes: Bytes) -> Re
             Ok(Answer::Taken)
         }
         Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
-        Request::App(request) => Ok(super::app_calls::answer(shared, request).await?),
+        Request::App(request) => Ok(super::requests::app_calls::answer(shared, request).await?),
         Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
-        Request::Reserved => Err(Denial::Malformed.into()),
+        // `wire::request` never returns `Status`.
+        Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             shared.hinted(caller.id, hint);
             Ok(Answer::Taken)
@@ -211,6 +218,7 @@ fn admit_disk(
         | Request::Reserved
         | Request::Hint(_)
         | Request::ClusterSettings
+        | Request::Status(..)
         | Request::Settings => Ok(()),
     };
     judged.map_err(|lost| {

@@ -13,9 +13,9 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tokio::time::Instant;
 use tracing::error;
 
-use crate::members::admit::Denial;
-use crate::members::disk_rollback::Rollback;
-use crate::members::transport::{CallError, Class};
+use super::denial::Denial;
+use super::disk_rollback::Rollback;
+use super::transport::{CallError, Class};
 
 /// Minimum interval between log lines about the same member's disk rollback.
 const ROLLBACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -123,7 +123,7 @@ impl Metrics {
         let cause = match error {
             CallError::Unreachable(_) => "unreachable",
             CallError::TimedOut(_) => "timed_out",
-            CallError::Refused(_) => "refused",
+            CallError::Refused(_) | CallError::Outlived(_) => "refused",
             CallError::Denied(_) => "denied",
             CallError::TooLarge { .. } => "too_large",
         };
@@ -143,7 +143,8 @@ impl Metrics {
         let mut rollback_logged_at = self.rollback_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
         if rollback_logged_at.get(member).is_none_or(|at| at.elapsed() >= ROLLBACK_LOG_INTERVAL) {
             rollback_logged_at.insert(member.to_owned(), Instant::now());
-            error!(member, reason = %lost, "{REVERTED}");
+            // Operators' log filters name this target.
+            error!(target: "baton_actors::raft::metrics", member, reason = %lost, "{REVERTED}");
         }
     }
 

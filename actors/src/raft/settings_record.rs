@@ -16,9 +16,9 @@ use baton_messages::types::{Hash, Member, MemberId, Term, Timestamp, Tip};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
-use super::shared::{ClusterState, View};
-use super::transport::Class;
-use super::wire::{Answer, Request};
+use crate::members::shared::{ClusterState, View};
+use crate::members::transport::Class;
+use crate::members::wire::{Answer, Request};
 use crate::raft::proposing::write;
 use crate::raft::{Raft, change};
 use crate::tally::{self, Tally};

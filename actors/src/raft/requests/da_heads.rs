@@ -12,9 +12,9 @@ use baton_messages::da::GetDaHead;
 use baton_messages::types::{DaHeight, Member, MemberId};
 use futures::future::join_all;
 
-use super::shared::ClusterState;
-use super::transport::Class;
-use super::wire::{Answer, Request};
+use crate::members::shared::ClusterState;
+use crate::members::transport::Class;
+use crate::members::wire::{Answer, Request};
 use crate::raft::Raft;
 
 impl Handler<CollectDaHeads> for Raft {

@@ -10,9 +10,9 @@ use openraft::ServerState;
 use tokio::time::timeout;
 
 use super::pausing::supported_version;
-use super::shared::ClusterState;
-use super::transport::{CallError, Class};
-use super::wire::{Answer, Request};
+use crate::members::shared::ClusterState;
+use crate::members::transport::{CallError, Class};
+use crate::members::wire::{Answer, Request};
 use crate::raft::Raft;
 use crate::raft::proposing::write;
 
@@ -111,7 +111,7 @@ fn has_old_voter(shared: &ClusterState) -> bool {
 }
 
 /// Admits posts on the leader. Transactions that the reply reports as accepted are in committed entries.
-pub(super) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+pub(crate) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
     let led_term = || {
         let view = shared.view().filter(|view| view.state == ServerState::Leader);
         view.map(|view| Term(view.current_term))

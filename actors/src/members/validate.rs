@@ -10,7 +10,7 @@
 
 use baton_storage::{LogIdRecord, VoteRecord};
 
-use crate::members::wire::{Append, Ballot, Call};
+use super::wire::{Append, Ballot, Call};
 
 /// Maximum number of terms that a member may be ahead of this node. No real cluster reaches this many terms.
 const MAX_AHEAD: u64 = 1 << 32;

@@ -19,37 +19,18 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::ServerState;
 use openraft::raft::AppendEntriesRequest;
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::admit::Denial;
-use super::shared::{ClusterState, View, record};
-use super::transport::Class;
-use super::wire::{self, Answer, Append, Call, Request};
+use crate::members::admit::Denial;
+use crate::members::shared::{ClusterState, View, record};
+use crate::members::transport::Class;
+use crate::members::validate::{self, Known};
+use crate::members::wire::{self, Answer, Append, Call, Commit, ReadReport, Request};
 use crate::raft::Raft;
-use crate::raft::validate::{self, Known};
 
 /// Maximum number of unanswered requests per member. Rounds proceed at the speed of the fastest quorum, and
 /// must not fill the connection that also carries a slow member's heartbeats.
 const MAX_CALLS_PER_MEMBER: usize = 16;
-
-/// A member's reply to `Request::ReadIndex`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReadReport {
-    /// The member's current vote.
-    pub vote: VoteRecord,
-    /// Present if the member leads and has committed an entry of its term.
-    pub commit: Option<Commit>,
-}
-
-/// A leader's commit index.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Commit {
-    /// The last committed entry.
-    pub id: LogIdRecord,
-    /// The voters of the leader's effective membership: two sets during a joint change, otherwise one.
-    pub voters: Vec<BTreeSet<MemberId>>,
-}
 
 /// The state that rounds share.
 #[derive(Debug, Default)]

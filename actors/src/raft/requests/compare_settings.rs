@@ -11,9 +11,9 @@ use baton_messages::cluster::{CompareSettings, MemberSettings};
 use baton_messages::types::Member;
 use futures::future::join_all;
 
-use super::shared::ClusterState;
-use super::transport::Class;
-use super::wire::{Answer, Request};
+use crate::members::shared::ClusterState;
+use crate::members::transport::Class;
+use crate::members::wire::{Answer, Request};
 use crate::raft::Raft;
 
 /// Request timeout, kept short because an operator is waiting. Slower members are omitted from the result.

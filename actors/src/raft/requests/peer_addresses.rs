@@ -7,8 +7,8 @@
 use actix::{AsyncContext, Context, Handler, MessageResult, WrapFuture};
 use baton_messages::p2p::{ExchangePeerAddresses, MAX_ADDRESS};
 
-use super::transport::Class;
-use super::wire::Request;
+use crate::members::transport::Class;
+use crate::members::wire::Request;
 use crate::raft::Raft;
 
 impl Handler<ExchangePeerAddresses> for Raft {

@@ -1,0 +1,36 @@
+//! Recovers typed reasons from the texts that members send before command version 4 is active.
+//!
+//! No other module decides by the text of a message.
+
+use baton_messages::cluster::DiskSpace;
+use baton_messages::supervisor::LOW_DISK_MARKER;
+
+use super::denial::Denial;
+
+/// Returns the disk space that the reasons of a status report describe.
+pub(crate) fn disk_space(reasons: &[String]) -> DiskSpace {
+    match reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER)) {
+        true => DiskSpace::Low,
+        false => DiskSpace::Enough,
+    }
+}
+
+/// Returns the denial that the error text of a call describes.
+pub(crate) fn denial(reason: &str) -> Option<Denial> {
+    Denial::ALL.into_iter().find(|denial| denial.matches_text(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_denials_of_earlier_versions_are_recognised() {
+        let stranger = "the caller's storage is not in the membership: add it as a learner first";
+        let reverted =
+            "the caller's disk was put back to an earlier state: wipe it and add the node anew: since";
+        assert_eq!(denial(stranger), Some(Denial::Stranger));
+        assert_eq!(denial(reverted), Some(Denial::Reverted));
+        assert_eq!(denial("invalid reply"), None);
+    }
+}
