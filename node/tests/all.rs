@@ -6,5 +6,6 @@ mod cli;
 mod config;
 mod da;
 mod member;
+mod plan;
 #[cfg(feature = "evm")]
 mod recommended;

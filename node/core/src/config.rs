@@ -6,7 +6,7 @@
 mod archive;
 pub(crate) mod celestia;
 pub mod cluster;
-mod file;
+pub(crate) mod file;
 pub mod flags;
 pub mod key;
 pub mod old;

@@ -220,7 +220,7 @@ fn no_key() -> ExitError {
 }
 
 /// Returns the address of the home's key, and creates the key if there is none.
-fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitError> {
+pub(crate) fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitError> {
     let files = &config.files;
     let Some(file) = &config.passphrase_file else {
         return if files.signer().exists() { Ok(keys::address(files)?) } else { Err(no_key()) };
@@ -278,7 +278,11 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
 
 /// Loads the existing genesis, or creates a genesis that starts now.
 #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
-fn provide_genesis(config: &Config, args: &InitArgs, proposer: Hash) -> Result<Genesis, ExitError> {
+pub(crate) fn provide_genesis(
+    config: &Config,
+    args: &InitArgs,
+    proposer: Hash,
+) -> Result<Genesis, ExitError> {
     let (files, chain_id) = (&config.files, args.chain_id.as_deref());
     let path = files.genesis();
     if path.exists() {

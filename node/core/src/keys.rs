@@ -453,7 +453,7 @@ fn record(home: &Home, event: Event) -> Result<(), KeysError> {
     clippy::disallowed_methods,
     reason = "keys are made of the system's randomness, outside of any simulation"
 )]
-fn system_random() -> impl rand::CryptoRng {
+pub(crate) fn system_random() -> impl rand::CryptoRng {
     rand::rng()
 }
 

@@ -16,6 +16,7 @@ pub mod keys;
 pub mod metrics_reference;
 pub mod namespaces;
 pub mod place;
+pub mod plan;
 pub mod profile;
 pub mod recover;
 pub mod run;

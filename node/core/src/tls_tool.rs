@@ -157,7 +157,7 @@ fn node(
 
 /// Returns whether `name` is a valid DNS name for a certificate. At least one letter is required, which
 /// excludes IPv4 addresses.
-fn is_host_name(name: &str) -> bool {
+pub(crate) fn is_host_name(name: &str) -> bool {
     let labels_hold = name.split('.').all(|label| {
         !label.is_empty()
             && label.len() <= 63
@@ -169,7 +169,7 @@ fn is_host_name(name: &str) -> bool {
 }
 
 /// Reads the CA in `directory`, and returns it with its expiry time in Unix seconds.
-fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
+pub(crate) fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
     let none = |reason: String| TlsToolError::Authority { path: directory.to_owned(), reason };
     let read = |result: Result<Vec<u8>, FileError>| match result {
         Ok(bytes) => String::from_utf8(bytes).map_err(|error| none(error.to_string())),
@@ -185,7 +185,12 @@ fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
 }
 
 /// Writes the certificate, the key and the `others` files. Writes nothing if any of them already exists.
-fn write(pair: &Pair, cert: &Path, key: &Path, others: &[(&Path, &String)]) -> Result<(), TlsToolError> {
+pub(crate) fn write(
+    pair: &Pair,
+    cert: &Path,
+    key: &Path,
+    others: &[(&Path, &String)],
+) -> Result<(), TlsToolError> {
     let public = std::iter::once((cert, &pair.cert)).chain(others.iter().copied());
     for path in public.clone().map(|(path, _)| path).chain([key]) {
         if path.symlink_metadata().is_ok() {

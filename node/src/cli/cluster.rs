@@ -14,6 +14,7 @@ use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
+use crate::plan::{self, PlanArgs};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -71,6 +72,8 @@ pub enum ClusterCommand {
         #[command(flatten)]
         node: RunningNodeArgs,
     },
+    /// Write every host's home, certificates and systemd unit, and the HAProxy and Prometheus configuration, from one file.
+    Plan(PlanArgs),
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
     /// Add a running, empty node as a learner, which does not vote.
@@ -163,6 +166,7 @@ impl ClusterCommand {
     #[must_use]
     pub fn with_home(mut self, before: Option<PathBuf>) -> Self {
         let node = match &mut self {
+            Self::Plan(_) => return self,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
             | Self::Wait(WaitArgs { node, .. }) => node,
@@ -259,6 +263,7 @@ pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
 pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
         ClusterCommand::Status { json, node } => return status(&node, json).await,
+        ClusterCommand::Plan(args) => return plan::run(&args),
         ClusterCommand::Wait(args) => return wait(args).await,
         ClusterCommand::AdoptSettings { name, force, node } => {
             return adopt_settings(&node, name, force).await;

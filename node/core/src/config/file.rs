@@ -38,24 +38,34 @@ pub enum YamlValueError {
 /// Maximum size of the configuration file, in bytes.
 const LONGEST_FILE: u64 = 1 << 20;
 
+/// Reads a YAML file, and returns its text and its contents.
+pub(crate) fn read_yaml(path: &Path) -> Result<(String, Yaml), ConfigError> {
+    let text = read_file(path)?;
+    let yaml = serde_yaml_ng::from_str(&text).map_err(|error| ConfigError::Syntax {
+        path: path.to_owned(),
+        line: error.location().map(|at| at.line()),
+        reason: format!("{error}{}", suspect(&text)),
+    })?;
+    Ok((text, yaml))
+}
+
 impl Settings {
     /// Reads the file at `path` and applies its values.
     pub(super) fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let text = read_file(path)?;
-        let yaml: Yaml = serde_yaml_ng::from_str(&text).map_err(|error| ConfigError::Syntax {
-            path: path.to_owned(),
-            line: error.location().map(|at| at.line()),
-            reason: format!("{error}{}", suspect(&text)),
-        })?;
+        let (text, yaml) = read_yaml(path)?;
         if yaml.is_null() {
             self.empty_file = Some(path.to_owned());
         }
-        let file = File { path, text: &text };
+        self.add_part(&File { path, text: &text, prefix: "" }, &yaml)
+    }
+
+    /// Applies the values in `yaml`, which is the whole `file` or the part at its prefix.
+    pub(crate) fn add_part(&mut self, file: &File<'_>, yaml: &Yaml) -> Result<(), ConfigError> {
         let mut renamed = vec![];
-        self.add_yaml(&file, "", &yaml, &mut renamed)?;
+        self.add_yaml(file, "", yaml, &mut renamed)?;
         for (old, key, value) in renamed {
             if !matches!(self.get(key.name).source, Source::File { .. }) {
-                self.add_yaml_value(&file, old.name, key, value)?;
+                self.add_yaml_value(file, old.name, key, value)?;
             }
         }
         Ok(())
@@ -140,14 +150,21 @@ impl Settings {
 }
 
 /// The file being read.
-struct File<'a> {
-    path: &'a Path,
-    text: &'a str,
+#[derive(Clone, Copy)]
+pub(crate) struct File<'a> {
+    pub(crate) path: &'a Path,
+    pub(crate) text: &'a str,
+    /// The keys above the settings, each followed by a dot. Empty if the settings are at the top level.
+    pub(crate) prefix: &'a str,
 }
 
 impl File<'_> {
-    fn source(&self, key: &str) -> Source {
-        Source::File { path: self.path.to_owned(), line: line_of(self.text, key) }
+    /// Returns the position of `key`, which is below the prefix.
+    pub(crate) fn source(&self, key: &str) -> Source {
+        Source::File {
+            path: self.path.to_owned(),
+            line: line_of(self.text, &format!("{}{key}", self.prefix)),
+        }
     }
 
     /// Returns whether the value's line contains a backslash escape. The caller then assumes that any

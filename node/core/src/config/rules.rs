@@ -33,7 +33,7 @@ pub const TX_FRAME: usize = 16;
 const BLOB_OVERHEAD: usize = 64 << 10;
 
 /// Validates the settings and returns the typed configuration with any warnings.
-pub(super) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
+pub(crate) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
     let warnings = treat(&settings)?;
     check_app(&settings)?;
     super::archive::check(&settings)?;

@@ -89,7 +89,7 @@ impl Setting {
     }
 
     /// Returns the error for a value that violates `rule`.
-    pub(super) fn bad_value(&self, rule: &str) -> ConfigError {
+    pub(crate) fn bad_value(&self, rule: &str) -> ConfigError {
         ConfigError::BadValue {
             key: self.key.name.to_owned(),
             value: self.shown(),
@@ -138,14 +138,19 @@ impl Settings {
         Ok(settings)
     }
 
-    fn defaults() -> Self {
+    pub(crate) fn defaults() -> Self {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
         let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
         Self { values, warnings: vec![], empty_file: None }
     }
 
-    pub(super) fn set(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), ConfigError> {
+    /// Replaces the value and the source of one key.
+    pub(crate) fn put(&mut self, setting: Setting) {
+        self.values.insert(setting.key.name, setting);
+    }
+
+    pub(crate) fn set(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), ConfigError> {
         let cleaned = self.clean_name(key, text, &source);
         let value = cleaned.and_then(|text| key.read(text)).map_err(|rule| ConfigError::BadValue {
             key: key.name.to_owned(),

@@ -7,6 +7,9 @@ use clap::Args;
 
 use crate::place::NodeArgs;
 
+/// The default number of DA blocks per forced-inclusion epoch.
+pub(crate) const FORCED_INCLUSION_EPOCH: u64 = 120;
+
 /// Arguments of `init`.
 #[derive(Clone, Debug, Args)]
 pub struct InitArgs {
@@ -39,7 +42,7 @@ pub struct InitArgs {
 
     /// DA blocks per forced-inclusion epoch of a new chain: transactions posted to DA are in a block within two epochs. The
     /// default is about five minutes on Celestia.
-    #[arg(long, value_name = "DA_BLOCKS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "DA_BLOCKS", default_value_t = FORCED_INCLUSION_EPOCH, value_parser = clap::value_parser!(u64).range(1..))]
     pub forced_inclusion_epoch: u64,
 
     /// With `--engine.kind evm`: an account that has ether from the beginning; may be repeated [default amount: 10000].

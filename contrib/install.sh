@@ -1,0 +1,113 @@
+#!/bin/sh
+# Installs or updates the Baton node of this host, from the directory that `baton cluster plan` wrote for it.
+# It starts and stops nothing, and never replaces a key, a guard or a store.
+set -eu
+umask 077
+
+usage() {
+    cat >&2 <<'END'
+usage: sh install.sh [--new-chain] [--home DIR] [--restore BACKUP --others-are-gone]
+  --new-chain       the chain has never run: form its cluster with the other voters of the plan
+  --home DIR        only make the home DIR, as the current user, without systemd
+  --restore BACKUP  every member is lost: make the home with `baton backup restore`
+END
+    exit 64
+}
+die() {
+    echo "install.sh: $1" >&2
+    exit 78
+}
+
+from=$(cd "$(dirname "$0")" && pwd)
+home=/var/lib/baton
+PATH=$PATH:/usr/sbin:/sbin
+settings=$from/home/config/evnode.yaml
+system=yes backup='' confirmed='' new_chain=''
+while [ $# -gt 0 ]; do
+    case $1 in
+        --new-chain) new_chain=yes ;;
+        --others-are-gone) confirmed=$1 ;;
+        --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
+        --restore) [ -n "${2:-}" ] || usage; backup=$2; shift ;;
+        *) usage ;;
+    esac
+    shift
+done
+[ -z "$new_chain" ] || [ -z "$backup" ] || usage
+# Only voters have this file.
+if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
+
+if [ -n "$system" ]; then
+    baton=/usr/local/bin/baton passphrase=/etc/baton.passphrase
+    [ "$(id -u)" = 0 ] || die "run this as root, or add --home DIR"
+    [ -x "$baton" ] || die "$baton is missing: install the program first"
+    as_node() (cd / && exec setpriv --reuid baton --regid baton --init-groups -- "$@")
+else
+    baton=$(command -v baton) || die "baton is not in PATH"
+    passphrase=$from/passphrase
+    as_node() { "$@"; }
+fi
+
+# The home and the passphrase may belong to another node or chain.
+same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
+for name in genesis.json signer.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
+if [ -e "$from/passphrase" ]; then same "$passphrase" "$from/passphrase"; fi
+
+if [ -n "$system" ]; then
+    id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
+    if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
+    install -m 644 "$from/baton.service" /etc/systemd/system/baton.service
+    systemctl daemon-reload
+    # The commands below need the node's DA token and file limit.
+    token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
+    if [ -n "$token" ]; then export BATON_DA_AUTH_TOKEN="$token"; fi
+    # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
+    ulimit -n 65536 2>/dev/null || true
+fi
+
+# `baton backup restore` runs as root, which must own the empty home until then.
+if [ -n "$system" ] && [ -n "$backup" ] && [ -d "$home" ] && [ ! -e "$home/config" ]; then chown root: "$home"; fi
+mkdir -p "$home"
+if [ -n "$backup" ]; then
+    "$baton" backup restore "$backup" --home "$home" --signer.passphrase_file "$passphrase" ${confirmed:+"$confirmed"}
+fi
+if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
+    chmod 700 "$home"
+    chown -R baton:baton "$home"
+fi
+
+put() { # source, path in the home
+    # shellcheck disable=SC2016  # the inner shell expands $1
+    as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
+}
+for file in "$from"/home/config/* "$from"/home/config/tls/*; do
+    [ -f "$file" ] || continue
+    name=${file#"$from/home/"}
+    case $name in
+        config/evnode.yaml | config/guard | config/lives.json) ;;
+        *) cmp -s "$file" "$home/$name" || put "$file" "$name" ;;
+    esac
+done
+if [ -n "$backup" ]; then
+    echo "restored $home; once the node produces blocks, run this script again without flags, and restart the node"
+    exit 0
+fi
+put "$settings" config/evnode.yaml
+
+# The guard and the store are made here, so that no copy of them exists.
+if [ ! -e "$home/data/baton" ]; then
+    if [ -e "$from/new-chain.yaml" ]; then set -- --member; fi
+    output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
+fi
+
+if [ -e "$from/passphrase" ]; then
+    as_node "$baton" config check --home "$home" --signer.passphrase_file - <"$passphrase"
+else
+    as_node "$baton" config check --home "$home"
+fi
+if [ -n "$system" ]; then
+    echo "installed; start the node with: systemctl enable --now baton"
+else
+    echo "installed; start the node with: baton start --home $home$([ ! -e "$passphrase" ] || echo " --signer.passphrase_file $passphrase")"
+fi

@@ -1,0 +1,173 @@
+//! `baton cluster plan`: turns one description of a cluster into the files of all its hosts.
+//!
+//! Read and validate -> create or check the chain -> issue missing keys and certificates -> write the derived files.
+//!
+//! ```text
+//! chain/           genesis files, sequencer key and passphrase; created once
+//! ca/              the certificate authority; created once
+//! hosts/NAME/      home, systemd unit and install.sh
+//! haproxy.cfg, prometheus.yml, alerts.yml
+//! ```
+//!
+//! The homes have no guard and no store. `install.sh` creates both on the host, so copying a directory again can
+//! never roll a member back (`docs/adr/0038-cluster-plan.md`).
+
+mod certificates;
+mod chain;
+mod file;
+mod hosts;
+mod nodes;
+mod services;
+
+use std::fmt::Write;
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+
+use baton_actors::signer::files::{self, Overwrite};
+use clap::Args;
+
+use crate::exit::ExitError;
+use crate::logging::{note, print};
+use crate::{keys, p2p};
+use file::Plan;
+use nodes::{Node, PeerIds};
+
+/// Arguments of `cluster plan`.
+#[derive(Clone, Debug, Args)]
+pub struct PlanArgs {
+    /// The description of the cluster, in YAML: see docs/guides/cluster-plan.md.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+
+    /// The directory to write. It holds the chain's key, so use the same one in every run [default: FILE without its
+    /// extension].
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+
+    /// Use a fast, insecure key derivation for `signer.json`. For tests only.
+    #[arg(long, hide = true)]
+    pub insecure_fast_kdf: bool,
+}
+
+/// Writes or updates the directory of a plan.
+///
+/// # Errors
+///
+/// Returns an error if the plan is invalid, contradicts an earlier run, or a file cannot be written. Nothing is
+/// written in the first two cases.
+pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
+    let plan = Plan::read(&args.file)?;
+    let out = output_directory(args)?;
+    let nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
+    files::create_directory(&out).map_err(ExitError::other)?;
+    let _lock = lock(&out)?;
+    nodes.iter().try_for_each(hosts::check_role)?;
+    certificates::check(&out, &nodes)?;
+    let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)?;
+    certificates::provide(&out, &nodes)?;
+    let mut peer_ids = PeerIds::new();
+    for node in &nodes {
+        peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
+    }
+    let nodes = nodes::configure(&plan, &out, &peer_ids)?;
+    let mut summary = String::new();
+    for node in &nodes {
+        node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
+        let change = hosts::write(node, &chain)?;
+        let _ = writeln!(
+            summary,
+            "{change:<9}  {}  {}  {}",
+            node.directory.display(),
+            node.host.role,
+            node.host.address
+        );
+    }
+    for (name, text) in services::files(&plan, &nodes) {
+        let path = out.join(name);
+        let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());
+    }
+    for name in hosts::unlisted(&out, &nodes) {
+        note(&format!(
+            "{name} is no longer in the plan: take it out of the cluster (`baton cluster replace` or `remove`), then \
+             delete its directory"
+        ));
+    }
+    print(&summary)?;
+    note(&next_steps(&out, &nodes, chain.change));
+    Ok(())
+}
+
+fn output_directory(args: &PlanArgs) -> Result<PathBuf, ExitError> {
+    match &args.out {
+        Some(out) if out.as_os_str().is_empty() => Err(ExitError::usage("--out is empty")),
+        Some(out) => Ok(out.clone()),
+        None if args.file.extension().is_some() => Ok(args.file.with_extension("")),
+        None => Err(ExitError::usage(format!("{} has no extension: set --out", args.file.display()))),
+    }
+}
+
+/// Excludes other runs on the same directory until the result is dropped.
+fn lock(out: &Path) -> Result<File, ExitError> {
+    let failed = |error| ExitError::other(format!("cannot lock {}: {error}", out.display()));
+    let directory = File::open(out).map_err(failed)?;
+    match directory.try_lock() {
+        Ok(()) => Ok(directory),
+        Err(TryLockError::WouldBlock) => {
+            Err(ExitError::retry_later(format!("another `baton cluster plan` is writing {}", out.display())))
+        }
+        Err(TryLockError::Error(error)) => Err(failed(error)),
+    }
+}
+
+fn next_steps(out: &Path, nodes: &[Node<'_>], chain: Change) -> String {
+    let (out, name) = (out.display(), &nodes[0].host.name);
+    match chain {
+        Change::New => format!(
+            "{out} holds the chain's key and its passphrase: keep it secret, and keep a copy\n\
+             next: copy each directory to its host, and run there as root, for example:\n  \
+             sh {name}/install.sh --new-chain && systemctl enable --now baton"
+        ),
+        Change::Changed | Change::Unchanged => {
+            "next: copy each new or changed directory to its host, run its install.sh, and start or restart the \
+             node, one at a time"
+                .to_owned()
+        }
+    }
+}
+
+/// The effect of a run on a file or directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Change {
+    Unchanged,
+    Changed,
+    New,
+}
+
+impl std::fmt::Display for Change {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(match self {
+            Self::Unchanged => "unchanged",
+            Self::Changed => "changed",
+            Self::New => "new",
+        })
+    }
+}
+
+/// Writes a file that only its owner can read, unless it already has these bytes.
+fn update(path: &Path, bytes: &[u8]) -> Result<Change, ExitError> {
+    let change = match std::fs::read(path) {
+        Ok(there) if there == bytes => return Ok(Change::Unchanged),
+        Ok(_) => Change::Changed,
+        Err(_) => Change::New,
+    };
+    files::write_private(path, bytes, Overwrite::Replace).map_err(ExitError::other)?;
+    Ok(change)
+}
+
+/// Returns the names in a directory, sorted. A directory that cannot be read has none.
+fn names_in(directory: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut names: Vec<_> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    names
+}

@@ -1,0 +1,126 @@
+//! Issues the certificates that a plan's directory lacks. An existing one is never replaced.
+//!
+//! The authority's key is read only to issue a certificate, so it can be kept offline between two such runs.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use baton_actors::signer::files;
+use x509_parser::prelude::GeneralName;
+
+use super::file::Role;
+use super::nodes::Node;
+use crate::exit::ExitError;
+use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_node};
+
+/// The directory of a node's certificates, in its home.
+pub(super) const TLS_DIRECTORY: &str = "config/tls";
+
+const AUTHORITY_DAYS: u32 = 3650;
+const CERTIFICATE_DAYS: u32 = 365;
+
+/// Maximum size of a certificate file, in bytes.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Returns the voters, each with the directory of its certificates.
+fn voters<'a>(nodes: &'a [Node<'a>]) -> impl Iterator<Item = (&'a Node<'a>, PathBuf)> {
+    let voters = nodes.iter().filter(|node| node.host.role != Role::Full);
+    voters.map(|node| (node, node.config.files.root().join(TLS_DIRECTORY)))
+}
+
+/// Checks that the existing certificates fit the plan, and that the missing ones can be issued.
+pub(super) fn check(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
+    let authority = out.join("ca");
+    for (node, directory) in voters(nodes).filter(|(_, directory)| directory.exists()) {
+        if !authority.exists() {
+            return Err(ExitError::config(format!(
+                "{} is missing, and a new authority would not fit the certificate of {}: restore it",
+                authority.display(),
+                node.host.name
+            )));
+        }
+        let pem = files::read_public(&directory.join("node.pem"), MAX_BYTES).map_err(ExitError::config)?;
+        if !names(&pem, &node.host.address) {
+            return Err(node.host.refused(&format!(
+                "has the address {}, which its certificate lacks: delete {} to get a new one",
+                node.host.address,
+                directory.display()
+            )));
+        }
+    }
+    if authority.exists() && voters(nodes).any(|(_, directory)| !directory.exists()) {
+        signing(&authority)?;
+    }
+    Ok(())
+}
+
+/// Creates the authority and the voters' certificates, unless they exist.
+pub(super) fn provide(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
+    let authority = out.join("ca");
+    create(&authority, |directory| {
+        let pair = make_authority(Validity::days(now(), AUTHORITY_DAYS))?;
+        tls_tool::write(&pair, &directory.join("ca.pem"), &directory.join("ca.key"), &[])
+    })?;
+    for (node, directory) in voters(nodes) {
+        issue(&authority, &directory, "node", |signer, validity| {
+            make_node(signer, &node.host.name, std::slice::from_ref(&node.host.address), validity)
+        })?;
+    }
+    Ok(())
+}
+
+/// Writes `STEM.pem`, `STEM.key` and `ca.pem` to `directory`, unless it exists.
+fn issue(
+    authority: &Path,
+    directory: &Path,
+    stem: &str,
+    make: impl FnOnce(&Pair, Validity) -> Result<Pair, rcgen::Error>,
+) -> Result<(), ExitError> {
+    create(directory, |directory| {
+        let (signer, validity) = signing(authority)?;
+        let file = |extension| directory.join(stem).with_extension(extension);
+        let root = directory.join("ca.pem");
+        tls_tool::write(&make(&signer, validity)?, &file("pem"), &file("key"), &[(&root, &signer.cert)])
+    })
+}
+
+/// Reads the authority, and returns it with the validity of a new certificate.
+fn signing(authority: &Path) -> Result<(Pair, Validity), TlsToolError> {
+    let (pair, ends) = tls_tool::read_authority(authority)?;
+    let validity = Validity::days(now(), CERTIFICATE_DAYS);
+    match ends > now() {
+        true => Ok((pair, Validity { to: validity.to.min(ends), ..validity })),
+        false => Err(TlsToolError::RunOut(authority.to_owned())),
+    }
+}
+
+/// Fills `directory` unless it exists. It gets its name once it is complete.
+fn create(directory: &Path, fill: impl FnOnce(&Path) -> Result<(), TlsToolError>) -> Result<(), ExitError> {
+    if directory.exists() {
+        return Ok(());
+    }
+    let unfinished = directory.with_file_name(".unfinished");
+    let failed = |error| ExitError::other(format!("cannot create {}: {error}", directory.display()));
+    if unfinished.exists() {
+        std::fs::remove_dir_all(&unfinished).map_err(failed)?;
+    }
+    fill(&unfinished)?;
+    std::fs::rename(&unfinished, directory).map_err(failed)
+}
+
+/// Returns whether a certificate has `address` among its names.
+fn names(pem: &[u8], address: &str) -> bool {
+    let Ok((_, block)) = x509_parser::pem::parse_x509_pem(pem) else { return false };
+    let Ok(certificate) = block.parse_x509() else { return false };
+    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
+    names.value.general_names.iter().any(|name| match (name, address.parse()) {
+        (GeneralName::DNSName(name), Err(_)) => name.eq_ignore_ascii_case(address),
+        (GeneralName::IPAddress(bytes), Ok(IpAddr::V4(ip))) => *bytes == ip.octets(),
+        (GeneralName::IPAddress(bytes), Ok(IpAddr::V6(ip))) => *bytes == ip.octets(),
+        _ => false,
+    })
+}
+
+fn now() -> u64 {
+    u64::try_from(jiff::Timestamp::now().as_second()).unwrap_or(0)
+}

@@ -1,0 +1,203 @@
+//! The part of the output that all hosts share: genesis files, sequencer key and passphrase.
+//!
+//! The directory gets its name once it is complete. After that it is only checked against the plan.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use baton_actors::signer::files;
+use rand::RngExt;
+use zeroize::Zeroizing;
+
+use super::file::{Plan, Role};
+use super::nodes::Node;
+use super::{Change, names_in, update};
+use crate::config::{Config, Env, Flags, Source, rules, table};
+use crate::exit::ExitError;
+use crate::home::Home;
+use crate::init::args::FORCED_INCLUSION_EPOCH;
+use crate::init::{InitArgs, provide_genesis, provide_key};
+use crate::place::NodeArgs;
+use crate::profile::keys::{Binding, KEYS, Values, effective, values};
+use crate::profile::{self, MAX_FILE_BYTES, chain_file};
+use crate::{app, genesis, keys};
+
+const DIRECTORY: &str = "chain";
+const UNFINISHED: &str = "chain.unfinished";
+const PASSPHRASE: &str = "passphrase";
+/// The file with the values that can never change.
+const FIXED: &str = "fixed.json";
+
+/// Maximum size of the small files, in bytes.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// The contents of the chain's files.
+pub(super) struct ChainFiles {
+    /// `New` if this run created the chain.
+    pub(super) change: Change,
+    pub(super) genesis: Vec<u8>,
+    /// The engine's own genesis, if it has one.
+    pub(super) engine_file: Option<Vec<u8>>,
+    pub(super) signer: Zeroizing<Vec<u8>>,
+    pub(super) passphrase: Zeroizing<Vec<u8>>,
+}
+
+/// Creates the chain in the first run, and otherwise checks that the plan still describes it.
+pub(super) fn provide(
+    plan: &Plan,
+    nodes: &[Node<'_>],
+    out: &Path,
+    insecure_fast_kdf: bool,
+) -> Result<ChainFiles, ExitError> {
+    let member =
+        &nodes.iter().find(|node| node.host.role == Role::Member).expect("a plan has members").config;
+    let (root, fixed) = (out.join(DIRECTORY), fixed_values(plan, member));
+    let change = if root.exists() { Change::Unchanged } else { Change::New };
+    if change == Change::New {
+        let unfinished = begin(out)?;
+        let created = create(plan, &at(&unfinished, member)?, &fixed, insecure_fast_kdf);
+        let renamed = created.and_then(|()| std::fs::rename(&unfinished, &root).map_err(ExitError::other));
+        // The next run also removes the directory, so a failure here can be ignored.
+        renamed.inspect_err(|_| drop(std::fs::remove_dir_all(&unfinished)))?;
+    }
+    let lost = |error: files::FileError| {
+        ExitError::config(format!(
+            "{error}; the chain's files are never created again: restore {}",
+            root.display()
+        ))
+    };
+    let recorded = files::read_public(&root.join(FIXED), MAX_BYTES).map_err(lost)?;
+    let recorded: Values = serde_json::from_slice(&recorded)
+        .map_err(|error| ExitError::config(format!("{}: {error}", root.join(FIXED).display())))?;
+    if let Some((key, was, now)) = difference(&recorded, &fixed) {
+        return Err(ExitError::config(format!(
+            "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
+             directory for another chain",
+            root.display()
+        )));
+    }
+    let home = Home::new(&root);
+    let chain = ChainFiles {
+        change,
+        genesis: files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?,
+        signer: files::read_private(&home.signer(), MAX_BYTES).map_err(lost)?,
+        passphrase: files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?,
+        engine_file: None,
+    };
+    genesis::check_proposer(
+        &home.genesis(),
+        &genesis::load(&home.genesis())?,
+        &home.signer(),
+        keys::address(&home)?,
+    )?;
+    Ok(ChainFiles { engine_file: engine_file(plan, member, &home)?, ..chain })
+}
+
+/// Returns an empty place for a new chain. Any other file in `out` may belong to a chain whose key was removed.
+fn begin(out: &Path) -> Result<PathBuf, ExitError> {
+    if let Some(name) = names_in(out).iter().find(|name| *name != UNFINISHED && *name != "lost+found") {
+        return Err(ExitError::config(format!(
+            "{} has {name}, but no directory {DIRECTORY} with the key: restore it, or set --out to an empty directory \
+             for a new chain",
+            out.display()
+        )));
+    }
+    let unfinished = out.join(UNFINISHED);
+    if unfinished.exists() {
+        std::fs::remove_dir_all(&unfinished).map_err(ExitError::other)?;
+    }
+    Ok(unfinished)
+}
+
+/// Returns a member's configuration for the home `root`, with the DA token of the environment.
+fn at(root: &Path, member: &Config) -> Result<Config, ExitError> {
+    let mut settings = member.settings.clone();
+    let token = settings.setting(table::DA_AUTH_TOKEN);
+    let (key, variable) = (token.key, token.key.env());
+    if let Some(text) = Env::of_process().0.get(&variable).filter(|_| !token.is_set()) {
+        settings.set(key, text, Source::Env(variable))?;
+    }
+    Ok(Config { passphrase_file: Some(root.join(PASSPHRASE)), ..rules::build(root, settings)?.0 })
+}
+
+/// Runs the steps of `baton init` that create a chain, without those that create a guard and a store.
+fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool) -> Result<(), ExitError> {
+    let (home, chain) = (&config.files, &plan.chain);
+    let args = InitArgs {
+        chain_id: Some(chain.id.clone()),
+        member: false,
+        genesis: None,
+        profile_hash: None,
+        new_chain: false,
+        signer_from: None,
+        forced_inclusion_epoch: epoch(plan),
+        fund: chain.fund.clone(),
+        fund_dev_accounts: false,
+        eth_chain_id: chain.eth_chain_id,
+        insecure_fast_kdf,
+        node: NodeArgs { home: Some(home.root().to_owned()), flags: Flags::default() },
+    };
+    if let Some((kind, app)) = chain_file(config).zip(app::find(&config.settings.value(table::ENGINE_KIND))) {
+        if let Some(own) = &chain.eth_genesis {
+            update(&kind.path(home, &config.settings), &read_checked(kind, own)?)?;
+        }
+        app.init(home, &config.settings, &args)
+            .map_err(|error| ExitError::config(error.message.replace("--fund", "chain.fund")))?;
+    }
+    let passphrase = Zeroizing::new(hex::encode(keys::system_random().random::<[u8; 32]>()));
+    update(&home.root().join(PASSPHRASE), passphrase.as_bytes())?;
+    provide_genesis(config, &args, provide_key(config, insecure_fast_kdf)?)?;
+    // Without this marker, `baton init` refuses to start a second chain in this directory.
+    std::fs::remove_dir_all(home.data()).map_err(ExitError::other)?;
+    let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
+    update(&home.root().join(FIXED), &fixed).map(drop)
+}
+
+/// Reads the engine's genesis. The plan's own file replaces the chain's if the two differ in future forks only.
+fn engine_file(plan: &Plan, member: &Config, home: &Home) -> Result<Option<Vec<u8>>, ExitError> {
+    let Some(kind) = chain_file(member) else { return Ok(None) };
+    let path = kind.path(home, &member.settings);
+    let current = read_checked(kind, &path)?;
+    let Some(own) = &plan.chain.eth_genesis else { return Ok(Some(current)) };
+    let bytes = read_checked(kind, own)?;
+    if let Some(difference) = kind.difference(&bytes, &current) {
+        return Err(ExitError::config(format!("chain.eth_genesis {} {difference}", own.display())));
+    }
+    update(&path, &bytes)?;
+    Ok(Some(bytes))
+}
+
+fn read_checked(kind: &dyn profile::ChainFile, path: &Path) -> Result<Vec<u8>, ExitError> {
+    let bytes = files::read_public(path, MAX_FILE_BYTES).map_err(ExitError::config)?;
+    kind.check(&bytes).map_err(|reason| ExitError::config(format!("{}: {reason}", path.display())))?;
+    Ok(bytes)
+}
+
+fn epoch(plan: &Plan) -> u64 {
+    plan.chain.forced_inclusion_epoch.map_or(FORCED_INCLUSION_EPOCH, Into::into)
+}
+
+/// Returns the values of the plan that can never change.
+fn fixed_values(plan: &Plan, member: &Config) -> Values {
+    let chain = &plan.chain;
+    let mut fixed = BTreeMap::from([
+        ("chain.id", chain.id.clone()),
+        ("chain.forced_inclusion_epoch", epoch(plan).to_string()),
+    ]);
+    if chain.eth_genesis.is_none() {
+        fixed.insert("chain.eth_chain_id", chain.eth_chain_id.map(|id| id.to_string()).unwrap_or_default());
+        fixed.insert("chain.fund", chain.fund.join(","));
+    }
+    let used = values(&member.settings, profile::Role::Member);
+    let keys = KEYS.iter().filter(|key| key.binding == Binding::Fixed);
+    fixed.extend(keys.filter_map(|key| Some((key.name, effective(&used, key.name)?))));
+    fixed.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// Returns a key whose value has changed, with the recorded and the current value.
+fn difference<'a>(recorded: &'a Values, now: &'a Values) -> Option<(&'a str, &'a str, &'a str)> {
+    let both =
+        now.iter().filter_map(|(key, now)| Some((key.as_str(), recorded.get(key)?.as_str(), now.as_str())));
+    // In reverse order, `da.namespace` precedes `da.data_namespace`, which inherits its value.
+    both.rev().find(|(_, was, now)| was != now)
+}

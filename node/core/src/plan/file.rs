@@ -1,0 +1,333 @@
+//! Reads a plan: the keys `chain`, `hosts`, `balancer` and `include`, and any settings of `evnode.yaml`.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_yaml_ng::{Mapping, Value as Yaml};
+
+use crate::config::cluster::{is_dialled, is_loopback, is_name};
+use crate::config::file::{File, read_yaml};
+use crate::config::{ConfigError, Settings, Source, table};
+use crate::exit::ExitError;
+use crate::profile::keys::{Binding, KEYS};
+use crate::tls_tool::is_host_name;
+
+/// Maximum number of hosts.
+const MAX_HOSTS: usize = 64;
+
+/// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
+const DERIVED: [&str; 16] = [
+    table::DB_PATH.name,
+    table::NODE_AGGREGATOR.name,
+    table::NODE_LIGHT.name,
+    table::NODE_CATCHUP_TIMEOUT.name,
+    table::ETH_GENESIS.name,
+    table::SIGNER_SIGNER_PATH.name,
+    table::SIGNER_PASSPHRASE_FILE.name,
+    table::RAFT_ENABLE.name,
+    table::RAFT_NODE_ID.name,
+    table::RAFT_PEERS.name,
+    table::RAFT_JOIN.name,
+    table::RAFT_WITNESS.name,
+    table::RAFT_TLS_CA.name,
+    table::RAFT_TLS_CERT.name,
+    table::RAFT_TLS_KEY.name,
+    table::RAFT_TLS_INSECURE_LOOPBACK.name,
+];
+
+/// The description of a cluster.
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub(super) chain: Chain,
+    /// The hosts, in the order of the file. At least one is a member.
+    pub(super) hosts: Vec<Host>,
+    pub(super) balancer: Balancer,
+    /// The settings of all hosts.
+    pub(super) settings: Settings,
+}
+
+/// The values from which the genesis files are created.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "keys and values, such as `id: my-chain`")]
+pub(super) struct Chain {
+    pub(super) id: String,
+    pub(super) eth_chain_id: Option<u64>,
+    /// Accounts with ether, as `ADDRESS=ETHER`.
+    #[serde(default)]
+    pub(super) fund: Vec<String>,
+    /// An Ethereum genesis in place of `eth_chain_id` and `fund`.
+    pub(super) eth_genesis: Option<PathBuf>,
+    pub(super) forced_inclusion_epoch: Option<std::num::NonZeroU64>,
+}
+
+/// The load balancer in front of the members.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "keys and values, such as `addresses: [10.0.0.10]`")]
+pub(super) struct Balancer {
+    /// The addresses from which HAProxy connects to the members.
+    #[serde(default)]
+    pub(super) addresses: Vec<IpAddr>,
+    /// The `host:port` that HAProxy binds.
+    pub(super) listen: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Role {
+    /// A voter with engine and key.
+    #[default]
+    Member,
+    /// A voter without engine and key.
+    Witness,
+    /// A full node, which is not part of the cluster.
+    Full,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Member => "member",
+            Self::Witness => "witness",
+            Self::Full => "full",
+        })
+    }
+}
+
+/// One machine.
+#[derive(Debug)]
+pub(super) struct Host {
+    pub(super) name: String,
+    /// The IP address or host name under which the other hosts reach this one.
+    pub(super) address: String,
+    pub(super) role: Role,
+    /// The settings of this host only.
+    pub(super) settings: Settings,
+    /// The host's position in the file.
+    pub(super) source: Source,
+}
+
+/// A host as the file describes it.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an address, or keys and values such as `address: 10.0.0.1`")]
+struct HostEntry {
+    address: String,
+    #[serde(default)]
+    role: Role,
+    #[serde(default)]
+    settings: Yaml,
+}
+
+impl Plan {
+    /// Reads a plan, and checks everything but the combinations of settings.
+    pub(super) fn read(path: &Path) -> Result<Self, ExitError> {
+        let (text, yaml) = read(path)?;
+        let file = File { path, text: &text, prefix: "" };
+        let Yaml::Mapping(mut top) = yaml else {
+            return Err(ExitError::config(format!(
+                "{} must have the keys chain, da and hosts",
+                path.display()
+            )));
+        };
+        let mut take = |key: &str| top.shift_remove(key).filter(|value| !value.is_null());
+        let (chain, hosts) = (take("chain"), take("hosts"));
+        let (balancer, include) = (take("balancer"), take("include"));
+        if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
+            *engine = Yaml::Mapping([("kind".into(), engine.clone())].into_iter().collect());
+        }
+        // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
+        let mut settings = settings(file, &Yaml::Mapping(top))?;
+        if let Some(include) = include {
+            let path = path.with_file_name("").join(typed::<PathBuf>(file, "include", include)?);
+            let (text, yaml) = read(&path)?;
+            let included = self::settings(File { path: &path, text: &text, prefix: "" }, &yaml)?;
+            included.iter().filter(|one| one.is_set()).for_each(|one| settings.put(one.clone()));
+        }
+        let missing = |key| refused(&file.source(key), key, "is missing");
+        let mut chain: Chain = typed(file, "chain", chain.ok_or_else(|| missing("chain"))?)?;
+        chain.eth_genesis = chain.eth_genesis.map(|genesis| path.with_file_name("").join(genesis));
+        let hosts: Mapping = typed(file, "hosts", hosts.ok_or_else(|| missing("hosts"))?)?;
+        if hosts.len() > MAX_HOSTS {
+            return Err(refused(
+                &file.source("hosts"),
+                "hosts",
+                &format!("has more than {MAX_HOSTS} entries"),
+            ));
+        }
+        let hosts =
+            hosts.into_iter().map(|(name, entry)| host(file, name, entry)).collect::<Result<_, _>>()?;
+        let balancer = balancer.map(|yaml| typed(file, "balancer", yaml)).transpose()?.unwrap_or_default();
+        let plan = Self { chain, hosts, balancer, settings };
+        plan.check_chain(file)?;
+        plan.check_hosts(file)?;
+        Ok(plan)
+    }
+
+    /// Returns whether the nodes serve Ethereum's JSON-RPC.
+    pub(super) fn is_ethereum(&self) -> bool {
+        matches!(self.settings.value(table::ENGINE_KIND).as_str(), "evm" | "engine-api")
+    }
+
+    fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
+        let refuse = |key: &str, rule: &str| Err(refused(&file.source(key), key, rule));
+        let Chain { id, eth_chain_id, fund, eth_genesis, .. } = &self.chain;
+        if id.is_empty() || id != crate::config::text::tidy(id) || crate::config::text::hidden(id).is_some() {
+            return refuse("chain.id", "must be a name without invisible characters, like my-chain");
+        }
+        let ethereum = [
+            ("chain.eth_genesis", eth_genesis.is_some()),
+            ("chain.eth_chain_id", eth_chain_id.is_some()),
+            ("chain.fund", !fund.is_empty()),
+        ];
+        let given: Vec<_> = ethereum.into_iter().filter_map(|(key, is_set)| is_set.then_some(key)).collect();
+        let kind = self.settings.value(table::ENGINE_KIND);
+        match given[..] {
+            [key, ..] if kind != "evm" => return refuse(key, &format!("needs the engine evm, not {kind}")),
+            ["chain.eth_genesis", key, ..] => {
+                return refuse(key, "contradicts chain.eth_genesis: remove one");
+            }
+            [] | ["chain.eth_chain_id"] if kind == "evm" => {
+                return refuse(
+                    "chain.fund",
+                    "is missing: list ADDRESS=ETHER, or no transaction can be paid for",
+                );
+            }
+            _ => {}
+        }
+        let is_address = |listen: &String| {
+            let host = listen.rsplit_once(':').map_or("", |(host, _)| host);
+            let is_plain = host.is_empty() || is_host_name(host);
+            let is_bindable = is_plain || listen.parse::<std::net::SocketAddr>().is_ok();
+            is_bindable && is_dialled(&format!("host{}", &listen[host.len()..]))
+        };
+        match self.balancer.listen.as_ref().is_none_or(is_address) {
+            true => Ok(()),
+            false => refuse("balancer.listen", "must be host:port, like 0.0.0.0:8545"),
+        }
+    }
+
+    fn check_hosts(&self, file: File<'_>) -> Result<(), ExitError> {
+        for (index, host) in self.hosts.iter().enumerate() {
+            for other in &self.hosts[..index] {
+                let rule = if host.name.eq_ignore_ascii_case(&other.name) {
+                    "has the name of"
+                } else if host.address.eq_ignore_ascii_case(&other.address) {
+                    "has the address of"
+                } else if host.is_loopback() != other.is_loopback() {
+                    "mixes loopback and other addresses with"
+                } else {
+                    continue;
+                };
+                return Err(host.refused(&format!("{rule} {}", other.name)));
+            }
+        }
+        let count = |role| self.hosts.iter().filter(|host| host.role == role).count();
+        let (members, voters) = (count(Role::Member), count(Role::Member) + count(Role::Witness));
+        let rule = match (members, voters) {
+            (_, ..3) => "must have at least three members and witnesses, or the loss of one stops the chain",
+            (..2, _) => "must have at least two members, because a witness cannot take over",
+            (_, 9..) => {
+                "must have at most seven members and witnesses, and one more while it replaces another"
+            }
+            _ => return Ok(()),
+        };
+        Err(refused(&file.source("hosts"), "hosts", rule))
+    }
+}
+
+impl Host {
+    /// Returns the host's address with a port.
+    pub(super) fn at(&self, port: impl fmt::Display) -> String {
+        match self.ip() {
+            Some(IpAddr::V6(ip)) => format!("[{ip}]:{port}"),
+            Some(IpAddr::V4(_)) | None => format!("{}:{port}", self.address),
+        }
+    }
+
+    /// Returns the host's address, unless it is a name.
+    pub(super) fn ip(&self) -> Option<IpAddr> {
+        self.address.parse().ok()
+    }
+
+    pub(super) fn is_loopback(&self) -> bool {
+        is_loopback(&self.at(1))
+    }
+
+    /// Returns an error that names this host.
+    pub(super) fn refused(&self, rule: &str) -> ExitError {
+        refused(&self.source, &format!("hosts.{}", self.name), rule)
+    }
+}
+
+fn read(path: &Path) -> Result<(String, Yaml), ExitError> {
+    read_yaml(path).map_err(|error| match error {
+        ConfigError::Missing { .. } | ConfigError::OtherName { .. } => {
+            ExitError::config(format!("{} does not exist", path.display()))
+        }
+        error => error.into(),
+    })
+}
+
+fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
+    let name: String = typed(file, "hosts", name)?;
+    let key = format!("hosts.{name}");
+    let source = file.source(&key);
+    if !is_name(&name) || !is_host_name(&name) {
+        let rule = "must be letters, digits, '-', '_' and '.', like a host name";
+        return Err(refused(&source, &format!("hosts: the name {name:?}"), rule));
+    }
+    let HostEntry { address, role, settings: own } = match entry {
+        Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
+        entry => typed(file, &key, entry)?,
+    };
+    let address = match address.parse::<IpAddr>() {
+        Ok(ip) if !ip.is_unspecified() && !ip.is_multicast() => ip.to_string(),
+        Err(_) if is_host_name(&address) => address,
+        _ => {
+            let rule = format!(
+                "has the address {address:?}: it must be an IP address or a host name, without a port"
+            );
+            return Err(refused(&source, &key, &rule));
+        }
+    };
+    let own = settings(File { prefix: &format!("{key}.settings."), ..file }, &own)?;
+    let shared = KEYS.iter().filter(|key| key.binding != Binding::Retention);
+    if let Some(setting) = shared.map(|key| own.get(key.name)).find(|setting| setting.is_set()) {
+        let rule = format!("must be the same on every host: move it from {name} to the top level");
+        return Err(setting.bad_value(&rule).into());
+    }
+    Ok(Host { name, address, role, settings: own, source })
+}
+
+/// Reads the settings in one part of a file.
+fn settings(file: File<'_>, yaml: &Yaml) -> Result<Settings, ExitError> {
+    let mut settings = Settings::defaults();
+    settings.add_part(&file, yaml).map_err(|error| match error {
+        ConfigError::UnknownKey { key, from } => ExitError::config(format!(
+            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, include, and the settings that `baton \
+             config reference` lists",
+            file.prefix
+        )),
+        error => error.into(),
+    })?;
+    match DERIVED.iter().map(|name| settings.get(name)).find(|setting| setting.is_set()) {
+        Some(setting) => Err(setting.bad_value("the plan sets this key itself: remove it").into()),
+        None => Ok(settings),
+    }
+}
+
+fn typed<T: DeserializeOwned>(file: File<'_>, key: &str, yaml: Yaml) -> Result<T, ExitError> {
+    // Unlike a parsed value, text yields errors with the path of the wrong key.
+    let text = serde_yaml_ng::to_string(&yaml).map_err(ExitError::config)?;
+    serde_yaml_ng::from_str(&text).map_err(|error| {
+        let error = error.to_string();
+        let reason = error.rsplit_once(" at line ").map_or(&*error, |(reason, _)| reason);
+        ExitError::config(format!("{key} ({}): {reason}", file.source(key)))
+    })
+}
+
+fn refused(source: &Source, key: &str, rule: &str) -> ExitError {
+    ExitError::config(format!("{key} ({source}) {rule}"))
+}

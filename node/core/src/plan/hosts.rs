@@ -1,0 +1,85 @@
+//! Writes the directory of one host.
+
+use std::path::Path;
+
+use super::chain::ChainFiles;
+use super::file::Role;
+use super::nodes::Node;
+use super::{Change, names_in, update};
+use crate::config::template::template;
+use crate::config::{Env, Flags, Settings, table};
+use crate::exit::ExitError;
+use crate::profile::chain_file;
+
+const UNIT: &str = include_str!("../../../../contrib/baton.service");
+const INSTALL: &str = include_str!("../../../../contrib/install.sh");
+
+/// The first line of a derived file.
+pub(super) const GENERATED: &str = "# Written by `baton cluster plan`. Change the plan, not this file.\n";
+
+/// Refuses a host whose directory was written for another role. Its store would not fit the new one.
+pub(super) fn check_role(node: &Node<'_>) -> Result<(), ExitError> {
+    let path = node.config.files.config();
+    if !path.exists() {
+        return Ok(());
+    }
+    let earlier = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
+    let role = match (earlier.value(table::NODE_AGGREGATOR), earlier.value(table::RAFT_WITNESS)) {
+        (false, _) => Role::Full,
+        (true, true) => Role::Witness,
+        (true, false) => Role::Member,
+    };
+    if role == node.host.role {
+        return Ok(());
+    }
+    let now = node.host.role;
+    Err(node
+        .host
+        .refused(&format!("had the role {role}, which cannot change to {now}: add a host with a new name")))
+}
+
+/// Writes all files of a host but its own keys and certificates.
+pub(super) fn write(node: &Node<'_>, chain: &ChainFiles) -> Result<Change, ExitError> {
+    let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
+    let settings = |settings| format!("{GENERATED}{}", template(settings));
+    let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
+    let unit = unit(role);
+    let mut files = vec![
+        (home.genesis(), &chain.genesis[..]),
+        (directory.join("baton.service"), unit.as_bytes()),
+        (directory.join("install.sh"), INSTALL.as_bytes()),
+    ];
+    if let Some((kind, bytes)) = chain_file(&node.config).zip(chain.engine_file.as_deref()) {
+        files.push((kind.path(home, &node.config.settings), bytes));
+    }
+    if role == Role::Member {
+        files.extend([
+            (home.signer(), &chain.signer[..]),
+            (directory.join("passphrase"), &chain.passphrase[..]),
+        ]);
+    }
+    files.extend(new_chain.iter().map(|text| (directory.join("new-chain.yaml"), text.as_bytes())));
+    let mut change = Change::Unchanged;
+    for (path, bytes) in files {
+        change = change.max(update(&path, bytes)?.min(Change::Changed));
+    }
+    Ok(change.max(update(&home.config(), config.as_bytes())?))
+}
+
+/// Returns `contrib/baton.service` without its instructions, and without the passphrase on a host that has no key.
+fn unit(role: Role) -> String {
+    let (_, unit) = UNIT.split_once("[Unit]").expect("the file is a unit");
+    let is_needed = |line: &&str| role == Role::Member || !line.starts_with("LoadCredential=");
+    let lines = unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| match role {
+        Role::Member => line,
+        Role::Witness | Role::Full => line.trim_end_matches(" --signer.passphrase_file %d/passphrase"),
+    });
+    format!("{GENERATED}[Unit]{}\n", lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns the hosts that have a directory, but are not in the plan.
+pub(super) fn unlisted(out: &Path, nodes: &[Node<'_>]) -> Vec<String> {
+    let mut names = names_in(&out.join("hosts"));
+    names.retain(|name| nodes.iter().all(|node| node.host.name != *name));
+    names
+}

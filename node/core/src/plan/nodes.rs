@@ -1,0 +1,230 @@
+//! Derives the configuration of every host from a plan. Nothing here reads or writes a file.
+//!
+//! A setting comes from the first of these that has it: the host, the plan's top level, the hosts' addresses and
+//! roles, the recommendations.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use super::certificates::TLS_DIRECTORY;
+use super::file::{Host, Plan, Role};
+use crate::config::cluster::{is_dialled, is_loopback};
+use crate::config::key::TypedKey;
+use crate::config::{Config, ConfigError, Settings, Warning, recommended, rules, table};
+use crate::exit::ExitError;
+
+const RAFT_PORT: u16 = 5001;
+const RPC_PORT: u16 = 7331;
+const P2P_PORT: u16 = 7676;
+const APP_PORT: u16 = 9090;
+pub(super) const ETH_PORT: u16 = 8545;
+/// The Ethereum port beside an external client, which uses [`ETH_PORT`] itself.
+const ETH_PORT_BESIDE_CLIENT: u16 = 8547;
+
+/// The peer-to-peer identities, by host name.
+pub(super) type PeerIds<'a> = BTreeMap<&'a str, String>;
+
+/// A host with its validated configuration.
+#[derive(Debug)]
+pub(super) struct Node<'a> {
+    pub(super) host: &'a Host,
+    /// The host's directory in the output.
+    pub(super) directory: PathBuf,
+    /// The configuration with which the node joins an existing cluster.
+    pub(super) config: Config,
+    /// The settings with which a voter forms the cluster, together with all other voters.
+    pub(super) new_chain: Option<Settings>,
+    pub(super) warnings: Vec<Warning>,
+}
+
+impl Node<'_> {
+    /// Returns the address at which other machines reach the server of a listen setting.
+    pub(super) fn dial(&self, key: TypedKey<String>) -> Option<String> {
+        dial(self.host, &self.config.settings.value(key))
+    }
+}
+
+/// A host with settings that are not complete yet.
+struct Draft<'a> {
+    host: &'a Host,
+    settings: Settings,
+}
+
+/// Returns the configuration of every host. A host that is not in `peer_ids` is left out of `p2p.peers`.
+pub(super) fn configure<'a>(
+    plan: &'a Plan,
+    out: &Path,
+    peer_ids: &PeerIds<'_>,
+) -> Result<Vec<Node<'a>>, ExitError> {
+    let all = plan.hosts.iter().map(|host| Draft::of(plan, host)).collect::<Result<Vec<_>, _>>()?;
+    check_addresses(&all)?;
+    let configure = |own: &Draft<'a>| {
+        let mut draft = Draft { host: own.host, settings: own.settings.clone() };
+        draft.connect(plan, &all, peer_ids).and_then(|()| draft.finish(&all, out))
+    };
+    let named = |draft: &Draft<'_>, error| ExitError::config(format!("{}: {error}", draft.host.name));
+    all.iter().map(|draft| configure(draft).map_err(|error| named(draft, error))).collect()
+}
+
+/// Refuses a voter that the others cannot reach, and a fixed address that several hosts have inherited.
+fn check_addresses(all: &[Draft<'_>]) -> Result<(), ExitError> {
+    if let Some(Draft { host, .. }) = all.iter().find(|one| one.is_voter() && one.raft_address().is_empty()) {
+        return Err(host.refused("has a raft.raft_addr that the other members cannot reach"));
+    }
+    for key in [table::RAFT_ADVERTISE, table::RPC_ADDRESS, table::ETH_ADDRESS, table::KV_LISTEN] {
+        let mut owners = BTreeMap::new();
+        for (host, address) in all.iter().filter_map(|one| Some((one.host, one.dial(key)?))) {
+            if let Some(other) = owners.insert(address.clone(), &host.name) {
+                let rule = format!(
+                    "has {key} {address}, like {other}: set it per host, or only its port, as \":PORT\""
+                );
+                return Err(host.refused(&rule));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the address at which other machines reach a server that listens on `bound`, if they can.
+fn dial(host: &Host, bound: &str) -> Option<String> {
+    let (_, port) = bound.rsplit_once(':').filter(|(_, port)| *port != "0")?;
+    match is_dialled(bound) {
+        true if is_loopback(bound) && !host.is_loopback() => None,
+        true => Some(bound.to_owned()),
+        false => Some(host.at(port)),
+    }
+}
+
+impl<'a> Draft<'a> {
+    /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
+    fn of(plan: &Plan, host: &'a Host) -> Result<Self, ConfigError> {
+        let mut draft = Self { host, settings: Settings::defaults() };
+        let applies = |name: &str| draft.is_voter() || !name.starts_with("raft.");
+        let shared: Vec<_> = plan.settings.iter().filter(|setting| applies(setting.key.name)).collect();
+        for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
+            draft.settings.put(setting.clone());
+        }
+        // A name may resolve to an address that the machine does not have, so only an IP address is bound.
+        let listen = |port| if host.ip().is_some() { host.at(port) } else { format!("0.0.0.0:{port}") };
+        draft.or_set(table::NODE_AGGREGATOR, &draft.is_voter().to_string())?;
+        draft.or_set(table::RPC_ADDRESS, &listen(RPC_PORT))?;
+        let p2p = host.ip().map_or_else(|| "/ip4/0.0.0.0".to_owned(), |_| multiaddr(host));
+        draft.or_set(table::P2P_LISTEN_ADDRESS, &format!("{p2p}/tcp/{P2P_PORT}"))?;
+        let (app, eth) = match (host.role, plan.settings.value(table::ENGINE_KIND).as_str()) {
+            (Role::Witness, _) => (String::new(), String::new()),
+            (_, "evm") => (String::new(), listen(ETH_PORT)),
+            (_, "engine-api") => (String::new(), listen(ETH_PORT_BESIDE_CLIENT)),
+            _ => (listen(APP_PORT), String::new()),
+        };
+        draft.or_set(table::KV_LISTEN, &app)?;
+        draft.or_set(table::ETH_ADDRESS, &eth)?;
+        if draft.is_voter() {
+            draft.or_set(table::RAFT_ENABLE, "true")?;
+            draft.or_set(table::RAFT_NODE_ID, &host.name)?;
+            draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
+            draft.or_set(table::RAFT_RAFT_ADDR, &listen(RAFT_PORT))?;
+            draft.or_set(table::RAFT_ADVERTISE, &draft.dial(table::RAFT_RAFT_ADDR).unwrap_or_default())?;
+            draft.or_set(table::RAFT_TLS_CA, &format!("{TLS_DIRECTORY}/ca.pem"))?;
+            draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
+            draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
+        }
+        for one in recommended::unset(&draft.settings).collect::<Vec<_>>() {
+            draft.set(one.key, one.value)?;
+        }
+        Ok(draft)
+    }
+
+    /// Adds the addresses of the other hosts.
+    fn connect(&mut self, plan: &Plan, all: &[Self], peer_ids: &PeerIds<'_>) -> Result<(), ConfigError> {
+        let own = self.host;
+        let others = || all.iter().filter(|other| other.host.name != own.name);
+        let with_role = |role| others().filter(move |other| other.host.role == role);
+        if self.is_voter() {
+            self.extend(table::RAFT_JOIN, others().filter(|other| other.is_voter()).map(Self::raft_address))?;
+        }
+        if own.role == Role::Witness {
+            return Ok(());
+        }
+        let peers = with_role(Role::Member).chain(with_role(Role::Full));
+        self.extend(table::P2P_PEERS, peers.filter_map(|other| other.peer_address(peer_ids)))?;
+        if !plan.is_ethereum() {
+            return Ok(());
+        }
+        if own.role == Role::Full {
+            let members = with_role(Role::Member).filter_map(|member| member.dial(table::ETH_ADDRESS));
+            return self.extend(table::ETH_FORWARD, members.map(|address| format!("http://{address}")));
+        }
+        let full_nodes = with_role(Role::Full).filter_map(|full| full.host.ip());
+        self.extend(table::ETH_EXEMPT_CLIENTS, full_nodes.map(|ip| ip.to_string()))?;
+        self.extend(table::ETH_PROXIES, plan.balancer.addresses.iter().map(IpAddr::to_string))
+    }
+
+    fn finish(mut self, all: &[Self], out: &Path) -> Result<Node<'a>, ConfigError> {
+        let directory = out.join("hosts").join(&self.host.name);
+        let home = directory.join("home");
+        let (config, warnings) = rules::build(&home, self.settings.clone())?;
+        // The unit provides the passphrase.
+        Config { passphrase_file: Some(PathBuf::new()), ..config.clone() }.check_start()?;
+        let mut new_chain = None;
+        if self.is_voter() {
+            let voters = all.iter().filter(|one| one.is_voter());
+            self.set(table::RAFT_JOIN.name, "")?;
+            self.extend(
+                table::RAFT_PEERS,
+                voters.map(|one| format!("{}@{}", one.host.name, one.raft_address())),
+            )?;
+            new_chain = Some(rules::build(&home, self.settings)?.0.settings);
+        }
+        Ok(Node { host: self.host, directory, config, new_chain, warnings })
+    }
+
+    fn is_voter(&self) -> bool {
+        self.host.role != Role::Full
+    }
+
+    fn raft_address(&self) -> String {
+        self.settings.value(table::RAFT_ADVERTISE)
+    }
+
+    fn dial(&self, key: TypedKey<String>) -> Option<String> {
+        dial(self.host, &self.settings.value(key))
+    }
+
+    /// Returns this host's entry in the others' `p2p.peers`.
+    fn peer_address(&self, peer_ids: &PeerIds<'_>) -> Option<String> {
+        let listen = self.settings.value(table::P2P_LISTEN_ADDRESS);
+        let (_, port) = listen.rsplit_once("/tcp/")?;
+        Some(format!("{}/tcp/{port}/p2p/{}", multiaddr(self.host), peer_ids.get(self.host.name.as_str())?))
+    }
+
+    fn set(&mut self, name: &str, text: &str) -> Result<(), ConfigError> {
+        let key = table::find(name).expect("the name comes from the table");
+        self.settings.set(key, text, self.host.source.clone())
+    }
+
+    /// Sets a key unless the plan does.
+    fn or_set<T>(&mut self, key: TypedKey<T>, text: &str) -> Result<(), ConfigError> {
+        if self.settings.setting(key).is_set() { Ok(()) } else { self.set(key.name, text) }
+    }
+
+    /// Appends to a list the entries that it lacks.
+    fn extend(
+        &mut self,
+        key: TypedKey<Vec<String>>,
+        more: impl Iterator<Item = String>,
+    ) -> Result<(), ConfigError> {
+        let given = self.settings.value(key);
+        let more: Vec<_> = more.filter(|entry| !given.contains(entry)).collect();
+        self.set(key.name, &[given, more].concat().join(","))
+    }
+}
+
+/// Returns the host's address as the first part of a multiaddress.
+fn multiaddr(host: &Host) -> String {
+    match host.ip() {
+        Some(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
+        Some(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
+        None => format!("/dns/{}", host.address),
+    }
+}

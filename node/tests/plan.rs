@@ -1,0 +1,265 @@
+//! Tests of `baton cluster plan` and its `install.sh`, without running nodes.
+
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use baton::config::{Env, Flags, Settings, config_file};
+use tokio::net::TcpSocket;
+
+const BATON: &str = env!("CARGO_BIN_EXE_baton");
+
+const HEAD: &str = "chain:\n  id: one\nda: { address: 'http://DA_NODE', namespace: ns }\n";
+const HOSTS: &str = "hosts:\n  a: 10.0.0.1\n  b: 10.0.0.2\n  w: { address: 10.0.0.3, role: witness }\n";
+
+/// A working directory, and a port that refuses connections in place of a DA node.
+struct Site(tempfile::TempDir, TcpSocket);
+
+impl Site {
+    fn new() -> Self {
+        let da = TcpSocket::new_v4().unwrap();
+        da.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        Self(tempfile::tempdir().unwrap(), da)
+    }
+
+    fn write(&self, plan: &str) {
+        fs::write(self.path("out.yaml"), plan.replace("DA_NODE", &self.1.local_addr().unwrap().to_string()))
+            .unwrap();
+    }
+
+    /// Creates a directory, and runs the plan in it.
+    fn planned(plan: &str) -> Self {
+        let site = Self::new();
+        site.plan(plan).unwrap();
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// Runs a program, and returns its stdout, or its last line on stderr if it refuses its configuration.
+    fn run(&self, program: &str, args: &[&str]) -> Result<String, String> {
+        let path = format!("{}:/usr/bin:/bin", Path::new(BATON).parent().unwrap().display());
+        let mut command = Command::new(program);
+        command.args(args).current_dir(&self.0).env_clear().env("PATH", path).stdin(Stdio::null());
+        let output = command.output().unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        match output.status.code() {
+            Some(0) => Ok(String::from_utf8(output.stdout).unwrap()),
+            Some(78) => Err(stderr.lines().last().unwrap().to_owned()),
+            code => panic!("{args:?} ended with {code:?}: {stderr}"),
+        }
+    }
+
+    fn plan(&self, plan: &str) -> Result<String, String> {
+        self.write(plan);
+        self.run(BATON, &["cluster", "plan", "out.yaml", "--insecure-fast-kdf"])
+    }
+
+    fn install(&self, host: &str, home: &str, more: &[&str]) -> Result<String, String> {
+        self.run("sh", &[&[&*format!("out/hosts/{host}/install.sh"), "--home", home], more].concat())
+    }
+
+    /// Returns the contents of all files below a directory.
+    fn files(&self, directory: &str) -> BTreeMap<String, Vec<u8>> {
+        let listed = self.run("find", &[directory, "-type", "f"]).unwrap();
+        listed.lines().map(|name| (name.to_owned(), fs::read(self.path(name)).unwrap())).collect()
+    }
+
+    fn setting(&self, home: &str, key: &str) -> String {
+        let file = config_file(&self.path(home));
+        Settings::gather(Some(&file), &Flags::default(), &Env::default()).unwrap().get(key).value.to_string()
+    }
+
+    /// Checks that a plan is refused with all of `words`, and that no file changes.
+    #[track_caller]
+    fn refuses(&self, plan: &str, words: &[&str]) {
+        self.write(plan);
+        let before = self.files(".");
+        let message = self.plan(plan).expect_err(plan);
+        assert!(words.iter().all(|word| message.contains(word)), "{plan}: {message}");
+        assert!(self.files(".") == before, "{plan} changed files");
+    }
+}
+
+#[test]
+fn each_role_gets_its_files_and_no_guard_or_store() {
+    let plan =
+        format!("\u{feff}{HEAD}{HOSTS}  f: {{ address: f.example, role: full }}\n").replace('\n', "\r\n");
+    let site = Site::planned(&plan);
+    let files = site.files("out");
+    for (host, has_key, votes) in [("a", true, true), ("w", false, true), ("f", false, false)] {
+        let file = |name: &str| files.get(&format!("out/hosts/{host}/{name}"));
+        assert_eq!(file("home/config/genesis.json"), files.get("out/chain/config/genesis.json"));
+        assert_eq!([file("home/config/signer.json").is_some(), file("passphrase").is_some()], [has_key; 2]);
+        assert_eq!(
+            [file("home/config/tls/node.key").is_some(), file("new-chain.yaml").is_some()],
+            [votes; 2]
+        );
+        let unit = String::from_utf8_lossy(file("baton.service").unwrap()).into_owned();
+        assert_eq!(unit.matches("passphrase").count() > 0, has_key, "{unit}");
+    }
+    assert!(
+        files.keys().all(|name| !name.ends_with("guard") && !name.contains("/data/")),
+        "{:?}",
+        files.keys()
+    );
+    assert_eq!(files.keys().filter(|name| name.ends_with("ca.key")).count(), 1);
+    assert_eq!(fs::metadata(site.path("out")).unwrap().permissions().mode() & 0o777, 0o700);
+    assert_eq!(site.setting("out/hosts/a/home", "raft.join"), "10.0.0.2:5001,10.0.0.3:5001");
+    assert_eq!(site.setting("out/hosts/a/home", "sequencer.acknowledge"), "quorum");
+    assert!(site.setting("out/hosts/a/home", "p2p.peers").contains("/dns/f.example/tcp/7676/p2p/12D3"));
+    assert_eq!(site.setting("out/hosts/f/home", "rpc.address"), "0.0.0.0:7331");
+}
+
+#[test]
+fn another_run_keeps_every_key_and_adds_the_new_host() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let first = site.files("out");
+    let shown = site.plan(&format!("{HEAD}{HOSTS}")).unwrap();
+    assert!(shown.lines().all(|line| line.starts_with("unchanged")), "{shown}");
+    assert!(site.files("out") == first);
+
+    let shown = site.plan(&format!("{HEAD}{HOSTS}  c: 10.0.0.4\n")).unwrap();
+    assert!(shown.contains("new        out/hosts/c") && shown.contains("changed    out/hosts/a"), "{shown}");
+    let second = site.files("out");
+    for (name, bytes) in &first {
+        let is_derived = [".yaml", ".yml", ".cfg", "/env"].iter().any(|end| name.ends_with(end));
+        assert!(is_derived || second[name] == *bytes, "{name} changed");
+    }
+    assert_eq!(second["out/hosts/c/home/config/signer.json"], first["out/hosts/a/home/config/signer.json"]);
+    assert_eq!(second["out/hosts/c/home/config/tls/ca.pem"], first["out/ca/ca.pem"]);
+}
+
+#[test]
+fn installing_again_keeps_the_guard_and_the_store() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}  f: {{ address: 10.0.0.9, role: full }}\n"));
+    for host in ["a", "w", "f"] {
+        site.install(host, host, &["--new-chain"]).unwrap();
+    }
+    assert_eq!(site.setting("a", "raft.peers"), "a@10.0.0.1:5001,b@10.0.0.2:5001,w@10.0.0.3:5001");
+    let (guard, store) = (site.files("a/config/guard"), site.files("a/data/baton/IDENTITY"));
+
+    // A guard and a store appear in the plan's directory if someone runs a node there.
+    site.run(BATON, &["init", "--member", "--home", "out/hosts/a/home"]).unwrap();
+    fs::write(site.path("out/hosts/a/home/config/guard"), "another machine's").unwrap();
+    site.plan(&format!("{HEAD}log.level: debug\n{HOSTS}")).unwrap();
+    site.install("a", "a", &[]).unwrap();
+    assert!((site.files("a/config/guard"), site.files("a/data/baton/IDENTITY")) == (guard, store));
+    assert_eq!([site.setting("a", "log.level"), site.setting("a", "raft.peers")], ["debug", ""]);
+    assert!(site.install("b", "a", &[]).unwrap_err().contains("belongs to another node or chain"));
+}
+
+#[test]
+fn a_host_overrides_the_included_file_and_the_plan() {
+    let site = Site::new();
+    fs::write(site.path("more.yaml"), "raft:\n  heartbeat_timeout: 1s\nlog:\n  level: warn\n").unwrap();
+    let own = "  c:\n    address: 'fd00::4'\n    settings: { log.level: debug, raft.raft_addr: ':6001' }\n";
+    site.plan(&format!("{HEAD}raft.heartbeat_timeout: 2s\ninclude: more.yaml\n{HOSTS}{own}")).unwrap();
+    let of = |host: &str, key| site.setting(&format!("out/hosts/{host}/home"), key);
+    assert_eq!(
+        [of("a", "raft.heartbeat_timeout"), of("a", "log.level"), of("c", "log.level")],
+        ["1s", "warn", "debug"]
+    );
+    assert!(of("a", "raft.join").ends_with(",[fd00::4]:6001"));
+}
+
+#[test]
+fn unknown_keys_and_contradictions_are_refused_by_name() {
+    let site = Site::new();
+    let added: &[(&str, &[&str])] = &[
+        ("node: { blok_time: 1s }", &["unknown key node.blok_time"]),
+        ("node.block_time: soon", &["node.block_time", "out.yaml:8"]),
+        ("raft.peers: [x@h:1]", &["raft.peers", "sets this key itself"]),
+        ("rpc.address: 10.0.0.1:80", &["hosts.b", "rpc.address", "like a"]),
+        ("raft.raft_addr: 127.0.0.1:1", &["hosts.a", "cannot reach"]),
+        ("node.archive: true", &["w: ", "node.archive", "raft.witness"]),
+        ("engine: cobol", &["engine.kind"]),
+        ("balancer: { listen: 'a\"b:1' }", &["balancer.listen"]),
+        ("balancer: { addresses: [near] }", &["balancer", "addresses"]),
+        ("include: none.yaml", &["none.yaml does not exist"]),
+        ("  c: { address: 10.0.0.4, rol: full }", &["hosts.c", "unknown field `rol`"]),
+        ("  c: { address: 10.0.0.4, role: king }", &["hosts.c", "king", "witness"]),
+        ("  c: { role: full }", &["hosts.c", "address"]),
+        ("  c: { address: h, settings: { colour: red } }", &["unknown key hosts.c.settings.colour"]),
+        ("  c: { address: h, settings: { da.namespace: x } }", &["da.namespace", "same on every host"]),
+        ("  c: 10.0.0.1", &["hosts.c", "out.yaml:8", "has the address of a"]),
+        ("  c: 10.0.0.4:5001", &["hosts.c", "without a port"]),
+        ("  c: 127.0.0.1", &["hosts.c", "loopback"]),
+        ("  A: 10.0.0.4", &["hosts.A", "has the name of a"]),
+        ("  a: 10.0.0.4", &["duplicate", "\"a\""]),
+        ("  ../c: 10.0.0.4", &["\"../c\"", "host name"]),
+    ];
+    for (line, words) in added {
+        site.refuses(&format!("{HEAD}{HOSTS}{line}\n"), words);
+    }
+    let replaced: &[(&str, &str, &[&str])] = &[
+        ("hosts:", "host:", &["unknown key host "]),
+        ("id: one", "name: one", &["chain", "unknown field `name`"]),
+        ("id: one", "id: one\n  eth_chain_id: 5", &["chain.eth_chain_id", "evm"]),
+        (", namespace: ns", "", &["da.namespace is not set"]),
+        ("role: witness", "role: full", &["hosts", "at least three"]),
+        ("b: 10.0.0.2", "b: { address: b, role: witness }", &["hosts", "two members"]),
+    ];
+    for (from, to, words) in replaced {
+        site.refuses(&format!("{HEAD}{HOSTS}").replace(from, to), words);
+    }
+    site.refuses("", &["chain, da and hosts"]);
+}
+
+#[test]
+fn a_plan_that_contradicts_an_earlier_run_is_refused() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    site.refuses(&plan.replace("id: one", "id: two"), &["chain.id is \"two\"", "\"one\""]);
+    site.refuses(&plan.replace("namespace: ns", "namespace: other"), &["da.namespace is \"other\""]);
+    site.refuses(&plan.replace("witness", "member"), &["hosts.w", "had the role witness"]);
+    site.refuses(&plan.replace("10.0.0.1", "10.0.0.8"), &["hosts.a", "certificate", "config/tls"]);
+    let grown = format!("{plan}  c: 10.0.0.4\n");
+    for lost in
+        ["out/ca/ca.key", "out/ca", "out/chain/config/signer.json", "out/chain/passphrase", "out/chain"]
+    {
+        fs::rename(site.path(lost), site.path("away")).unwrap();
+        site.refuses(&grown, &[lost.rsplit('/').next().unwrap()]);
+        fs::rename(site.path("away"), site.path(lost)).unwrap();
+    }
+    fs::remove_file(site.path("out/ca/ca.key")).unwrap();
+    site.plan(&plan).expect("only a new certificate needs the authority's key");
+}
+
+#[cfg(feature = "evm")]
+#[test]
+fn an_ethereum_plan_connects_balancer_members_and_full_nodes() {
+    let fund = "fund: [0x6B175474E89094C44Da98b954EedeAC495271d0F=5]";
+    let more = "  f: { address: 10.0.0.9, role: full }\nengine: evm\nbalancer: { addresses: [10.0.0.10] }\n";
+    let plan =
+        |chain: &str| format!("{HEAD}{HOSTS}{more}").replace("id: one", &format!("id: one\n  {chain}"));
+    let site = Site::new();
+    site.refuses(&plan(""), &["chain.fund", "missing"]);
+    site.refuses(&plan("fund: [nobody=1]"), &["chain.fund", "nobody"]);
+    site.plan(&plan(&format!("{fund}\n  eth_chain_id: 77"))).unwrap();
+    site.install("f", "f", &[]).unwrap();
+    assert_eq!(site.setting("f", "eth.forward"), "http://10.0.0.1:8545,http://10.0.0.2:8545");
+    assert_eq!(site.setting("f", "eth.order"), "tip");
+    assert_eq!(site.setting("out/hosts/a/home", "eth.proxies"), "10.0.0.10");
+    assert_eq!(site.setting("out/hosts/a/home", "eth.exempt_clients"), "127.0.0.1,::1,10.0.0.9");
+
+    let genesis = fs::read_to_string(site.path("f/config/eth-genesis.json")).unwrap();
+    let mut genesis: serde_json::Value = serde_json::from_str(&genesis).unwrap();
+    assert_eq!(genesis["config"]["chainId"], 77);
+    genesis["config"]["chainId"] = 78.into();
+    fs::write(site.path("own.json"), genesis.to_string()).unwrap();
+    site.refuses(&plan("eth_genesis: own.json"), &["chain.eth_genesis", "chain id 78"]);
+    site.refuses(&plan(&format!("eth_genesis: own.json\n  {fund}")), &["chain.fund", "chain.eth_genesis"]);
+    fs::remove_dir_all(site.path("out")).unwrap();
+    site.plan(&plan("eth_genesis: own.json")).unwrap();
+    assert_eq!(
+        fs::read_to_string(site.path("out/hosts/b/home/config/eth-genesis.json")).unwrap(),
+        genesis.to_string()
+    );
+}
