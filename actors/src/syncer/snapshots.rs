@@ -144,6 +144,8 @@ impl Error {
 pub(super) struct Download {
     offer: Offer,
     began: Instant,
+    /// The highest known block when the import began.
+    tip: Height,
     begun: bool,
     next: u32,
     attempts: u32,
@@ -178,6 +180,18 @@ pub(super) struct State {
     refused: BTreeSet<Hash>,
     /// The time at which this process first considered an import, and the tip at that time.
     began: Option<(Instant, Height)>,
+    round: Round,
+}
+
+/// The imports since the engine was last near the tip.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Round {
+    #[default]
+    First,
+    /// An import has completed. The search for it began at this tip.
+    Imported(Height),
+    /// The chain grew by this many blocks during the last import.
+    Grew(u64),
 }
 
 impl State {
@@ -195,6 +209,22 @@ impl State {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
         if now.duration_since(since) < NEW_NODE_PERIOD { began } else { tip }
+    }
+
+    /// Returns the number of blocks by which a snapshot must be ahead of the engine, which is at `at`.
+    ///
+    /// The chain grows during an import. After a long one the next snapshot is already `configured` blocks ahead,
+    /// and the node would import snapshots for ever. A further import must therefore gain more than it takes.
+    fn min_gain(&mut self, configured: u64, at: Height, tip: Height) -> u64 {
+        self.round = match self.round {
+            _ if tip.0.saturating_sub(at.0) <= configured => Round::First,
+            Round::Imported(then) => Round::Grew(tip.0.saturating_sub(then.0)),
+            round => round,
+        };
+        match self.round {
+            Round::Grew(blocks) => configured.saturating_add(blocks.saturating_mul(2)),
+            Round::First | Round::Imported(_) => configured,
+        }
     }
 
     /// Delays the next search with exponential backoff. The first delays are short, because other nodes may
@@ -221,6 +251,8 @@ pub(super) struct Step {
     source: Source,
     reader: Reader,
     at: Height,
+    /// The highest known block.
+    tip: Height,
     download: Option<Box<Download>>,
     refused: BTreeSet<Hash>,
     /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
@@ -240,6 +272,7 @@ impl Step {
                     StepOutcome::More(Box::new(Download {
                         offer,
                         began,
+                        tip: self.tip,
                         begun: false,
                         next: 0,
                         attempts: 0,
@@ -416,6 +449,7 @@ impl Syncer {
         if writer.is_some() && has_history && self.snapshot.download.is_none() {
             return None;
         }
+        source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);
         let lacks_blocks = writer.is_some() && pruned > at;
         if self.fill.lacks_source() || lacks_blocks {
             // The blocks that the engine needs next have been pruned and cannot be fetched. Only a snapshot
@@ -437,7 +471,7 @@ impl Syncer {
             follow.hold_cursor();
         }
         let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), super::follow::Following::wall);
-        Some(Step { source, reader: self.reader.clone(), at, download, refused, writer, now })
+        Some(Step { source, reader: self.reader.clone(), at, tip, download, refused, writer, now })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
@@ -467,6 +501,7 @@ impl Syncer {
             StepOutcome::Done(download, position) => {
                 let (height, took) = (position.height.0, now.duration_since(download.began));
                 info!(height, ?took, "imported a snapshot");
+                self.snapshot.round = Round::Imported(download.tip);
                 if let Some(follow) = &mut self.follow {
                     follow.release_cursor(false);
                 }
@@ -540,6 +575,19 @@ mod tests {
         assert_eq!(state.history(Height(5_000)), Height(0));
         tokio::time::advance(NEW_NODE_PERIOD / 2).await;
         assert_eq!(state.history(Height(5_000)), Height(5_000));
+    }
+
+    #[test]
+    fn a_long_import_is_not_followed_by_the_next_snapshot() {
+        let mut state = State::default();
+        assert_eq!(state.min_gain(2_000, Height(0), Height(100_000)), 2_000);
+        // The chain grows by 30 000 blocks during the import.
+        state.round = Round::Imported(Height(100_000));
+        assert_eq!(state.min_gain(2_000, Height(100_000), Height(130_000)), 62_000);
+        assert_eq!(state.min_gain(2_000, Height(120_000), Height(135_000)), 62_000);
+        // Once the node has caught up, a later outage begins anew.
+        assert_eq!(state.min_gain(2_000, Height(139_000), Height(140_000)), 2_000);
+        assert_eq!(state.min_gain(2_000, Height(140_000), Height(150_000)), 2_000);
     }
 
     #[tokio::test(start_paused = true)]
