@@ -7,14 +7,10 @@ use baton_evm::dev::Key;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, Follower, Wish, baton};
 
-/// Short blocks, and long election timeouts, so that a busy machine causes no failover. The log is short, so
-/// that a new member begins far behind instead of executing blocks as they arrive.
-const FLAGS: [&str; 8] = [
+/// Short blocks, and long election timeouts, so that a busy machine causes no failover.
+const FLAGS: [&str; 5] = [
     "--evnode.node.block_time=10ms",
     "--evnode.da.block_time=200ms",
-    "--snapshot.join_blocks=50",
-    "--raft.snapshot_threshold=100",
-    "--raft.trailing_logs=10",
     "--raft.heartbeat_interval=300ms",
     "--raft.election_timeout_min=3s",
     "--raft.election_timeout_max=6s",
@@ -53,18 +49,18 @@ async fn nodes_from_a_snapshot_serve_the_first_receipt() {
     assert_eq!(code, Some(0), "{output}");
     let snapshot = Path::new(output.lines().next().expect("it prints the folder")).to_owned();
 
+    // A member that downloads a snapshot may execute so short a chain first. A restored one cannot.
+    let (flags, eth) = cluster.full_node_flags();
+    let (flags, members) = (flags.each_ref().map(String::as_str), &mut cluster.members);
+    restore(&snapshot, members.home(1).root(), &flags);
     members.start(1, &[]);
     let (code, output) = members.command(1, &["cluster", "wait", "--history", "--timeout", "50s"]).await;
     assert_eq!(code, Some(0), "{output}\n{}", members.tail(1));
     assert_eq!(answers(&cluster.eth[1], &receipt).await, expected);
-    let log = std::fs::read_to_string(members.log(1)).expect("it has a log");
-    assert!(log.contains("imported a snapshot"), "{log}");
     let status = members.command(1, &["cluster", "status"]).await.1;
     assert!(status.contains("history  complete from block 1"), "{status}");
 
     // A full node without peers cannot fetch its history, and reports that.
-    let (flags, eth) = cluster.full_node_flags();
-    let (flags, members) = (flags.each_ref().map(String::as_str), &cluster.members);
     let mut full = Follower::new(&members.home(0).genesis(), &members.da_url(), &flags).await;
     restore(&snapshot, full.home.root(), &flags);
     full.start();
