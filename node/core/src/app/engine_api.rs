@@ -136,6 +136,15 @@ fn serve(config: &remote::Config, rpc: rpc::Config, shared: RemoteHandle, queued
     })
 }
 
+/// Returns the settings that determine state roots. The fee recipient is one, because it receives the tips.
+fn rules(genesis: B256, fee_recipient: Address) -> Rules {
+    let fixed = [
+        (table::EVM_GENESIS_HASH.name.to_owned(), genesis.to_string()),
+        (table::EVM_FEE_RECIPIENT.name.to_owned(), fee_recipient.to_string()),
+    ];
+    Rules { fixed: fixed.into(), ..Rules::default() }
+}
+
 impl App for EngineApi {
     fn name(&self) -> &'static str {
         "engine-api"
@@ -163,8 +172,7 @@ impl App for EngineApi {
         let config = config(files, settings)?;
         let server = address(settings, &config.eth_url)?;
         let agreement = format!("engine-api {} {} {}", config.dialect, config.genesis, config.fee_recipient);
-        let fixed = [(table::EVM_GENESIS_HASH.name.to_owned(), config.genesis.to_string())].into();
-        let rules = Rules { fixed, ..Rules::default() };
+        let rules = rules(config.genesis, config.fee_recipient);
         let rising_seconds = config.dialect.needs_rising_seconds();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let senders = Senders::default().on_threads(threads).with_rules(config.dialect.rules());
@@ -182,5 +190,19 @@ impl App for EngineApi {
     /// Validates the settings, so that `baton init` does not create a home that cannot start.
     fn init(&self, files: &Home, settings: &Settings, _: &InitArgs) -> Result<(), ExitError> {
         config(files, settings).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn another_fee_recipient_conflicts_from_the_first_block() {
+        let (own, cluster) = (rules(B256::ZERO, Address::ZERO), rules(B256::ZERO, Address::repeat_byte(1)));
+        let conflict = own.conflict(&cluster).expect("they differ");
+        assert_eq!((conflict.from, &*conflict.difference.name), (Timestamp(0), "evm.fee_recipient"));
     }
 }
