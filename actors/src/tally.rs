@@ -2,6 +2,7 @@
 //!
 //! Witnesses use none of the cluster's settings, and learners have no vote, so neither is counted.
 
+use baton_messages::settings::Rules;
 use baton_messages::types::Hash;
 
 /// Age at which a status report no longer counts, in heartbeat intervals.
@@ -22,6 +23,16 @@ impl Tally {
         self.0.iter().flatten().copied().find(|hash| self.count(*hash) * 2 > self.0.len())
     }
 
+    /// Returns a hash with the rules that more than half of the voters have, for voters that differ in other
+    /// settings too. `rules` looks up the rules behind a hash.
+    #[must_use]
+    pub fn sharing_rules<'a>(&self, rules: impl Fn(Hash) -> Option<&'a Rules>) -> Option<Hash> {
+        let reported = || self.0.iter().flatten().copied();
+        let voters_with = |wanted| reported().filter(|hash| rules(*hash) == Some(wanted)).count();
+        let is_shared = |hash: &Hash| rules(*hash).is_some_and(|rules| voters_with(rules) * 2 > self.0.len());
+        reported().filter(is_shared).max_by_key(|hash| (self.count(*hash), *hash))
+    }
+
     /// Returns whether so many voters report `hash` that no other hash can have a majority.
     #[must_use]
     pub fn confirms(&self, hash: Hash) -> bool {
@@ -32,6 +43,25 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rules_have_a_majority_despite_other_differences() {
+        // Capital letters have the fork, and the rules of `x` are not known yet.
+        let hash = |letter: u8| (letter != b'?').then(|| Hash::of(&[letter]));
+        let (old, new) =
+            (Rules::default(), Rules { forks: [("f".into(), Some(1))].into(), ..Rules::default() });
+        let rules = |of: Hash| match b"ABab".iter().find(|letter| hash(**letter) == Some(of))? {
+            b'A' | b'B' => Some(&new),
+            _ => Some(&old),
+        };
+        for (voters, expected) in
+            [("ABa", Some(&new)), ("Aab", Some(&old)), ("Aa?", None), ("Aax", None), ("ABab", None)]
+        {
+            let tally = Tally(voters.bytes().map(hash).collect());
+            assert_eq!(tally.sharing_rules(rules).and_then(rules), expected, "{voters}");
+        }
+        assert_eq!(Tally("ABBab".bytes().map(hash).collect()).sharing_rules(rules), hash(b'B'));
+    }
 
     #[test]
     fn voters_without_a_report_count_against_every_hash() {

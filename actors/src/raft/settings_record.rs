@@ -2,8 +2,10 @@
 //!
 //! Status reports -> majority's hash -> majority's settings -> log entry. Every member learns the majority's
 //! settings, so that it has them when it becomes leader. The leader records them, whatever its own settings
-//! are. Without a majority the record stays, until an operator adopts one member's settings.
+//! are. If no hash has a majority, the record still follows the rules that most voters share. Otherwise it stays,
+//! until an operator adopts one member's settings.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,10 +37,12 @@ const CHALLENGE_BEATS: u32 = 50;
 /// The Raft actor's state for the record.
 #[derive(Debug, Default)]
 pub(crate) struct Keeper {
-    /// The settings that most voters with an engine have now, if known.
+    /// The settings that most voters with an engine have now, if known, or settings with their new rules.
     majority: Option<Arc<ClusterSettings>>,
+    /// The settings behind the hashes that voters report, as far as they are known.
+    known: BTreeMap<Hash, Arc<ClusterSettings>>,
     step: Step,
-    /// Number of requests so far. Each goes to another member of the majority.
+    /// Number of requests so far. Each goes to another member.
     requests: usize,
     /// The time at which this node last challenged a leader of an earlier version.
     challenged_at: Option<Instant>,
@@ -122,38 +126,45 @@ impl Raft {
     /// Learns the majority's settings, and records them if this node has applied the first entry of `led`.
     pub(crate) fn review_settings(&mut self, view: &View, led: Option<Term>, ctx: &mut Context<Self>) {
         let voters = voters(&self.shared, view, self.config.heartbeat_interval);
-        let Some(hash) = tally(&voters).majority() else {
-            self.keeper.majority = None;
-            return;
-        };
+        let (tally, reader) = (tally(&voters), self.shared.reader());
+        let (common, record) = (tally.majority(), reader.settings());
         let reports: Vec<_> = voters.iter().filter_map(|voter| voter.report.as_ref()).collect();
         let pause = self.config.heartbeat_interval * CHALLENGE_BEATS;
-        if self.keeper.challenged_at.is_none_or(|at| at.elapsed() >= pause)
+        if let Some(hash) = common
+            && self.keeper.challenged_at.is_none_or(|at| at.elapsed() >= pause)
             && self.depose_old_leader(view, hash, &reports, ctx)
         {
             self.keeper.challenged_at = Some(Instant::now());
         }
-        let known = [self.keeper.majority.take(), self.shared.cluster_settings.get().cloned()];
-        self.keeper.majority = known.into_iter().flatten().find(|settings| settings.hash == hash);
+        let known = &mut self.keeper.known;
+        known.extend(self.shared.cluster_settings.get().map(|own| (own.hash, own.clone())));
+        known.retain(|hash, _| tally.0.contains(&Some(*hash)));
+        let rules = |hash| known.get(&hash).map(|settings| &settings.rules);
+        let recorded_rules = record.as_ref().map(|record| &record.settings.rules);
+        let hash =
+            common.or_else(|| tally.sharing_rules(rules).filter(|hash| rules(*hash) != recorded_rules));
+        self.keeper.majority = hash.and_then(|hash| known.get(&hash).cloned());
         match self.keeper.step {
             Step::Busy => return,
             Step::RetryAt(at) if Instant::now() < at => return,
             Step::RetryAt(_) | Step::Idle => {}
         }
-        let reader = self.shared.reader();
-        let record = reader.settings();
         let Some(majority) = &self.keeper.majority else {
-            if record.is_none_or(|record| record.settings.hash != hash) {
-                // Earlier versions do not know the request.
-                let serves = |voter: &Voter| {
-                    voter
-                        .report
-                        .as_ref()
-                        .is_some_and(|it| it.config == hash && it.command_version >= SHARED_VERSION)
-                };
-                self.begin_fetching_settings(voters.into_iter().filter(serves).collect(), ctx);
-            }
-            return;
+            let is_wanted = |reported: Hash| match common {
+                Some(common) => {
+                    reported == common && record.as_ref().is_none_or(|it| it.settings.hash != common)
+                }
+                None => !self.keeper.known.contains_key(&reported),
+            };
+            // Earlier versions do not know the request.
+            let serves = |voter: &Voter| {
+                voter
+                    .report
+                    .as_ref()
+                    .is_some_and(|it| is_wanted(it.config) && it.command_version >= SHARED_VERSION)
+            };
+            let sources = voters.into_iter().filter(serves).collect();
+            return self.begin_fetching_settings(sources, ctx);
         };
         if let Some(term) = led.filter(|_| reader.command_version() >= SHARED_VERSION)
             && let Some(entry) = following(record.as_deref(), majority, &reader.tip())
@@ -173,8 +184,8 @@ impl Raft {
         let (shared, member) = (self.shared.clone(), from.swap_remove(turn).member);
         let fetched = async move { fetch(&shared, member).await };
         ctx.spawn(fetched.into_actor(self).map(|fetched, this, _| {
-            // The next review checks that these are still the majority's settings.
-            let failure = fetched.map(|settings| this.keeper.majority = Some(Arc::new(settings))).err();
+            let failure =
+                fetched.map(|settings| this.keeper.known.insert(settings.hash, Arc::new(settings))).err();
             this.end_settings_step(failure);
         }));
     }

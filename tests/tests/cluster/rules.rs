@@ -1,6 +1,6 @@
 //! Tests the record of the cluster's settings, and members whose rules differ from it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ const SECOND: u64 = 1_000_000_000;
 struct Forking {
     cluster: Cluster,
     files: Rc<RefCell<[Option<u64>; 3]>>,
+    /// A machine that also differs from the others in a value.
+    odd: Rc<Cell<Option<usize>>>,
 }
 
 fn settings(fork: Option<u64>) -> ClusterSettings {
@@ -30,14 +32,17 @@ fn settings(fork: Option<u64>) -> ClusterSettings {
 impl Forking {
     fn start(seed: u64, plan: ClusterPlan, files: [Option<u64>; 3]) -> Self {
         let files = Rc::new(RefCell::new(files));
-        let read = files.clone();
+        let odd = Rc::new(Cell::new(None));
+        let (read, differing) = (files.clone(), odd.clone());
         let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
-            wiring.settings.supervisor.settings = settings(read.borrow()[index]);
+            let mut own = settings(read.borrow()[index]);
+            if differing.get() == Some(index) {
+                own.hash = Hash::of(&own.hash.0);
+            }
+            wiring.settings.supervisor.settings = own;
         };
-        Self {
-            cluster: Cluster::start_with(3, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan }),
-            files,
-        }
+        let cluster = Cluster::start_with(3, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan });
+        Self { cluster, files, odd }
     }
 
     /// Starts a cluster without a fork. Returns it with the leader first, and a time for the fork.
@@ -250,7 +255,7 @@ fn an_old_leader_that_missed_a_fork_is_deposed() {
         };
         let command_versions = [(0, SHARED_VERSION - 1)].into();
         let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), command_versions, ..ClusterPlan::default() };
-        let mut all = Forking { cluster: Cluster::start_with(3, seed, plan), files };
+        let mut all = Forking { cluster: Cluster::start_with(3, seed, plan), files, odd: Rc::default() };
         all.cluster.elect(0);
         all.advance(10);
         let fork = all.cluster.reader(0).tip().time.0 / SECOND + 6;
@@ -296,5 +301,23 @@ fn a_recovered_member_keeps_the_rules_of_the_chain() {
         all.expect_held(forgotten, fork);
         all.restart_with(forgotten, Some(fork));
         all.expect_eligible(forgotten);
+    });
+}
+
+#[test]
+fn a_fork_is_recorded_although_its_members_differ_in_a_value() {
+    scenario("a_fork_is_recorded_although_its_members_differ_in_a_value", |seed| {
+        let (mut all, [forgotten, one, other], fork) = Forking::running(seed, ClusterPlan::default());
+        all.odd.set(Some(other));
+        all.restart_with(one, Some(fork));
+        all.restart_with(other, Some(fork));
+        all.advance(5);
+        assert_eq!(all.recorded(forgotten).map(|recorded| recorded.rules), Some(settings(Some(fork)).rules));
+        all.pass(fork);
+        all.expect_held(forgotten, fork);
+        all.odd.set(None);
+        all.restart_with(other, Some(fork));
+        all.restart_with(forgotten, Some(fork));
+        all.cluster.come_to_rest();
     });
 }
