@@ -79,6 +79,14 @@ async fn a_leader_that_missed_a_fork_waits_for_its_repair() {
         members.command(leader, &["cluster", "adopt-settings", members.name(forgotten)]).await;
     assert!(code == Some(64) && refusal.contains("most voters"), "{code:?} {refusal}");
 
+    // The member's files lack the fork, so a chain could not be rebuilt from them.
+    let flag = flag.trim_start_matches("--eth.genesis=");
+    write(flag, None);
+    let backup = format!("{flag}.backup");
+    let (code, refusal) = members.command(forgotten, &["backup", "create", &backup]).await;
+    assert!(code == Some(78) && refusal.contains("eth.osakaTime is unset"), "{code:?} {refusal}");
+    write(flag, Some(fork));
+
     // It has executed no block under the wrong rules, so it needs no rollback.
     cluster.members.terminate(forgotten).await;
     cluster.members.start(forgotten, &[]);

@@ -76,7 +76,8 @@ pub trait App: Send + Sync + 'static {
     ///
     /// Returns an error if the engine's state cannot be opened.
     fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {
-        Ok(StoppedEngine { engine: (self.open(site)?.engine)(), fault: None })
+        let Opened { engine, rules, .. } = self.open(site)?;
+        Ok(StoppedEngine { engine: engine(), fault: None, rules })
     }
 
     /// Validates `engine.options`. This is not called on nodes without an engine.
@@ -354,7 +355,11 @@ pub fn stopped_engine(
     match find(&kind) {
         None => {
             let config = kv::Config { roots: roots(settings), ..kv::Config::default() };
-            Ok(StoppedEngine { engine: Box::new(Kv::open(store, config)?), fault: None })
+            Ok(StoppedEngine {
+                engine: Box::new(Kv::open(store, config)?),
+                fault: None,
+                rules: Rules::default(),
+            })
         }
         Some(app) => app.open_stopped(&Site { files, settings, genesis, store, queued: vec![] }),
     }

@@ -119,7 +119,7 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
     let (position, engine_error) = match app::stopped_engine(&place.files, &place.settings, genesis, store) {
         // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
         // runtime, because an external engine needs one for its connection.
-        Ok(StoppedEngine { mut engine, fault }) => {
+        Ok(StoppedEngine { mut engine, fault, .. }) => {
             (this_thread()?.block_on(engine.position()).ok(), fault.map(|fault| fault.reason))
         }
         // Wrong settings or files of the engine must not hide the rest of the store.

@@ -144,7 +144,8 @@ impl App for EvmApp {
     fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {
         let Site { files, settings, store, .. } = site;
         let path = genesis::path(files, settings);
-        let shared = EvmHandle::new(Arc::new(genesis::load(&path, store.as_ref())?));
+        let chain = Arc::new(genesis::load(&path, store.as_ref())?);
+        let (rules, shared) = (chain.rules(), EvmHandle::new(chain));
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open_for_repair(Arc::clone(store), shared, config).map_err(|error| refusal(&path, error))?;
@@ -155,7 +156,7 @@ impl App for EvmApp {
             },
             reason: format!("{}: {wrong}", path.display()),
         });
-        Ok(StoppedEngine { engine: Box::new(engine), fault })
+        Ok(StoppedEngine { engine: Box::new(engine), fault, rules })
     }
 
     /// Generates transfers from the first development account, each to a new account.

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use baton_actors::engine::Execution;
+use baton_messages::settings::Rules;
 use baton_messages::types::Height;
 
 use crate::exit::ExitError;
@@ -14,6 +15,8 @@ pub struct StoppedEngine {
     pub engine: Box<dyn Execution>,
     /// The reason why the node cannot start with the engine's state, if a rollback cures it.
     pub fault: Option<Fault>,
+    /// The rules that the node's files give the engine.
+    pub rules: Rules,
 }
 
 impl fmt::Debug for StoppedEngine {

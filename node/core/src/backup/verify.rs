@@ -13,6 +13,7 @@ use futures::executor::block_on;
 
 use super::manifest::{CONFIG, Digest, Listed, Manifest, SETTINGS, STORE, Summary};
 use super::transfer;
+use crate::app::StoppedEngine;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -171,7 +172,15 @@ impl Contents {
         if reader.is_headers_only() || reader.tip().height == Height(0) || !self.has_engine_state() {
             return Ok(());
         }
-        let mut engine = app::engine(&self.files, &self.settings, &self.genesis, &self.store)?;
+        let StoppedEngine { mut engine, rules, .. } =
+            app::stopped_engine(&self.files, &self.settings, &self.genesis, &self.store)?;
+        // A restored node has only these files, so it would leave the chain where they differ from the record.
+        if let Some(conflict) = reader.settings().and_then(|record| rules.conflict(&record.settings.rules)) {
+            return Err(ExitError::config(format!(
+                "the node differs from its cluster ({}): correct its files, or back up another member",
+                conflict.difference
+            )));
+        }
         // An engine that has not run yet has no position. It starts from the genesis.
         let Ok(position) = block_on(engine.position()) else {
             note("warning: the engine has no state, so a restored node executes every block");
