@@ -257,15 +257,20 @@ impl Local {
         let sent = sent.filter(|sent| sent.first().is_some_and(|first| first.block.height() == top));
         let sent = sent.ok_or_else(|| invalid(format!("the blocks from {top} downwards are missing")))?;
         let signer = self.reader.follow().map_or_else(|| self.config.signer.clone(), |follow| follow.signer);
+        let is_member = matches!(from, HistorySource::Member(_));
         let checked = |FetchedBlock { block, signature, da }| {
-            let signature = signature.filter(|signature| {
-                let (header, signature) = (block.header().clone(), signature.clone());
-                SignedHeader { header, signature, signer: signer.clone() }.verify_signature().is_ok()
+            let is_forged = signature.clone().is_some_and(|signature| {
+                let (header, signer) = (block.header().clone(), signer.clone());
+                SignedHeader { header, signature, signer }.verify_signature().is_err()
             });
+            // A full node cannot sign the block later, so it takes the block from another peer.
+            if is_forged && !is_member {
+                return Err(invalid(format!("the signature of block {} is invalid", block.height())));
+            }
             // No header commits to DA heights, so they are accepted only from members.
-            Backfill { block, signature, da: da.filter(|_| matches!(from, HistorySource::Member(_))) }
+            Ok(Backfill { block, signature: signature.filter(|_| !is_forged), da: da.filter(|_| is_member) })
         };
-        let blocks: Vec<Backfill> = sent.into_iter().map(checked).collect();
+        let blocks = sent.into_iter().map(checked).collect::<Result<Vec<_>, _>>()?;
         match self.filler.restore(&blocks) {
             Ok(true) => Ok(blocks.into_iter().map(|restored| restored.block).collect()),
             Ok(false) | Err(BackfillError::Complete) => Ok(vec![]),

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::history::Metrics;
-use baton_messages::cluster::MemberChange;
-use baton_messages::cluster::{Pause, Resume};
+use baton_messages::cluster::{MemberChange, Pause, Resume};
 use baton_messages::command::SHARED_VERSION;
-use baton_messages::history::CompareHistory;
+use baton_messages::history::{CompareHistory, HistoryItem};
 use baton_messages::snapshot::SnapshotAnswer;
 use baton_messages::types::Height;
 use baton_storage::Snapshots;
@@ -105,18 +104,26 @@ fn a_member_waits_for_a_release_that_serves_history() {
     });
 }
 
-/// One peer forges receipts, one has no history, and the third serves it only after the first is banned.
 #[test]
 fn a_full_node_passes_over_peers_with_false_history() {
-    cluster_run(53, |seed| {
+    // The last byte belongs to the receipts.
+    passes_over(|item| item.record = [&item.record[..item.record.len() - 1], &[0xc1]].concat().into());
+}
+
+#[test]
+fn a_full_node_passes_over_peers_with_false_signatures() {
+    passes_over(|item| item.block.iter_mut().for_each(|block| block.signature = Some(vec![7; 64].into())));
+}
+
+/// One peer forges history, one has none, and the third serves it only after the first is banned.
+fn passes_over(forge: fn(&mut HistoryItem)) {
+    cluster_run(53, move |seed| {
         let net = P2pNet::new(seed);
         let mut cluster =
             with_a_snapshot(seed, ClusterPlan { p2p: Some(net.clone()), ..ClusterPlan::default() });
-        net.meddle(&name(0), |_, mut answer| {
+        net.meddle(&name(0), move |_, mut answer| {
             if let SnapshotAnswer::History(items) = &mut answer {
-                // The last byte belongs to the receipts.
-                let forge = |record: &[u8]| [&record[..record.len() - 1], &[0xc1]].concat().into();
-                items.iter_mut().for_each(|item| item.record = forge(&item.record));
+                items.iter_mut().for_each(forge);
             }
             Some(answer)
         });
@@ -129,11 +136,8 @@ fn a_full_node_passes_over_peers_with_false_history() {
         // The full node would otherwise skip ahead to each later snapshot.
         cluster.reach(SNAPSHOT + 20);
         let (leader, pause) = (cluster.wait_for_leader(), Pause { reason: "one snapshot".to_owned() });
-        cluster
-            .ask(leader, |node| async move { node.ports().pause.send(pause).await })
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        let reply = cluster.ask(leader, |node| async move { node.ports().pause.send(pause).await });
+        assert!(matches!(reply, Some(Ok(Ok(_)))), "{reply:?}");
         cluster.add_full(Sources { peers: true, da: true }, false);
         cluster.start_full();
         let banned = || net.bans().into_iter().map(|(_, peer)| peer.to_string()).collect::<Vec<_>>();
@@ -150,11 +154,8 @@ fn a_full_node_passes_over_peers_with_false_history() {
             assert_eq!(reader.signature(height), cluster.reader(1).signature(height));
         }
         cluster.until("blocks beyond the snapshot", |cluster| cluster.full_is_level(Height(SNAPSHOT + 10)));
-        cluster
-            .ask(leader, |node| async move { node.ports().resume.send(Resume).await })
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        let reply = cluster.ask(leader, |node| async move { node.ports().resume.send(Resume).await });
+        assert!(matches!(reply, Some(Ok(Ok(_)))), "{reply:?}");
         cluster.come_to_rest();
     });
 }
