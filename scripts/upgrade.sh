@@ -28,5 +28,5 @@ BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh te
 # Version 4 brings the replicated queue and consistent reads.
 if ((version < 4)) && git cat-file -e "$commit:node/evm" 2>/dev/null; then
     BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh test "${flags[@]}" --workspace \
-        --test processes -- --nocapture --ignored evm_long::upgrade::
+        --test processes -- --nocapture --ignored --test-threads 1 evm_long::upgrade:: evm_abuse::an_old_release
 fi

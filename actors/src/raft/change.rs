@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
-use baton_messages::types::{LogIndex, MemberId};
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::types::{LogIndex, Member, MemberId};
 use baton_storage::raft_types::TypeConfig;
 use openraft::ChangeMembers;
 use openraft::ServerState;
@@ -15,6 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::Openraft;
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
+use crate::members::admit::Denial;
 use crate::members::shared::{self, ClusterState, View};
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
@@ -40,6 +42,9 @@ async fn prepare(
         (MemberChange::Add { address, .. }, None) => Some(identify(shared, address).await?),
         (_, identified) => identified,
     };
+    if let Some(identity) = &identified {
+        check_version(shared, &identity.member).await?;
+    }
     let holds = match leaver(change).filter(|_| !force) {
         Some(name) => accepted(shared, name).await,
         None => None,
@@ -133,6 +138,29 @@ async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, Chan
         Ok(Answer::Identity(identity)) => Ok(identity),
         Ok(other) => Err(ChangeError::Refused(format!("unexpected reply from {address}: {other:?}"))),
         Err(error) => Err(ChangeError::Refused(format!("cannot add the node at {address}: {error}"))),
+    }
+}
+
+/// Refuses a new node whose release cannot read the log. Such a node would wait for the log for ever.
+///
+/// A node's identity has no version, so the check sends a request that earlier releases do not know.
+async fn check_version(shared: &ClusterState, node: &Member) -> Result<(), ChangeError> {
+    let id = MemberId::of(node.storage);
+    let is_member =
+        shared.view().is_some_and(|view| view.membership_config.membership().get_node(&id).is_some());
+    if is_member || shared.reader().command_version() < SHARED_VERSION {
+        return Ok(());
+    }
+    // A node that requests to join waits for the reply meanwhile.
+    let within = shared.times.request_timeout / 2;
+    match shared.send_request(node.clone(), Class::Bulk, &Request::ClusterSettings, within).await {
+        Err(CallError::Denied(reason)) if Denial::Malformed.matches_text(&reason) => {
+            Err(ChangeError::Refused(format!(
+                "{} runs a release that cannot read log entries of version {SHARED_VERSION}: upgrade it",
+                node.name
+            )))
+        }
+        Ok(_) | Err(_) => Ok(()),
     }
 }
 

@@ -58,7 +58,14 @@ impl EthCluster {
     /// Starts the initial members, and waits until each has executed a block.
     ///
     /// Only the initial members get `settings`, because a later member may run a release that lacks them.
-    pub async fn start(mut wish: Wish, genesis: &Value, settings: &[&str]) -> Self {
+    pub async fn start(wish: Wish, genesis: &Value, settings: &[&str]) -> Self {
+        let mut cluster = Self::new(wish, genesis, settings).await;
+        cluster.start_all().await;
+        cluster
+    }
+
+    /// Like [`Self::start`], but only creates the homes.
+    pub async fn new(mut wish: Wish, genesis: &Value, settings: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let file = directory.path().join("eth-genesis.json");
         std::fs::write(&file, genesis.to_string()).expect("a file is written");
@@ -70,13 +77,17 @@ impl EthCluster {
             let settings = if number < first { settings } else { &[] };
             members.set_flags(number, &[&["--eth.address", &eth.server().to_string()], settings].concat());
         }
-        members.start_all().await;
-        for eth in &eth[..first] {
+        Self { members, eth, directory }
+    }
+
+    /// Starts the initial members, and waits until each has executed a block.
+    pub async fn start_all(&mut self) {
+        self.members.start_all().await;
+        for (_, eth) in self.eth.iter().enumerate().filter(|(number, _)| self.members.is_up(*number)) {
             let has_executed =
                 || async { eth.ask("eth_blockNumber", json!([])).await.is_ok_and(|number| number != "0x0") };
-            members.until("a first executed block", has_executed).await;
+            self.members.until("a first executed block", has_executed).await;
         }
-        Self { members, eth, directory }
     }
 
     /// Returns the flags for a full node of this chain, and a client of that node.

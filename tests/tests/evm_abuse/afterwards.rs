@@ -66,7 +66,7 @@ pub async fn high_tips_overtake_a_full_queue(cluster: &EthCluster, tips: Tips) {
 }
 
 /// Lets a fourth member and a full node of another release execute the whole chain, and compares the last hash.
-pub async fn an_old_release_follows(cluster: &mut EthCluster, old: &Path) {
+pub async fn an_old_release_follows(cluster: &EthCluster, old: &Path) {
     // The chain that is compared includes the blocks that empty the full queue.
     let is_idle = || async {
         let block = cluster.eth[0].block(cluster.eth[0].height().await).await;
@@ -76,10 +76,6 @@ pub async fn an_old_release_follows(cluster: &mut EthCluster, old: &Path) {
     let height = cluster.eth[0].height().await;
     let expected = cluster.eth[0].block(height).await["hash"].take();
 
-    // An old release refuses the settings that a newer `baton init` writes, so it creates its own homes.
-    cluster.members.set_program(3, Some(old));
-    cluster.members.replace_disk(3).await;
-    cluster.members.start(3, &[]);
     let (members, (flags, full_eth)) = (&cluster.members, cluster.full_node_flags());
     let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     flags.extend(["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE]);

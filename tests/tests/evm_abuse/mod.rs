@@ -99,7 +99,17 @@ struct Trial<'a> {
     failures: Vec<String>,
 }
 
-impl Trial<'_> {
+impl<'a> Trial<'a> {
+    async fn new(cluster: &'a EthCluster) -> Self {
+        let seconds =
+            std::env::var("BATON_ABUSE_SECONDS").ok().map(|text| text.parse().expect("a number of seconds"));
+        let length = seconds.map_or(DEFAULT_PHASE, Duration::from_secs);
+        let suggested = cluster.eth[0].get("eth_maxPriorityFeePerGas", json!([])).await;
+        let tips = Tips::from_suggestion(quantity(&suggested));
+        println!("phase        sent  mined retries  p50 ms  p99 ms  max ms  ratio elections peak MiB");
+        Self { cluster, honest: Honest::new(&cluster.eth[..3], tips.honest), tips, length, failures: vec![] }
+    }
+
     /// Runs one phase, and prints its row. Returns the p99 of the time to a receipt.
     async fn phase(&mut self, (name, abuses): Phase, baseline: Option<Duration>) -> Duration {
         let (cluster, mut tasks) = (self.cluster, JoinSet::new());
@@ -151,46 +161,63 @@ impl Trial<'_> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes a quarter of an hour; `make nightly` runs it"]
-async fn no_abuse_stops_honest_users() {
-    let seconds =
-        std::env::var("BATON_ABUSE_SECONDS").ok().map(|text| text.parse().expect("a number of seconds"));
-    let (length, phases) = (seconds.map_or(DEFAULT_PHASE, Duration::from_secs), phases());
+/// Creates the homes of a cluster. Only the first three members are abused.
+async fn homes(members: usize) -> EthCluster {
     // The clients hold more connections than the usual soft limit allows.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("a soft limit can be raised");
-
     let flags = ["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];
     let genesis_flags = vec!["--forced-inclusion-epoch=50".to_owned()];
-    let wish = Wish { later: 1, genesis_flags, ..Wish::of(3, &flags) };
-    let mut caps = Caps::default();
-    let mut cluster = EthCluster::start(wish, &EthCluster::genesis(accounts::funded()), &SETTINGS).await;
+    let wish = Wish { genesis_flags, ..Wish::of(members, &flags) };
+    EthCluster::new(wish, &EthCluster::genesis(accounts::funded()), &SETTINGS).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes a quarter of an hour; `make nightly` runs it"]
+async fn no_abuse_stops_honest_users() {
+    let (phases, mut caps, mut cluster) = (phases(), Caps::default(), homes(3).await);
+    cluster.start_all().await;
     match (0..3).try_for_each(|number| caps.add(cluster.members.pid(number))) {
         Ok(()) => println!("memory: a cgroup caps each member at {MEMORY_CAP_MIB} MiB"),
         Err(error) => println!("memory: no cgroup ({error}); the trial only watches the resident memory"),
     }
-    let tips =
-        Tips::from_suggestion(quantity(&cluster.eth[0].get("eth_maxPriorityFeePerGas", json!([])).await));
-    let honest = Honest::new(&cluster.eth[..3], tips.honest);
-    let mut trial = Trial { cluster: &cluster, honest, tips, length, failures: vec![] };
-
-    println!("phase        sent  mined retries  p50 ms  p99 ms  max ms  ratio elections peak MiB");
+    let mut trial = Trial::new(&cluster).await;
     let baseline = trial.phase(("baseline", vec![]), None).await;
     for phase in phases {
         trial.phase(phase, Some(baseline)).await;
     }
-    let failures = trial.failures;
+    let Trial { failures, tips, .. } = trial;
     failures.iter().for_each(|failure| println!("FAILED {failure}"));
 
     watched(&cluster, afterwards::high_tips_overtake_a_full_queue(&cluster, tips)).await;
-    match std::env::var_os("BATON_OLD_BIN").map(PathBuf::from) {
-        Some(old) => afterwards::an_old_release_follows(&mut cluster, &old).await,
-        None => println!("no earlier release followed the chain, because BATON_OLD_BIN is not set"),
-    }
     println!("peak resident memory of a member: {} of {MEMORY_CAP_MIB} MiB", peak_memory_mib(&cluster));
     if let Some(peak) = caps.peak_mib() {
         println!("peak memory of a member's cgroup, with the page cache: {peak} MiB");
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// The old member is a voter from the start, so that the log keeps a version that it can read.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs an earlier release; scripts/upgrade.sh builds one and runs this"]
+async fn an_old_release_follows_an_abused_chain() {
+    let old =
+        PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the earlier release's binary"));
+    let mut cluster = homes(4).await;
+    // An old release refuses the settings that a newer `baton init` writes, so it creates its own home.
+    cluster.members.set_program(3, Some(&old));
+    cluster.members.set_flags(3, &["--eth.address", &cluster.eth[3].server().to_string()]);
+    cluster.members.replace_disk(3).await;
+    cluster.start_all().await;
+    let members = &cluster.members;
+    let has_new_leader = || async {
+        members.leader().await != 3
+            || members.command(3, &["handoff", "--to", members.name(0)]).await.0 == Some(0)
+    };
+    members.until("a leader of this release", has_new_leader).await;
+
+    let mut trial = Trial::new(&cluster).await;
+    trial.phase(("together", Abuse::ALL.to_vec()), None).await;
+    afterwards::an_old_release_follows(&cluster, &old).await;
+    assert!(trial.failures.is_empty(), "{:#?}", trial.failures);
 }

@@ -97,9 +97,9 @@ async fn check_without_quorum(cluster: &mut EthCluster, checks: &Checks) {
 async fn an_upgrade_begins_quorum_and_consistent_reads() {
     let old =
         PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the earlier release's binary"));
-    let wish = Wish { program: Some(old), ..Wish::of(MEMBERS, &BLOCK_TIMES) };
+    let wish = Wish { program: Some(old), later: 1, ..Wish::of(MEMBERS, &BLOCK_TIMES) };
     let (mut cluster, checks) = (EthCluster::start(wish, &users::genesis(), &[]).await, Checks::default());
-    let clients = Clients::new(&cluster.eth, &checks);
+    let clients = Clients::new(&cluster.eth[..MEMBERS], &checks);
     let users = Users::start(&clients);
     let served = "users are served under an old and under a new leader";
     checks.record(served, run_under(&cluster.members, 0, &clients).await);
@@ -139,6 +139,12 @@ async fn an_upgrade_begins_quorum_and_consistent_reads() {
         checks.record(served, run_under(members, leader, &clients).await);
     }
     readers::finish(&clients, users, readers).await;
+    cluster.members.start(MEMBERS, &[]);
+    let is_refused = eventually(async || {
+        let log = cluster.members.tail(MEMBERS);
+        if log.contains("runs a release that cannot read log entries") { Ok(()) } else { Err(log) }
+    });
+    checks.record("a new member of the earlier release is refused with the reason", is_refused.await);
     check_without_quorum(&mut cluster, &checks).await;
     checks.conclude();
 }
