@@ -88,7 +88,14 @@ async fn a_destroyed_cluster_continues_its_chain_from_a_backup() {
         fs::remove_dir_all(cluster.members.home(number).root()).expect("the home exists");
     }
     run_in(home.root(), 0, &restore).await;
-    assert!(home.root().join("config/eth-genesis.json").exists());
+    // Files that lack a fork of the chain, as those of an older backup do, are refused by comparison with the peer.
+    let file = home.root().join("config/eth-genesis.json");
+    let complete = fs::read(&file).expect("the backup has the Ethereum genesis");
+    let mut outdated: Value = serde_json::from_slice(&complete).expect("JSON");
+    outdated["config"]["osakaTime"] = Value::Null;
+    fs::write(&file, outdated.to_string()).expect("a file is written");
+    run_in(home.root(), 78, &["start"]).await.reports(&full.peer_address());
+    fs::write(&file, complete).expect("a file is written");
     let restored = start(home.root(), &cluster.members.log(leader));
     let (members, eth) = (&cluster.members, &cluster.eth[leader]);
     members.until("a block of the restored node", || async { members.height_of(leader).await > tip }).await;

@@ -28,6 +28,7 @@ use crate::import::finish::read_guard;
 use crate::init::member::{mark, signer_in};
 use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
+use crate::profile::chain_file;
 use crate::recover::first_reachable;
 use crate::{genesis, keys, this_thread};
 
@@ -79,6 +80,13 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
         "restored chain {} up to block {height}; start the node with `baton start --home {home}`",
         manifest.summary.chain_id
     ));
+    if let Some(file) = chain_file(&config) {
+        note(&format!(
+            "If a fork was scheduled after {}, add it to {} before the start.",
+            manifest.created,
+            file.path(files, &config.settings).display()
+        ));
+    }
     if signing.is_some() {
         note(&format!(
             "The node first fetches later blocks from DA and from p2p.peers, and produces once it has them all; /health/ready \

@@ -1,6 +1,6 @@
 //! Compares a new node with the nodes that it is about to join or follow.
 //!
-//! A node is new until it has joined a cluster or stored blocks. The first comparison precedes the opening of the
+//! A node is new until it has joined a cluster or stored blocks, and a restored sequencer until it takes over. The first comparison precedes the opening of the
 //! engine, so that a refused node only needs corrected settings. If no source can judge then, a member compares again
 //! in `join_gate`, and a full or light node at intervals.
 
@@ -71,11 +71,11 @@ impl Newcomer {
     /// Prepares the comparison of a node that follows the chain.
     pub(super) fn follower(config: &Config, genesis: &Genesis, store: &Store) -> Result<Self, ExitError> {
         let reader = store.reader();
-        if has_blocks(&reader) {
+        if has_blocks(&reader) && !is_restored_sequencer(config) {
             return Ok(Self::Settled);
         }
-        let is_restored = reader.expected_base().is_some();
-        Self::pending_with(config, genesis, if is_restored { Needs::Nothing } else { Needs::of(config) })
+        let has_state = has_blocks(&reader) || reader.expected_base().is_some();
+        Self::pending_with(config, genesis, if has_state { Needs::Nothing } else { Needs::of(config) })
     }
 
     fn pending_with(config: &Config, genesis: &Genesis, needs: Needs) -> Result<Self, ExitError> {
@@ -108,13 +108,13 @@ impl Newcomer {
         }
     }
 
-    /// Repeats the comparison while the node has no blocks. Completes only if the node is refused.
+    /// Repeats the comparison while the node is new. Completes only if the node is refused.
     pub(super) fn keep_comparing(&self, reader: Reader) -> impl Future<Output = ExitError> + use<> {
         let pending = self.pending();
         async move {
             while let Some(comparison) = &pending {
                 tokio::time::sleep(COMPARE_INTERVAL).await;
-                if has_blocks(&reader) {
+                if has_blocks(&reader) && !is_restored_sequencer(&comparison.config) {
                     break;
                 }
                 match comparison.with_all().await {
@@ -143,6 +143,11 @@ impl Newcomer {
 
 fn has_blocks(reader: &Reader) -> bool {
     reader.tip().height > reader.initial_height()
+}
+
+/// Returns whether the node is about to take a chain over. Its files may predate a fork that the chain has passed.
+fn is_restored_sequencer(config: &Config) -> bool {
+    config.node.catch_up.is_some() && config.files.restored_mark().exists()
 }
 
 /// Extends a refusal that follows the opening of the engine.
