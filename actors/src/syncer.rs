@@ -135,7 +135,7 @@ pub enum Error {
     /// The engine's state root differs from the root in the chain.
     #[error(
         "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
-         roll the engine back or restore it, then restart the node"
+         if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node"
     )]
     OtherRoot {
         /// The executed height.

@@ -370,6 +370,9 @@ async fn drop_txs(args: &DropArgs) -> Result<(), ExitError> {
         row: None,
         outcome: Outcome::Unknown,
     }));
+    if reports.is_empty() && sent.is_err() {
+        return sent;
+    }
     let shown = show(&reports, args.json, |outcome| *outcome == Outcome::Dropped);
     sent.and(shown)
 }

@@ -108,8 +108,8 @@ pub enum Refusal {
     },
     /// The member to remove is running, but does not report its queue length.
     #[error(
-        "{name} replies, but does not report whether it has accepted transactions ({reason}): wait until its \
-         evnode_queue_txs is 0, then use --force"
+        "{name} was reachable a moment ago, but does not report whether it has accepted transactions ({reason}): if it \
+         is down, try again in a few seconds; otherwise wait until its evnode_queue_txs is 0, then use --force"
     )]
     TxsUnknown {
         /// The member.

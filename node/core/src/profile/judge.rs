@@ -84,7 +84,7 @@ impl Needs {
 pub(crate) enum Shortage {
     #[error(
         "blocks up to {pruned} were removed there, but node.keep_blocks is {own} here (0: all), so this member would \
-         wait for them: set node.keep_blocks to {kept}, or join through a member that has all blocks"
+         wait for them: set node.keep_blocks to {kept}, without node.archive, or join through a member that has all blocks"
     )]
     KeepsMore { pruned: u64, own: u64, kept: u64 },
     #[error(

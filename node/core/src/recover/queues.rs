@@ -83,6 +83,9 @@ fn open(home: &Path, genesis: &Genesis) -> Result<Store, ExitError> {
     let files = Settings::gather(file.as_deref(), &Flags::default(), &Env::default())?.files(home);
     // A disk from another machine is mounted elsewhere, so its store can also be named directly.
     let path = if home.join("CURRENT").exists() { home.to_owned() } else { files.store() };
+    if !path.exists() {
+        return Err(ExitError::usage("this is neither the home nor the store of a member"));
+    }
     Ok(Store::open_read_only(OpenOptions { path, ..open_options(&files, genesis) })?)
 }
 
