@@ -155,6 +155,8 @@ pub struct Sequencer {
     idle: Vec<oneshot::Sender<()>>,
     /// Whether this node is the leader.
     leads: bool,
+    /// The last value of `QueueChanged::Leads`.
+    pool_admits: bool,
     forwarder: Forwarder,
     /// Time and timer of the next forwarding attempt.
     forward_at: Option<(Instant, Timer)>,
@@ -212,6 +214,7 @@ impl Sequencer {
             refusals,
             idle: Vec::new(),
             leads: false,
+            pool_admits: false,
             forwarder,
             forward_at: None,
             next_scan_step: None,

@@ -217,7 +217,7 @@ pub enum QueueChanged {
     Dropped(Vec<(Hash, String)>),
     /// The log has removed these transactions from the shared queue, each for the reason that the leader gave.
     Removed(Vec<(Hash, String)>),
-    /// Whether this node is now the leader, and so decides on admission to the shared queue.
+    /// Whether this node now decides on admission: it leads, and does not wait for the shared queue to begin.
     Leads(bool),
 }
 

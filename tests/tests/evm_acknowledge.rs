@@ -23,6 +23,26 @@ async fn refusal(node: &Eth, raw: &Bytes) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_acknowledgement_of_a_new_cluster_has_a_quorum() {
+    let genesis = EthCluster::genesis([Key::of(0).address()]);
+    let mut cluster = EthCluster::new(Wish::of(3, &CALM_FLAGS), &genesis, &[]).await;
+    (0..3).for_each(|number| cluster.members.start(number, &[]));
+    let (leader, raw) = (cluster.leader().await.0, transfer(0, 0, 1));
+    let is_acknowledged = || async {
+        let reply = cluster.eth[leader].ask("eth_sendRawTransaction", json!([raw])).await;
+        reply.map_or_else(|error| error.message == "already known", |_| true)
+    };
+    cluster.members.until("an acknowledgement", is_acknowledged).await;
+    cluster.members.kill(leader).await;
+    let survivor = &cluster.eth[(leader + 1) % 3];
+    let receipt = || survivor.ask("eth_getTransactionReceipt", json!([keccak256(&raw)]));
+    cluster
+        .members
+        .until("a receipt", || async { receipt().await.is_ok_and(|receipt| receipt.is_object()) })
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_pool_survives_the_machine_that_acknowledged() {
     let genesis = EthCluster::genesis([Key::of(0).address()]);
     let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=100ms"]].concat());

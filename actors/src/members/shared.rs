@@ -44,6 +44,8 @@ pub struct ClusterState {
     pub(crate) settings: MemberSettings,
     /// This member's values of the settings that the log records. Unset on a witness.
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
+    /// The time at which a post first waited for a voter's status report.
+    pub(crate) awaits_reports_since: OnceLock<Instant>,
     /// This node's access to the vote record.
     pub(crate) third_vote: OnceLock<crate::vote_store::ThirdVote>,
     pub(crate) store: Store,
@@ -207,6 +209,7 @@ impl ClusterState {
             own,
             settings,
             cluster_settings: OnceLock::new(),
+            awaits_reports_since: OnceLock::new(),
             third_vote: OnceLock::new(),
             store,
             transport,

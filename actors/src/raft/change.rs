@@ -16,7 +16,8 @@ use tracing::{debug, info, warn};
 
 use super::Openraft;
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
-use crate::members::admit::Denial;
+use crate::members::denial::Denial;
+use crate::members::legacy;
 use crate::members::shared::{self, ClusterState, View};
 use crate::members::transport::{CallError, Class};
 use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
@@ -154,7 +155,7 @@ async fn check_version(shared: &ClusterState, node: &Member) -> Result<(), Chang
     // A node that requests to join waits for the reply meanwhile.
     let within = shared.times.request_timeout / 2;
     match shared.send_request(node.clone(), Class::Bulk, &Request::ClusterSettings, within).await {
-        Err(CallError::Denied(reason)) if Denial::Malformed.matches_text(&reason) => {
+        Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => {
             Err(ChangeError::Refused(format!(
                 "{} runs a release that cannot read log entries of version {SHARED_VERSION}: upgrade it",
                 node.name

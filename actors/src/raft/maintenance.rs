@@ -101,10 +101,10 @@ impl Raft {
             .notified_term
             .filter(|term| view.state == ServerState::Leader && term.0 == view.current_term);
         self.review_settings(&view, led, ctx);
+        self.begin_activation(&view, ctx);
         self.maintenance.beats = self.maintenance.beats.wrapping_add(1);
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);
-            self.begin_activation(&view, ctx);
             self.begin_announcing(&view, ctx);
             self.repeat_da_trouble(&view, ctx);
             let leads = view.state == ServerState::Leader;
@@ -181,6 +181,7 @@ impl Raft {
         if view.state != ServerState::Leader
             || self.notified_term != Some(term)
             || self.maintenance.activating
+            || self.shared.reader().command_version() >= self.store.known_command_version()
         {
             return;
         }

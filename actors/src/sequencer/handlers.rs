@@ -9,8 +9,8 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::sequencer::{
     AwaitError, AwaitTx, AwaitTxs, Batch, CheckQueued, CountAccepted, DropTxs, FindTxs, Found, GetQueueView,
-    HoldTxs, Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueChanged, QueueView, Receipt,
-    SubmitError, SubmitTxs,
+    HoldTxs, Level, NextBatch, Outcome, PostEach, PostTxs, Posted, QueueView, Receipt, SubmitError,
+    SubmitTxs,
 };
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
@@ -128,7 +128,7 @@ impl Handler<LeadershipChanged> for Sequencer {
         let led = std::mem::replace(&mut self.leads, message.role == Role::Leader);
         if self.leads != led {
             self.undo_drops(Duration::ZERO);
-            self.notify_pool(|| QueueChanged::Leads(self.leads));
+            self.review_admission();
             self.begin_append(ctx);
         }
         let other = if self.leads { None } else { message.leader };
@@ -231,6 +231,7 @@ impl Handler<Applied> for Sequencer {
     type Result = ();
 
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
+        self.review_admission();
         self.catch_up_or_report(ctx);
         self.begin_append(ctx);
         self.review_leaving();

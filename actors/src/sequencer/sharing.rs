@@ -11,7 +11,7 @@ use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
 use baton_messages::relay::{Acknowledge, Acknowledging, ProposeQueue};
-use baton_messages::sequencer::SubmitError;
+use baton_messages::sequencer::{QueueChanged, SubmitError};
 use baton_messages::types::{Hash, Tx};
 use baton_storage::{MAX_SHARED_BYTES, SharedTx};
 use hashbrown::HashSet;
@@ -72,6 +72,15 @@ impl Sequencer {
                 Acknowledging::AwaitingVersion
             }
             Acknowledge::Quorum => Acknowledging::Quorum,
+        }
+    }
+
+    /// Notifies the pool whether it admits transactions itself. Until the shared queue is active they pass through
+    /// the relay, which activates it if every voter supports it.
+    pub(super) fn review_admission(&mut self) {
+        let admits = self.leads && self.acknowledging() != Acknowledging::AwaitingVersion;
+        if std::mem::replace(&mut self.pool_admits, admits) != admits {
+            self.notify_pool(|| QueueChanged::Leads(admits));
         }
     }
 

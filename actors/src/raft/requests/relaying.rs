@@ -7,7 +7,7 @@ use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError, Send
 use baton_messages::types::Term;
 use hashbrown::HashSet;
 use openraft::ServerState;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::pausing::supported_version;
 use crate::members::shared::ClusterState;
@@ -98,14 +98,21 @@ async fn send(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, Rela
 
 const ACTIVATING: &str = "the shared queue is not active on this member yet";
 
-/// Returns whether a voter is not known to support the shared queue. A node that is still replaying the log from
-/// before its own admission cannot tell, because its voters may be long gone.
+/// Time for which posts wait for a voter's first status report, in heartbeat intervals.
+const FIRST_REPORT_BEATS: u32 = 4;
+
+/// Returns whether a voter runs an earlier release, or has not reported its release in time. A node that is still
+/// replaying the log from before its own admission cannot tell, because its voters may be long gone.
 fn has_old_voter(shared: &ClusterState) -> bool {
     let (membership, conditions, own) = (shared.reader().membership(), shared.conditions(), shared.id());
+    let has_waited = || {
+        shared.awaits_reports_since.get_or_init(Instant::now).elapsed()
+            >= shared.times.heartbeat * FIRST_REPORT_BEATS
+    };
     let is_old = |id| match conditions.get(&id) {
         _ if id == own => shared.store.known_command_version() < SHARED_VERSION,
         Some((condition, _)) => condition.command_version < SHARED_VERSION,
-        None => membership.membership().get_node(&own).is_some(),
+        None => membership.membership().get_node(&own).is_some() && has_waited(),
     };
     membership.membership().voter_ids().any(is_old)
 }
@@ -122,7 +129,7 @@ pub(crate) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Ad
         let written = timeout(within, write(shared.raft().map_err(no_leader)?, term, command)).await;
         written.map_err(|_| no_leader("the leader has no quorum"))?.map_err(no_leader)
     };
-    // A new cluster would otherwise activate its version only at the leader's next maintenance run.
+    // A new cluster would otherwise activate its version only at the leader's next heartbeat.
     if reader.command_version() < SHARED_VERSION {
         let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
         match supported_version(shared, &view).await {
