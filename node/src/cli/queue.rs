@@ -309,9 +309,7 @@ async fn import(args: &ImportArgs) -> Result<(), ExitError> {
         });
     }
     reports.sort_by_key(|report| report.line);
-    let shown =
-        show(&reports, args.json, |outcome| matches!(outcome, Outcome::Queued | Outcome::Committed { .. }));
-    sent.and(shown)
+    show(&reports, sent, args.json, |outcome| matches!(outcome, Outcome::Queued | Outcome::Committed { .. }))
 }
 
 /// Returns how many of these transactions fit into one page or request.
@@ -370,11 +368,7 @@ async fn drop_txs(args: &DropArgs) -> Result<(), ExitError> {
         row: None,
         outcome: Outcome::Unknown,
     }));
-    if reports.is_empty() && sent.is_err() {
-        return sent;
-    }
-    let shown = show(&reports, args.json, |outcome| *outcome == Outcome::Dropped);
-    sent.and(shown)
+    show(&reports, sent, args.json, |outcome| *outcome == Outcome::Dropped)
 }
 
 async fn outcomes(node: &RunningNodeArgs, command: Command) -> Result<Vec<Outcome>, ExitError> {
@@ -385,7 +379,17 @@ async fn outcomes(node: &RunningNodeArgs, command: Command) -> Result<Vec<Outcom
 }
 
 /// Prints the outcomes. Fails unless each is a success, with exit code 75 if repeating the command can help.
-fn show(reports: &[Report], json: bool, is_success: fn(&Outcome) -> bool) -> Result<(), ExitError> {
+///
+/// `sent` is the error that ended the command early, if any.
+fn show(
+    reports: &[Report],
+    sent: Result<(), ExitError>,
+    json: bool,
+    is_success: fn(&Outcome) -> bool,
+) -> Result<(), ExitError> {
+    if reports.is_empty() && sent.is_err() {
+        return sent;
+    }
     let mut text = String::new();
     for Report { line, requested, row, outcome } in reports {
         let names = [line.map(|line| format!("line {line}")), requested.clone(), row.as_ref().map(Row::line)];
@@ -402,6 +406,7 @@ fn show(reports: &[Report], json: bool, is_success: fn(&Outcome) -> bool) -> Res
         );
     }
     print(&if json { format!("{}\n", json!({ "txs": reports })) } else { text })?;
+    sent?;
     let outcomes = reports.iter().map(|report| &report.outcome);
     let tally = Outcome::tally(outcomes.clone());
     if outcomes.clone().any(|outcome| matches!(outcome, Outcome::Unavailable { .. })) {

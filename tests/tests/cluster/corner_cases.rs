@@ -24,7 +24,7 @@ fn make_ineligible(cluster: &mut Cluster, index: usize) {
 fn disk(cluster: &mut Cluster, index: usize, trouble: Option<String>) {
     let is_low = trouble.as_ref().is_some_and(|trouble| trouble.contains(LOW_DISK_MARKER));
     let space = if is_low { DiskSpace::Low } else { DiskSpace::Enough };
-    let told = cluster.ask(index, |node| async move {
+    let told = cluster.ask(index, move |node| async move {
         for disk in &node.ports().disk {
             disk.do_send(DiskHealthChanged { trouble: trouble.clone(), space });
         }
