@@ -32,5 +32,6 @@ pub mod snapshot;
 pub mod status;
 pub mod supervisor;
 pub mod syncer;
+pub mod timing;
 pub mod types;
 pub mod wire;

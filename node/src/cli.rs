@@ -11,6 +11,7 @@ mod profile;
 pub mod queue;
 mod running;
 pub mod snapshot;
+pub mod timing;
 pub mod tools;
 pub mod wait;
 
@@ -30,7 +31,7 @@ use crate::cli::snapshot::SnapshotCommand;
 use crate::config::{Env, Flags, Settings, text};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{self, note, print};
-use crate::{backup, dev_da, devnet, import, init, load, plan, recover, run, store_tool, tls_tool};
+use crate::{backup, dev_da, devnet, doctor, import, init, load, plan, recover, run, store_tool, tls_tool};
 
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
@@ -95,6 +96,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             recover::run(&args)
         }
         Command::Start(args) => run::run(start::prepare(&with_home(*args))?),
+        Command::Doctor(mut args) => {
+            args.node = with_home(args.node);
+            doctor::run(&args)
+        }
         Command::Handoff(mut args) => {
             args.node.home = args.node.home.or(before);
             run_client(cluster::hand_off(args))
@@ -195,6 +200,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Profile(_)
         | Command::Force(_)
         | Command::Start(_)
+        | Command::Doctor(_)
         | Command::Da(_)
         | Command::Handoff(_)
         | Command::Stop(_)

@@ -24,6 +24,8 @@ use crate::raft_types::{LogId, Membership, StoredMembership, Vote, log_id};
 pub(crate) mod meta {
     /// The store's format version, as a big-endian `u32`. This encoding is the same in every format.
     pub(crate) const FORMAT: &[u8] = b"format";
+    /// A key that never has a value. `Store::probe_sync` deletes it.
+    pub(crate) const SYNC_PROBE: &[u8] = b"sync_probe";
     /// The progress of an unfinished migration.
     pub(crate) const MIGRATION: &[u8] = b"migration";
     /// An `IdentityRecord`.

@@ -444,6 +444,18 @@ impl Store {
         self.inner.jobs.run(Kind::Other, Batch::default(), true).await
     }
 
+    /// Makes a write without effect and waits until it is durable, which takes as long as a small append. Unlike
+    /// `sync`, it reaches the device even if the store is idle.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    pub async fn probe_sync(&self) -> Result<(), StoreError> {
+        let mut batch = Batch::default();
+        batch.delete(Family::Meta, meta::SYNC_PROBE);
+        self.inner.jobs.run(Kind::Other, batch, true).await
+    }
+
     /// Returns `true` if the log has been applied up to the index of `id`. Before returning `true`, it syncs
     /// the store, so that the applied state survives a crash.
     ///

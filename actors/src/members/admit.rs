@@ -69,6 +69,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::HistoryView
         | Request::ReadIndex
         | Request::DaHead
+        | Request::Timing { .. }
         | Request::Reserved
         | Request::Hint(_)
         | Request::Report(_)
@@ -113,6 +114,7 @@ pub fn admit(
         | Request::HistoryView
         | Request::ReadIndex
         | Request::DaHead
+        | Request::Timing { .. }
         | Request::Reserved
         | Request::Hint(_)
         | Request::Report(_)

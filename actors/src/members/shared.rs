@@ -75,6 +75,8 @@ pub struct ClusterState {
     pub(crate) forming: Vec<String>,
     /// Serialises membership changes.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    /// Allows one measurement of round trips and sync times at a time.
+    pub(crate) measuring: tokio::sync::Mutex<()>,
     /// Limits concurrent disk reads on behalf of other members.
     pub(crate) serving_blocks: Arc<tokio::sync::Semaphore>,
     pub(crate) times: Times,
@@ -228,6 +230,7 @@ impl ClusterState {
             reporting: Arc::new(tokio::sync::Semaphore::new(MAX_REPORTS_IN_FLIGHT)),
             forming,
             changing: tokio::sync::Mutex::default(),
+            measuring: tokio::sync::Mutex::default(),
             serving_blocks: Arc::new(tokio::sync::Semaphore::new(2)),
             times,
             largest_fetched: AtomicUsize::new(0),

@@ -18,6 +18,7 @@ use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::snapshot::Offer;
+use baton_messages::timing::{Measurement, TimingError};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
 use baton_storage::raft_types::TypeConfig;
 use baton_storage::{LogIdRecord, VoteRecord};
@@ -125,6 +126,11 @@ pub enum Request {
     /// A status report with the typed state that `Condition` does not encode. Requires command version 4.
     /// [`request`] converts it to [`Request::Condition`].
     Status(Condition, DiskSpace),
+    /// Requests a measurement of the receiver's round trips and sync times. Requires command version 4.
+    Timing {
+        /// The duration of the measurement.
+        millis: u64,
+    },
 }
 
 impl Request {
@@ -154,6 +160,7 @@ impl Request {
             Self::HistoryView => "history_view",
             Self::ReadIndex => "read_index",
             Self::ClusterSettings => "cluster_settings",
+            Self::Timing { .. } => "timing",
         }
     }
 }
@@ -217,6 +224,8 @@ pub enum Answer {
         /// A description for the operator.
         reason: String,
     },
+    /// Reply to `Request::Timing`.
+    Timing(Result<Measurement, TimingError>),
 }
 
 /// A node's description of itself.
@@ -490,6 +499,19 @@ mod tests {
         golden(&Request::ClusterSettings, "0115");
         golden(&Answer::ClusterSettings(None), "011400");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
+    }
+
+    #[test]
+    fn the_encoding_of_timing_is_stable() {
+        use baton_messages::timing::{Latency, Probe};
+
+        golden(&Request::Timing { millis: 100 }, "011764");
+        let sync = Probe::Measured(Latency { samples: 1, failures: 2, median_us: 3, p99_us: 4, max_us: 5 });
+        let round_trips = [("a".to_owned(), Probe::Failed("b".to_owned()))].into();
+        let measurement =
+            Measurement { sync, round_trips, heartbeat_interval_ms: 6, election_timeout_max_ms: 7 };
+        golden(&Answer::Timing(Ok(measurement)), "0116000001020304050101610101620607");
+        golden(&Answer::Timing(Err(TimingError::NoCluster)), "01160102");
     }
 
     #[test]

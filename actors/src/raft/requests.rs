@@ -15,3 +15,4 @@ pub(super) mod relaying;
 mod reporting;
 mod reposting;
 pub(super) mod snapshots;
+pub(super) mod timing;

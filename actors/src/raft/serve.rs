@@ -1,6 +1,7 @@
 //! Serves requests from other members: decode, admit, execute, encode.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use baton_messages::cluster::{
     ConditionReceived, FetchError, FetchedBlock, ForwardError, ForwardedTxs, MemberChange,
@@ -22,6 +23,7 @@ use super::requests::pausing;
 use super::requests::read_index;
 use super::requests::relaying;
 use super::requests::snapshots;
+use super::requests::timing;
 use super::settings_record;
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::shared::{ClusterState, View, record};
@@ -151,6 +153,9 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
         Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::App(request) => Ok(super::requests::app_calls::answer(shared, request).await?),
         Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
+        Request::Timing { millis } => {
+            Ok(Answer::Timing(timing::answer(shared, Duration::from_millis(millis)).await))
+        }
         // `wire::request` never returns `Status`.
         Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
@@ -214,6 +219,7 @@ fn admit_disk(
         | Request::Peer { .. }
         | Request::App(_)
         | Request::DaHead
+        | Request::Timing { .. }
         | Request::Report(_)
         | Request::Reserved
         | Request::Hint(_)

@@ -12,6 +12,7 @@ use std::fs::{File, Metadata, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::fs::{StatFs, StatVfs, StatVfsMountFlags};
 use rustix::process::{getegid, geteuid, getgroups};
@@ -126,9 +127,18 @@ const fn is_mounted_secret(file: &Facts) -> bool {
     file.owner == 0 && file.read_only && file.in_memory && file.mode & 0o022 == 0
 }
 
+/// Whether this process leaves the mode of secret files as it is.
+static KEEPS_PERMISSIONS: AtomicBool = AtomicBool::new(false);
+
+/// Stops this process from removing the group's access to the secrets that it reads. For commands that only inspect.
+pub fn keep_permissions() {
+    KEEPS_PERMISSIONS.store(true, Ordering::Relaxed);
+}
+
 /// Removes the group's access to a file. Returns whether the change succeeded.
 pub(super) fn narrow(file: &File, facts: &Facts) -> bool {
-    file.set_permissions(Permissions::from_mode(facts.mode & 0o700)).is_ok()
+    !KEEPS_PERMISSIONS.load(Ordering::Relaxed)
+        && file.set_permissions(Permissions::from_mode(facts.mode & 0o700)).is_ok()
 }
 
 /// Returns advice for making the file private to this user: a shell command, or a volume setting if the mount

@@ -100,6 +100,18 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Returns the setting and the address of the app's own server, for `baton doctor`.
+    fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {
+        let _ = settings;
+        None
+    }
+
+    /// Returns a check of the engine for `baton doctor`, or `None` if the engine runs in the node's process.
+    fn probe<'a>(&self, files: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
+        let _ = (files, settings);
+        None
+    }
+
     /// Returns whether the app keeps all of its state in the node's store. State snapshots and the removal of
     /// old blocks work only for such an app.
     fn keeps_state_in_store(&self) -> bool {
@@ -133,6 +145,9 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 }
+
+/// A request to an external engine that changes nothing. It yields a description of the engine, or of the problem.
+pub type EngineProbe<'a> = futures::future::LocalBoxFuture<'a, Result<String, String>>;
 
 /// A transaction generator. It takes the block height and the transaction's index in the block.
 pub type MakeTx = Box<dyn FnMut(Height, u32) -> Tx>;

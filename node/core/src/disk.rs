@@ -192,7 +192,7 @@ impl Prober {
     }
 }
 
-fn free_bytes(directory: &Path) -> io::Result<u64> {
+pub(crate) fn free_bytes(directory: &Path) -> io::Result<u64> {
     #[cfg(feature = "failpoints")]
     fail::fail_point!("disk.free", |bytes| {
         let bytes = bytes.expect("disk.free=return(BYTES) says how many");

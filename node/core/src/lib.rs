@@ -8,6 +8,7 @@ pub mod check;
 mod clock;
 pub mod config;
 pub mod disk;
+pub mod doctor;
 mod engines;
 pub mod following;
 pub mod import;

@@ -288,6 +288,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         prepare_stop: node.prepare_stop.clone(),
         settings: node.cluster.settings.clone(),
         history: Some(node.compare_history.clone()),
+        timing: Some(node.timing.clone()),
         adopt: node.cluster.adopt.clone(),
         plan: node.cluster.plan.clone(),
         stop,

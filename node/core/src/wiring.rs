@@ -42,6 +42,7 @@ use baton_messages::snapshot::{ImportState, TakeSnapshot};
 use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
 };
+use baton_messages::timing::MeasureTiming;
 use baton_storage::{Reader, Store};
 
 pub use pool::{Pool, PoolLinks};
@@ -236,6 +237,8 @@ pub struct Node {
     pub history: Recipient<GetHistoryView>,
     /// Collects the extent of each member's history.
     pub compare_history: Recipient<CompareHistory>,
+    /// Measures round trips and sync times on all members.
+    pub timing: Recipient<MeasureTiming>,
     pub signer: SignerPorts,
     pub da: DaPorts,
     /// The peer-to-peer actor; `None` if the network is disabled.

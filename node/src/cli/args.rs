@@ -17,6 +17,7 @@ use crate::cli::queue::QueueArgs;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::dev_da::DevDaConfig;
+use crate::doctor::DoctorArgs;
 use crate::import::ImportArgs;
 use crate::init::InitArgs;
 use crate::recover::RecoverArgs;
@@ -50,6 +51,8 @@ pub enum Command {
     /// Run the node.
     #[command(aliases = ["node", "run"])]
     Start(Box<NodeArgs>),
+    /// Check this machine before the node starts: settings, secrets, disk, ports, peers, DA, engine and clock.
+    Doctor(Box<DoctorArgs>),
     /// Hand leadership to another voter without missing a block.
     Handoff(HandOffArgs),
     /// Stop a running node, unless this halts the chain.

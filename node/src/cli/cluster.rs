@@ -10,6 +10,7 @@ use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::show;
 use crate::admin::status::differences;
 use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
+use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
@@ -76,6 +77,8 @@ pub enum ClusterCommand {
     Plan(PlanArgs),
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
+    /// Measure round trips and sync times of all members, and propose Raft's times and the block time.
+    Timing(TimingArgs),
     /// Add a running, empty node as a learner, which does not vote.
     Add {
         /// Its name and cluster address.
@@ -169,6 +172,7 @@ impl ClusterCommand {
             Self::Plan(_) => return self,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
+            | Self::Timing(TimingArgs { node, .. })
             | Self::Wait(WaitArgs { node, .. }) => node,
             Self::Add { how, .. }
             | Self::Promote { how, .. }
@@ -265,6 +269,7 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::Status { json, node } => return status(&node, json).await,
         ClusterCommand::Plan(args) => return plan::run(&args),
         ClusterCommand::Wait(args) => return wait(args).await,
+        ClusterCommand::Timing(args) => return timing::run(args).await,
         ClusterCommand::AdoptSettings { name, force, node } => {
             return adopt_settings(&node, name, force).await;
         }

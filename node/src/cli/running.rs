@@ -56,7 +56,7 @@ pub(super) fn unexpected_reply(answer: &Answer) -> ExitError {
 /// - 64: change the command.
 /// - 75: retry later or on another member.
 /// - 1: check the cluster status, because the outcome is unknown.
-fn refused(refusal: &Refusal) -> ExitError {
+pub(super) fn refused(refusal: &Refusal) -> ExitError {
     let code = match refusal.kind {
         Kind::BadRequest | Kind::Forbidden | Kind::Refused => ExitCode::Usage,
         Kind::Busy

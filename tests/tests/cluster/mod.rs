@@ -25,6 +25,7 @@ mod shared_queue;
 mod snapshots;
 mod status;
 mod succession;
+mod timing;
 mod transactions;
 mod upstream_bugs;
 mod wire;

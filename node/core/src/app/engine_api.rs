@@ -8,6 +8,7 @@ use alloy_primitives::{Address, B256};
 use baton_actors::signer::files::read_public;
 use baton_actors::world::Clock;
 use baton_evm::remote::client::Client;
+use baton_evm::remote::driver::Driver;
 use baton_evm::remote::gateway::Gateway;
 use baton_evm::remote::ledger::ClientLedger;
 use baton_evm::remote::token::Secret;
@@ -17,7 +18,7 @@ use baton_evm::tx::Senders;
 use baton_messages::settings::Rules;
 use baton_messages::types::Tx;
 
-use super::{App, Opened, Serve, Site, pool};
+use super::{App, EngineProbe, Opened, Serve, Site, pool};
 use crate::clock::SystemClock;
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table, text};
@@ -145,6 +146,23 @@ fn rules(genesis: B256, fee_recipient: Address) -> Rules {
     Rules { fixed: fixed.into(), ..Rules::default() }
 }
 
+/// Checks that the client has the configured block 0, and that it accepts the secret.
+async fn probe(config: remote::Config) -> Result<String, String> {
+    let block = Driver::new(&config)?.block(0).await.map_err(|error| error.to_string())?;
+    let first = block.ok_or("the client has no block 0")?.hash;
+    if first != config.genesis {
+        return Err(format!(
+            "the client's block 0 is {first}, but {} is {}",
+            table::EVM_GENESIS_HASH,
+            config.genesis
+        ));
+    }
+    let engine = Client::new(&config.engine_url, Some((config.secret, config.clock)), config.within)?;
+    let capabilities = engine.call::<Vec<String>>("engine_exchangeCapabilities", [[""; 0]]).await;
+    capabilities.map_err(|error| error.to_string())?;
+    Ok(format!("{} accepts the secret, and the client has the chain's block 0", engine.shown()))
+}
+
 impl App for EngineApi {
     fn name(&self) -> &'static str {
         "engine-api"
@@ -158,6 +176,15 @@ impl App for EngineApi {
     fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
         address(settings, &config(files, settings)?.eth_url)?;
         super::eth_server::config(settings).map(drop)
+    }
+
+    fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {
+        Some((table::ETH_ADDRESS.name, address(settings, &settings.value(table::EVM_ETH_URL)).ok()??))
+    }
+
+    fn probe<'a>(&self, files: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
+        // `check_home` reports invalid settings.
+        Some(Box::pin(probe(config(files, settings).ok()?)))
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {

@@ -49,6 +49,10 @@ impl App for EvmApp {
         super::eth_server::config(settings).map(drop)
     }
 
+    fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {
+        Some((table::ETH_ADDRESS.name, settings.non_empty(table::ETH_ADDRESS)?))
+    }
+
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);

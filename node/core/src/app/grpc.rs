@@ -15,11 +15,12 @@ use std::sync::Arc;
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
 
-use self::connection::Address;
+use self::connection::{Address, Connection};
 use self::execution::{Config, Remote};
-use super::{App, Opened, Site};
+use super::{App, EngineProbe, Opened, Site};
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
+use crate::home::Home;
 
 /// The app for `engine.kind: grpc`.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +72,15 @@ impl App for GrpcEngine {
     /// The engine holds the state. The node's store only has records of the executed blocks.
     fn keeps_state_in_store(&self) -> bool {
         false
+    }
+
+    fn probe<'a>(&self, _: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
+        let (address, within) = (address(settings).ok()?, settings.value(table::ENGINE_CALL_TIMEOUT));
+        Some(Box::pin(async move {
+            let connection = Connection::open(&address, within).await.map_err(|error| error.to_string())?;
+            execution::execution_info(&connection).await.map_err(|error| error.to_string())?;
+            Ok(format!("{address} replies over gRPC"))
+        }))
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {

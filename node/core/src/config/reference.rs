@@ -81,7 +81,7 @@ const RULES: &str = "
 - `baton start` needs `da.address`, `da.namespace` and `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
   and `da.namespace`, or `p2p.peers`.
 
-[Raft's times for a network](guides/cluster.md#timing)
+[Raft's times for a network](guides/timing.md)
 ";
 
 /// Renders the reference page as Markdown.

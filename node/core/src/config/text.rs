@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+/// Maximum length of another program's text in a message, in characters.
+const MAX_QUOTED: usize = 300;
+
 /// Strips surrounding white space, invisible characters and quotes from a value.
 ///
 /// For example, `docker run --env-file` keeps the quotes of `NAME="value"`, and a file from Windows adds a
@@ -37,6 +40,16 @@ fn is_hidden(letter: char) -> bool {
                 | '\u{3000}'
                 | '\u{feff}'
         )
+}
+
+/// Shortens a text that another program may have chosen, and replaces its invisible characters by spaces.
+#[must_use]
+pub fn quoted(text: &impl std::fmt::Display) -> String {
+    text.to_string()
+        .chars()
+        .map(|letter| if is_hidden(letter) { ' ' } else { letter })
+        .take(MAX_QUOTED)
+        .collect()
 }
 
 /// Describes a character for an error message, such as `U+200B (zero-width space)`.

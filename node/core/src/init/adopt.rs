@@ -8,12 +8,13 @@ use std::path::Path;
 use baton_messages::types::Hash;
 use baton_transport::inquiry::InquiryError;
 
+use crate::config::text::quoted;
 use crate::config::{Config, Env, Flags, Settings, table};
 use crate::exit::{ExitCode, ExitError};
 use crate::init::args::InitArgs;
 use crate::logging::note;
 use crate::place::put_file;
-use crate::profile::fetch::{self, Fetched, Route, Session, quoted};
+use crate::profile::fetch::{self, Fetched, Route, Session};
 use crate::profile::judge::{self, Needs};
 use crate::profile::keys::{self, Binding, KEYS};
 use crate::profile::{FileDigest, Role, Standing, chain_file};

@@ -13,14 +13,13 @@ use super::keys::{KEYS, Values};
 use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing};
 use crate::clock::SystemClock;
 use crate::cluster::inquiry::Inquirer;
+use crate::config::text::quoted;
 use crate::config::{BootstrapMode, Config, table, text};
 use crate::exit::ExitError;
 use crate::{cluster, failpoints, p2p};
 
 /// Maximum length of a setting's value, in bytes.
 const MAX_VALUE_BYTES: usize = 1024;
-/// Maximum length of another node's text in a message, in characters.
-const MAX_QUOTED: usize = 300;
 
 /// The reason why a profile or its file could not be fetched.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,15 +32,6 @@ pub(crate) enum Error {
 
 fn invalid(reason: impl fmt::Display) -> Error {
     Error::Invalid(reason.to_string())
-}
-
-/// Shortens a text that another node may have chosen, and removes its control characters.
-pub(crate) fn quoted(text: &impl fmt::Display) -> String {
-    text.to_string()
-        .chars()
-        .map(|letter| if letter.is_control() { ' ' } else { letter })
-        .take(MAX_QUOTED)
-        .collect()
 }
 
 /// A node that can be asked for its profile.
@@ -89,11 +79,15 @@ impl Route {
 
     /// Connects to `address` and fetches its profile.
     pub(crate) async fn fetch(&self, address: &str) -> Result<(Fetched, Session), Error> {
-        let mut session = match self {
+        let mut session = self.connect(address).await?;
+        Ok((session.profile().await?, session))
+    }
+
+    pub(crate) async fn connect(&self, address: &str) -> Result<Session, InquiryError> {
+        Ok(match self {
             Self::Members(inquirer) => Session::Member(Box::new(inquirer.connect(address).await?)),
             Self::Peers => Session::Peer(Box::new(p2p::inquiry::Session::connect(address).await?)),
-        };
-        Ok((Fetched::read(&session.request(Request::Profile).await?)?, session))
+        })
     }
 }
 
@@ -111,6 +105,10 @@ impl Session {
             Self::Member(session) => session.request(request).await,
             Self::Peer(session) => session.request(request).await,
         }
+    }
+
+    pub(crate) async fn profile(&mut self) -> Result<Fetched, Error> {
+        Fetched::read(&self.request(Request::Profile).await?)
     }
 
     /// Downloads the engine's file, and checks it against its digest.

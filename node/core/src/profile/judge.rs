@@ -35,6 +35,17 @@ pub(crate) fn differences(binding: Binding, role: Role, own: &Values, chain: &Va
     differences.collect()
 }
 
+/// Describes the settings that keep a node from joining or following a chain.
+pub(crate) fn fixed_differences(config: &Config, chain: &Values) -> Vec<String> {
+    // A restored sequencer catches up as a full node, from peers that may omit namespaces.
+    let role = if config.node.catch_up.is_some() { Role::Full } else { Role::of(config) };
+    let mut own = super::keys::values(&config.settings, role);
+    if config.da.address.is_empty() {
+        own.retain(|name, _| name != table::DA_NAMESPACE.name && name != table::DA_DATA_NAMESPACE.name);
+    }
+    differences(Binding::Fixed, role, &own, chain).iter().map(ToString::to_string).collect()
+}
+
 /// Returns whether engines of different kinds can execute the same chain. Only their state roots show whether they do.
 fn may_agree(own: &Values, chain: &Values) -> bool {
     let has = |values: &Values, name: &str, wanted: &[&str]| {

@@ -16,12 +16,11 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tracing::{debug, info, warn};
 
-use crate::config::{Config, table};
+use crate::config::Config;
 use crate::exit::{ExitCode, ExitError};
 use crate::profile::fetch::{self, Fetched, Route, Session, Source};
 use crate::profile::judge::{self, Needs};
-use crate::profile::keys::{self, Binding};
-use crate::profile::{FileDigest, MAX_FILE_BYTES, Role, Standing, chain_file};
+use crate::profile::{FileDigest, MAX_FILE_BYTES, Standing, chain_file};
 
 /// Interval between the comparisons of a full or light node.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(2);
@@ -195,15 +194,8 @@ impl Comparison {
             return Ok(Verdict::Later);
         }
         let refuse = |reason: String| Ok(Verdict::Refused(ExitError::config(format!("{address}: {reason}"))));
-        // A restored sequencer catches up as a full node, from peers that may omit namespaces.
-        let role = if config.node.catch_up.is_some() { Role::Full } else { Role::of(config) };
-        let mut own = keys::values(&config.settings, role);
-        if config.da.address.is_empty() {
-            own.retain(|name, _| name != table::DA_NAMESPACE.name && name != table::DA_DATA_NAMESPACE.name);
-        }
-        let differences = judge::differences(Binding::Fixed, role, &own, &fetched.settings);
+        let differences = judge::fixed_differences(config, &fetched.settings);
         if !differences.is_empty() {
-            let differences: Vec<_> = differences.iter().map(ToString::to_string).collect();
             return refuse(format!(
                 "this node does not fit that node's chain: {}. Correct the settings, or let `baton init` without \
                  --genesis take them from that node",
@@ -218,7 +210,7 @@ impl Comparison {
         }
         let is_pruned = fetched.history.pruned > 0;
         // Not a refusal, because `baton snapshot restore` may have provided the state.
-        if is_pruned && role == Role::Member && config.snapshot.join_blocks == 0 {
+        if is_pruned && matches!(needs, Needs::Recent(_)) && config.snapshot.join_blocks == 0 {
             warn!(
                 address,
                 "the cluster has removed old blocks, but snapshot.join_blocks is 0: set it above 0 or restore a snapshot, \

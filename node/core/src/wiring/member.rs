@@ -383,6 +383,7 @@ impl Wiring {
             state: engine.state.clone(),
             history: port(history),
             compare_history: port(raft),
+            timing: port(raft),
             signer: actors.signer.clone(),
             da: actors.da.clone(),
             p2p: producers.p2p.clone(),

@@ -52,6 +52,16 @@ pub fn read_certificate(certificate: &[u8]) -> Result<CertificateInfo, String> {
     Ok(CertificateInfo { names: names.collect(), ends: parsed.validity().not_after.timestamp() })
 }
 
+/// Reads all certificates in a PEM file.
+///
+/// # Errors
+///
+/// Returns an error if the file is unreadable, or has no certificate or an invalid one.
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
+    let invalid = |reason| TlsError::Content { path: path.to_owned(), what: "certificate", reason };
+    read_chain(path)?.iter().map(|certificate| read_certificate(certificate).map_err(invalid)).collect()
+}
+
 /// Provides the node's clock to rustls for certificate validation.
 #[derive(Debug)]
 struct TlsClock(World);

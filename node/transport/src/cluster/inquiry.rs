@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 use tokio_util::codec::FramedRead;
 use uuid::Uuid;
 
-use crate::cluster::certificates::load;
+use crate::cluster::certificates::{load, read_certificate};
 use crate::cluster::connection::{Counted, Liveness, Reader, Wire, Writer};
 use crate::cluster::frame::{Frame, FrameError, Frames};
 use crate::cluster::handshake::plaintext_refusal;
@@ -101,15 +101,21 @@ impl Inquirer {
     async fn handshake(&self, address: &str) -> Result<Session, InquiryError> {
         let net = Tcp::default();
         let (stream, resolved) = net.connect(address).await.map_err(broken)?;
-        let wire: Box<dyn Wire> = match &self.tls {
-            Some(tls) => Box::new(tls.connect(tls::server_name(""), stream).await.map_err(broken)?),
-            None if net.is_private(resolved) => Box::new(stream),
+        let (wire, names): (Box<dyn Wire>, _) = match &self.tls {
+            Some(tls) => {
+                let stream = tls.connect(tls::server_name(""), stream).await.map_err(broken)?;
+                let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+                let names = certificate.and_then(|it| read_certificate(it).ok()).map(|it| it.names);
+                (Box::new(stream), names)
+            }
+            None if net.is_private(resolved) => (Box::new(stream), None),
             None => return Err(InquiryError::Refused(plaintext_refusal(resolved).reason)),
         };
         let ((read, write), liveness) = (split(wire), Liveness::new());
         let mut session = Session {
             reader: FramedRead::new(Counted::new(read, liveness.clone()), Frames::up_to(MAX_REPLY_BYTES)),
             writer: Counted::new(write, liveness),
+            names,
         };
         let hello = Hello {
             chain_id: String::new(),
@@ -136,6 +142,7 @@ impl Inquirer {
 pub struct Session {
     reader: Reader,
     writer: Writer,
+    names: Option<Vec<String>>,
 }
 
 impl std::fmt::Debug for Session {
@@ -145,6 +152,12 @@ impl std::fmt::Debug for Session {
 }
 
 impl Session {
+    /// Returns the DNS names in the member's certificate, or `None` without TLS.
+    #[must_use]
+    pub fn certified_names(&self) -> Option<&[String]> {
+        self.names.as_deref()
+    }
+
     /// Sends a request and returns the reply.
     ///
     /// # Errors

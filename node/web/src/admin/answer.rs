@@ -11,6 +11,7 @@ use baton_messages::history::CompareHistory;
 use baton_messages::settings::AdoptSettings;
 use baton_messages::snapshot::TakeSnapshot;
 use baton_messages::status::{GetNodeStatus, NodeChanged};
+use baton_messages::timing::{DURATIONS, MeasureTiming, OVERTIME, TimingError};
 use baton_messages::types::{Height, LogIndex};
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
@@ -53,6 +54,8 @@ pub struct Links {
     pub settings: Recipient<CompareSettings>,
     /// Collects the extent of each member's history. Handled by Raft.
     pub history: Option<Recipient<CompareHistory>>,
+    /// Measures round trips and sync times. Handled by Raft.
+    pub timing: Option<Recipient<MeasureTiming>>,
     /// Records a member's settings as the cluster's. Handled by Raft.
     pub adopt: Recipient<AdoptSettings>,
     /// Validates a membership change without applying it. Handled by Raft.
@@ -173,6 +176,11 @@ impl AdminService {
                 Some(history) => ask("raft", history, CompareHistory, look).await?,
                 None => Histories::new(),
             })),
+            Command::Timing { millis } => {
+                let timing = self.links.timing.as_ref().ok_or(TimingError::NoCluster)?;
+                let message = MeasureTiming { duration: Duration::from_millis(millis) };
+                Ok(Answer::Timing(ask("raft", timing, message, *DURATIONS.end() + OVERTIME).await??))
+            }
             Command::AdoptSettings { name, force } => {
                 let revision = ask("raft", &self.links.adopt, AdoptSettings { name, force }, long).await??;
                 Ok(Answer::SettingsAdopted { revision })
@@ -280,6 +288,7 @@ fn check_limits(command: &Command) -> Result<(), Refusal> {
         Command::Status
         | Command::Settings
         | Command::History
+        | Command::Timing { .. }
         | Command::CanStop
         | Command::Resume
         | Command::Stop { .. }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use baton_messages::cluster::{
     ChangeError, HandOffError, LeaderHint, MemberChange, MemberSettings, PlannedChange, StopRefused,
 };
+use baton_messages::timing::{MemberTiming, TimingError};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
@@ -40,6 +41,11 @@ pub enum Command {
     Settings,
     /// Return the extent of each member's history.
     History,
+    /// Measure round trips and sync times on all members.
+    Timing {
+        /// The duration of the measurement.
+        millis: u64,
+    },
     /// Check whether the chain can continue without this node. Does not stop the node.
     CanStop,
     /// Return the log filter, or change it until the process exits.
@@ -169,7 +175,7 @@ impl Command {
             Self::Status | Self::Settings | Self::History | Self::CanStop | Self::LogLevel { to: None } => {
                 false
             }
-            Self::QueueList { .. } => false,
+            Self::QueueList { .. } | Self::Timing { .. } => false,
             Self::Checkpoint | Self::QueueImport { .. } | Self::QueueDrop { .. } => true,
             Self::Change { dry_run, .. } => !*dry_run,
             Self::LogLevel { to: Some(_) }
@@ -190,6 +196,7 @@ impl Command {
             Self::Status => "status".to_owned(),
             Self::Settings => "settings".to_owned(),
             Self::History => "history".to_owned(),
+            Self::Timing { .. } => "timing".to_owned(),
             Self::CanStop => "can stop".to_owned(),
             Self::LogLevel { to: None } => "log level".to_owned(),
             Self::LogLevel { to: Some(to) } => format!("log level {to}"),
@@ -245,6 +252,8 @@ pub enum Answer {
     Settings(BTreeMap<String, MemberSettings>),
     /// The extent of the history of each member that reported one.
     History(Histories),
+    /// The measurements of each member.
+    Timing(Vec<MemberTiming>),
     /// The cluster can currently continue without this node.
     CanStop,
     /// The log filter after the command.
@@ -306,7 +315,7 @@ impl Answer {
     #[must_use]
     pub fn words(&self) -> String {
         match self {
-            Self::Status(_) | Self::Settings(_) | Self::History(_) => "answered".to_owned(),
+            Self::Status(_) | Self::Settings(_) | Self::History(_) | Self::Timing(_) => "answered".to_owned(),
             Self::CanStop => "it can stop".to_owned(),
             Self::LogLevel { now } => format!("logs {now}"),
             Self::WouldChange(_) => "not refused".to_owned(),
@@ -386,6 +395,17 @@ impl From<ChangeError> for Refusal {
             _ => None,
         };
         Self { kind, message, leader }
+    }
+}
+
+impl From<TimingError> for Refusal {
+    fn from(error: TimingError) -> Self {
+        let kind = match error {
+            TimingError::Duration => Kind::BadRequest,
+            TimingError::InProgress => Kind::InProgress,
+            TimingError::NoCluster => Kind::Unavailable,
+        };
+        Self::new(kind, error)
     }
 }
 

@@ -170,6 +170,7 @@ async fn handle_connection(
             Answer::Status(_)
             | Answer::Settings(_)
             | Answer::History(_)
+            | Answer::Timing(_)
             | Answer::CanStop
             | Answer::Queue(_)
             | Answer::LogLevel { .. }

@@ -194,6 +194,7 @@ impl TestSocket {
             repost: address.clone().recipient(),
             snapshot: None,
             history: None,
+            timing: None,
             queue: None,
             checkpoints: None,
             journal: Some(address.recipient()),

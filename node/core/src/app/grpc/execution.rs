@@ -331,7 +331,7 @@ pub(super) async fn send(
     connection.call("/evnode.v1.ExecutorService/ExecuteTxs", request, LONGEST_ANSWER).await
 }
 
-async fn execution_info(connection: &Connection) -> Result<u64, EngineError> {
+pub(super) async fn execution_info(connection: &Connection) -> Result<u64, EngineError> {
     let path = "/evnode.v1.ExecutorService/GetExecutionInfo";
     let answer = connection.call::<_, GetExecutionInfoResponse>(path, Empty {}, LONGEST_ANSWER).await;
     Ok(optional(answer).map_err(unavailable)?.max_gas)

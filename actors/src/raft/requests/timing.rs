@@ -1,0 +1,141 @@
+//! Measures round trips and sync times on every member, for `baton cluster timing`.
+//!
+//! The member that receives the command asks the others to measure, and measures too. Each member sends
+//! `Request::Identify` to every other one over the connection that carries heartbeats. Members of every version
+//! reply to that request from memory.
+
+use std::time::Duration;
+
+use actix::{Context, Handler, ResponseFuture};
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::timing::{
+    DURATIONS, Latency, MeasureTiming, Measurement, MemberTiming, Outcome, Probe, TimingError,
+};
+use baton_messages::types::{Member, MemberId};
+use baton_storage::raft_types::TypeConfig;
+use futures::future::{join, join_all};
+use openraft::type_config::TypeConfigExt;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::members::shared::{ClusterState, View, is_initialised};
+use crate::members::transport::Class;
+use crate::members::wire::{Answer, Request};
+use crate::raft::Raft;
+
+/// Minimum time between the starts of two attempts.
+const INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time by which a member's reply may exceed the duration of the measurement. It is less than `OVERTIME`.
+const REPLY_OVERTIME: Duration = Duration::from_secs(5);
+
+impl Handler<MeasureTiming> for Raft {
+    type Result = ResponseFuture<Result<Vec<MemberTiming>, TimingError>>;
+
+    fn handle(&mut self, MeasureTiming { duration }: MeasureTiming, _: &mut Context<Self>) -> Self::Result {
+        let shared = self.shared.clone();
+        // On the actors' thread, the time that other actors take would count as latency.
+        let task = TypeConfig::spawn(async move { collect(&shared, duration).await });
+        Box::pin(async move { task.await.unwrap_or(Err(TimingError::NoCluster)) })
+    }
+}
+
+/// Lets all members measure at the same time, and returns their results.
+async fn collect(shared: &ClusterState, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
+    let (view, _permit) = begin(shared, duration)?;
+    let (view, membership) = (&view, view.membership_config.membership());
+    let pending = membership.nodes().map(|(id, member)| async move {
+        let outcome = match *id == shared.id() {
+            true => Outcome::Measured(measure(shared, view, duration).await),
+            false => request(shared, *id, member, duration).await,
+        };
+        let voter = membership.voter_ids().any(|voter| voter == *id);
+        MemberTiming { name: member.name.clone(), voter, outcome }
+    });
+    let mut members = join_all(pending.collect::<Vec<_>>()).await;
+    members.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(members)
+}
+
+/// Serves another member's request to measure.
+pub(crate) async fn answer(shared: &ClusterState, duration: Duration) -> Result<Measurement, TimingError> {
+    let (view, _permit) = begin(shared, duration)?;
+    Ok(measure(shared, &view, duration).await)
+}
+
+fn begin(
+    shared: &ClusterState,
+    duration: Duration,
+) -> Result<(View, tokio::sync::MutexGuard<'_, ()>), TimingError> {
+    if !DURATIONS.contains(&duration) {
+        return Err(TimingError::Duration);
+    }
+    let view = shared.view().filter(is_initialised).ok_or(TimingError::NoCluster)?;
+    Ok((view, shared.measuring.try_lock().map_err(|_| TimingError::InProgress)?))
+}
+
+/// Asks another member to measure, if its version and the cluster's allow that.
+async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration: Duration) -> Outcome {
+    if shared.conditions().get(&id).is_some_and(|(report, _)| report.command_version < SHARED_VERSION) {
+        return Outcome::EarlierVersion;
+    }
+    if shared.reader().command_version() < SHARED_VERSION {
+        return Outcome::AwaitsUpgrade;
+    }
+    let request = Request::Timing { millis: millis(duration) };
+    match shared.send_request(member.clone(), Class::Bulk, &request, duration + REPLY_OVERTIME).await {
+        Ok(Answer::Timing(Ok(measurement))) => Outcome::Measured(measurement),
+        Ok(Answer::Timing(Err(error))) => Outcome::Failed(error.to_string()),
+        Ok(_) => Outcome::Failed("it replied to another request".to_owned()),
+        Err(error) => Outcome::Failed(error.to_string()),
+    }
+}
+
+async fn measure(shared: &ClusterState, view: &View, duration: Duration) -> Measurement {
+    let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
+    let round_trips: Vec<_> = others.map(|(_, member)| round_trip(shared, member, duration)).collect();
+    let sync = repeat(duration, || async { shared.store.probe_sync().await.map_err(|it| it.to_string()) });
+    let (sync, round_trips) = join(sync, join_all(round_trips)).await;
+    Measurement {
+        sync,
+        round_trips: round_trips.into_iter().collect(),
+        heartbeat_interval_ms: millis(shared.times.heartbeat),
+        election_timeout_max_ms: millis(shared.times.election_max),
+    }
+}
+
+async fn round_trip(shared: &ClusterState, member: &Member, duration: Duration) -> (String, Probe) {
+    let ping = || async {
+        let reply = shared.send_request(member.clone(), Class::Urgent, &Request::Identify, ATTEMPT_TIMEOUT);
+        reply.await.map(drop).map_err(|error| error.to_string())
+    };
+    (member.name.clone(), repeat(duration, ping).await)
+}
+
+/// Repeats an operation for `duration`, at least once.
+async fn repeat<F>(duration: Duration, attempt: impl Fn() -> F) -> Probe
+where
+    F: Future<Output = Result<(), String>>,
+{
+    let end = Instant::now() + duration;
+    let (mut samples, mut failures, mut last_error) = (vec![], 0, String::new());
+    loop {
+        let began = Instant::now();
+        let result = timeout(ATTEMPT_TIMEOUT, attempt()).await;
+        let took = began.elapsed();
+        match result.unwrap_or_else(|_| Err(format!("no reply within {ATTEMPT_TIMEOUT:?}"))) {
+            Ok(()) => samples.push(took),
+            Err(error) => (failures, last_error) = (failures + 1, error),
+        }
+        // A slow disk spends at most half of its time on the measurement.
+        let next = began + INTERVAL.max(took * 2);
+        if next >= end {
+            return Latency::of(samples, failures).map_or(Probe::Failed(last_error), Probe::Measured);
+        }
+        sleep_until(next).await;
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,134 @@
+//! `baton doctor`: checks a machine and its home before the node starts.
+//!
+//! The checks change nothing in the home, and contact only addresses in the node's settings. Each yields a
+//! `Finding`. A failed check does not end the others, so one run shows every problem.
+
+mod clock;
+mod disk;
+mod finding;
+mod home;
+mod peers;
+mod ports;
+mod services;
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use baton_actors::signer::access;
+use clap::Args;
+use rustix::process::{Resource, getrlimit};
+
+use self::finding::{Finding, Level, Report};
+use crate::config::{Config, Env, config_file};
+use crate::exit::ExitError;
+use crate::logging::print;
+use crate::place::{self, NodeArgs};
+use crate::rpc::Limits;
+use crate::{genesis, this_thread};
+
+/// Limit of open files below which the store and the connections to other nodes may run out of them.
+const MIN_OPEN_FILES: u64 = 1024;
+
+/// Arguments of `doctor`.
+#[derive(Clone, Debug, Args)]
+pub struct DoctorArgs {
+    /// Print JSON.
+    #[arg(long)]
+    pub json: bool,
+
+    /// Fail on warnings too.
+    #[arg(long)]
+    pub strict: bool,
+
+    /// The node's home directory and settings.
+    #[command(flatten)]
+    pub node: NodeArgs,
+}
+
+/// Runs all checks and prints their findings.
+///
+/// # Errors
+///
+/// Returns an error with exit code 78 if a check fails or, with `--strict`, warns.
+pub fn run(args: &DoctorArgs) -> Result<(), ExitError> {
+    access::keep_permissions();
+    let root = place::home(args.node.home.as_deref())?;
+    let mut findings = match load(&root, &args.node) {
+        Ok((config, mut findings)) => {
+            findings.extend(check_node(&config)?);
+            findings
+        }
+        Err(failure) => vec![failure],
+    };
+    findings.push(clock::synchronisation());
+    // The node raises its soft limit to the hard one.
+    findings.push(open_files(getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)));
+    let report = Report::new(findings, if args.strict { Level::Warning } else { Level::Failure });
+    print(&if args.json { report.json() } else { report.text() })?;
+    match report.passed {
+        true => Ok(()),
+        false => Err(ExitError::config(format!("{}: correct the findings above", report.summary()))),
+    }
+}
+
+/// Loads the settings, and returns them with their warnings.
+fn load(root: &Path, args: &NodeArgs) -> Result<(Config, Vec<Finding>), Finding> {
+    // For root, the node's secrets would be another user's files, and the remedy would take them from the node.
+    let is_foreign = std::fs::metadata(config_file(root)).is_ok_and(|file| file.uid() != 0);
+    if is_foreign && place::home_to_write(Some(root)).is_err() {
+        let found = format!("{} belongs to another user than root", root.display());
+        return Err(Finding::failure("user", found, "run this command as the node's user, with `sudo -u`"));
+    }
+    let (config, warnings) = Config::load(root, &args.flags, &Env::of_process()).map_err(|error| {
+        Finding::failure("settings", error, "correct this; the node's other checks need it")
+    })?;
+    let warnings = warnings.iter().map(|warning| Finding::warning("settings", warning, "remove the setting"));
+    Ok((config, warnings.collect()))
+}
+
+fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
+    let mut findings = home::check(config);
+    findings.extend(disk::check(config));
+    let genesis = genesis::load(&config.files.genesis()).ok();
+    let runtime = this_thread()?;
+    let (ports, peers, da, engine) = runtime.block_on(async {
+        // The ports are released first, because a peer's address may lead to this machine.
+        let ports = ports::check(config).await;
+        let peers = peers::check(config, genesis.as_ref());
+        let (peers, da, engine) = futures::join!(peers, services::da(config), services::engine(config));
+        (ports, peers, da, engine)
+    });
+    // Do not wait for a name lookup that has timed out.
+    runtime.shutdown_background();
+    findings.extend(ports.into_iter().chain(peers).chain(engine).chain(da));
+    findings.extend(genesis.as_ref().and_then(clock::genesis));
+    Ok(findings)
+}
+
+fn open_files(limit: u64) -> Finding {
+    let (full, allowed) = (Limits::default().connections, Limits::default().within(limit).connections);
+    let (check, found) = ("open files", format!("the limit is {limit}"));
+    let remedy = "raise the hard limit to 65536; a service has its own, which contrib/baton.service sets with LimitNOFILE";
+    if limit < MIN_OPEN_FILES {
+        Finding::failure(check, format!("{found}, too low for the store and its peers"), remedy)
+    } else if allowed < full {
+        Finding::warning(
+            check,
+            format!("{found}, so each port takes {allowed} clients instead of {full}"),
+            remedy,
+        )
+    } else {
+        Finding::ok(check, found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_that_costs_connections_is_a_warning() {
+        let levels = [256, 1024, 3903, 3904, u64::MAX].map(|limit| open_files(limit).level);
+        assert_eq!(levels, [Level::Failure, Level::Warning, Level::Warning, Level::Ok, Level::Ok]);
+    }
+}

@@ -1,0 +1,157 @@
+//! Checks the files that a start reads: secrets, certificate, guard, and the settings as a whole.
+
+use std::path::{Path, PathBuf};
+
+use baton_actors::signer::files::read_private;
+use baton_messages::genesis::Genesis;
+
+use super::clock;
+use super::finding::{Finding, Level};
+use crate::cluster::certificates::read_certificates;
+use crate::cluster::tls::{self, Files};
+use crate::config::{Config, Source, recommended, table};
+use crate::exit::ExitError;
+use crate::profile::Role;
+use crate::{check, keys};
+
+/// Remaining validity of a certificate, in days, below which the check warns.
+const RENEW_DAYS: i64 = 30;
+/// Maximum size of a file with a secret, in bytes.
+const MAX_SECRET_BYTES: u64 = 1 << 20;
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let mut findings = permissions(config);
+    let has_key = Role::of(config) == Role::Member;
+    if let (Some(_), Ok(Some(files))) = (&config.raft.cluster, config.raft.tls.files()) {
+        findings.push(certificate(&files, &config.raft.node_id));
+    }
+    findings.extend(has_key.then(|| passphrase(config)));
+    // A service usually receives its passphrase in a flag, which this command then lacks.
+    let passphrase_file = config.passphrase_file.clone().or_else(|| Some("-".into()));
+    match check::check(&Config { passphrase_file, ..config.clone() }) {
+        Ok(genesis) => {
+            let valid = format!("{} is valid for chain {}", config.files.root().display(), genesis.chain_id);
+            findings.insert(0, Finding::ok("settings", valid));
+            findings.extend(has_key.then(|| guard(config, &genesis)));
+        }
+        Err(error) => {
+            findings.push(Finding::failure("settings", error, "correct this, or the node does not start"))
+        }
+    }
+    let unset = recommended::unset(&config.settings);
+    findings.extend(unset.map(|one| Finding::warning("settings", format!("{} is not set", one.key), one)));
+    skip_repeats(findings)
+}
+
+/// Marks a failure as skipped if an earlier check has failed on the same file for the same reason.
+fn skip_repeats(mut findings: Vec<Finding>) -> Vec<Finding> {
+    for index in 0..findings.len() {
+        let Finding { check, level, found, .. } = &findings[index];
+        let same =
+            findings[..index].iter().find(|it| it.level == Level::Failure && found.contains(&it.found));
+        if let Some(earlier) = same.filter(|_| *level == Level::Failure) {
+            findings[index] =
+                Finding::skipped(check, format!("depends on the failed check: {}", earlier.check));
+        }
+    }
+    findings
+}
+
+/// Checks the owner and mode of each secret that the node reads.
+fn permissions(config: &Config) -> Vec<Finding> {
+    let files = &config.files;
+    let has_key = Role::of(config) == Role::Member;
+    let secrets: Vec<PathBuf> = [
+        Some(files.signer()).filter(|_| has_key),
+        config.passphrase_file.clone().filter(|file| has_key && file != Path::new("-")),
+        config.raft.tls.key.clone().filter(|_| config.raft.cluster.is_some()),
+        Some(files.node_key()).filter(|file| !config.p2p.listen_address.is_empty() && file.exists()),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    // A pipe can be read only once, and the check of the passphrase needs it.
+    let files = secrets.iter().filter(|path| path.is_file() || !path.exists());
+    let errors = files.filter_map(|path| read_private(path, MAX_SECRET_BYTES).err());
+    let remedy = "provide the file, owned by the node's user and with mode 0600";
+    let failures: Vec<_> = errors.map(|error| Finding::failure("permissions", error, remedy)).collect();
+    match failures.is_empty() {
+        true => vec![Finding::ok("permissions", "the node accepts the owner and mode of its secrets")],
+        false => failures,
+    }
+}
+
+fn passphrase(config: &Config) -> Finding {
+    let check = "passphrase";
+    let is_flag = matches!(config.settings.setting(table::SIGNER_PASSPHRASE_FILE).source, Source::Flag(_));
+    let Some(file) = config.passphrase_file.as_deref().filter(|file| is_flag || *file != Path::new("-"))
+    else {
+        let remedy =
+            "give the start --signer.passphrase_file; to check it here, pass the same flag, or `-` and stdin";
+        return Finding::warning(check, "not checked: no passphrase file is set", remedy);
+    };
+    match keys::read_passphrase(file).and_then(|passphrase| keys::open(&config.files, &passphrase)) {
+        Ok(_) => Finding::ok(check, "it decrypts the sequencer's key"),
+        Err(error) => {
+            Finding::failure(check, error, "use the key and the passphrase of the chain's first node")
+        }
+    }
+}
+
+fn guard(config: &Config, genesis: &Genesis) -> Finding {
+    let (check, remedy) =
+        ("guard", "read \"The guard refuses\" in docs/failures.md before you change anything");
+    let guard = match keys::show_guard(&config.files) {
+        Ok(guard) => guard,
+        Err(error) => return Finding::failure(check, error, remedy),
+    };
+    let path = guard.path.display();
+    match (&guard.chain_id, guard.hash.as_ref().and(guard.height)) {
+        (None, _) => Finding::failure(check, format!("{path} is {}", guard.state), remedy),
+        (Some(chain), _) if *chain != genesis.chain_id => {
+            Finding::failure(check, format!("{path} belongs to chain {chain}"), remedy)
+        }
+        (Some(_), Some(height)) => Finding::ok(check, format!("at height {height}")),
+        (Some(_), None) => Finding::ok(check, "nothing was signed yet"),
+    }
+}
+
+fn certificate(files: &Files, node: &str) -> Finding {
+    let world = clock::world();
+    let chain = tls::check(files, node, &world).and_then(|()| read_certificates(&files.cert));
+    match chain {
+        Ok(chain) => {
+            let now = i64::try_from(world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
+            let ends = chain.iter().map(|certificate| certificate.ends).min().unwrap_or(now);
+            expiry(node, (ends - now) / (24 * 3600))
+        }
+        Err(error) => Finding::failure("certificate", ExitError::from(error), renewal(node)),
+    }
+}
+
+fn renewal(node: &str) -> String {
+    format!(
+        "issue a certificate with `baton tls node {node}` from the cluster's authority, and install its three files"
+    )
+}
+
+fn expiry(node: &str, days_left: i64) -> Finding {
+    let found = format!("valid for {node}, expires in {days_left} days");
+    match days_left < RENEW_DAYS {
+        true => Finding::warning("certificate", found, renewal(node)),
+        false => Finding::ok("certificate", found),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_due_a_month_before_it_expires() {
+        assert_eq!(
+            [0, 29, 30].map(|days| expiry("n", days).level),
+            [Level::Warning, Level::Warning, Level::Ok]
+        );
+    }
+}

@@ -1,0 +1,54 @@
+//! Checks the programs on which the node depends: its DA node, and its engine if that is a separate process.
+
+use std::time::Duration;
+
+use baton_actors::da::DaLayer;
+use baton_actors::da::celestia::Celestia;
+use tokio::time::timeout;
+
+use super::clock;
+use super::finding::Finding;
+use crate::app;
+use crate::config::celestia::celestia_config;
+use crate::config::text::quoted;
+use crate::config::{Config, table};
+use crate::profile::Role;
+
+/// Timeout of one check.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+async fn in_time<T>(check: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    timeout(TIMEOUT, check).await.unwrap_or_else(|_| Err(format!("no reply within {TIMEOUT:?}")))
+}
+
+/// Reads the newest DA block, and compares the clock with it. Nothing is posted, because that costs fees.
+pub(super) async fn da(config: &Config) -> Vec<Finding> {
+    if config.raft.witness || config.da.address.is_empty() {
+        return vec![];
+    }
+    let Some(client) = celestia_config(config).ok().and_then(|settings| Celestia::new(settings).ok()) else {
+        return vec![Finding::skipped("da", "depends on the failed check: settings")];
+    };
+    let address = config.settings.setting(table::DA_ADDRESS).shown();
+    match in_time(async { client.head().await.map_err(|error| error.to_string()) }).await {
+        Ok(head) => vec![
+            Finding::ok("da", format!("{address} is at DA height {}", head.height)),
+            clock::against_da(clock::world().now(), head.time, config.da.block_time),
+        ],
+        Err(error) => {
+            let remedy = "start the DA node, or correct da.address; a token belongs in BATON_DA_AUTH_TOKEN";
+            vec![Finding::failure("da", format!("{address}: {}", quoted(&error)), remedy)]
+        }
+    }
+}
+
+pub(super) async fn engine(config: &Config) -> Option<Finding> {
+    let app =
+        app::find(&config.settings.value(table::ENGINE_KIND)).filter(|_| Role::of(config).has_engine())?;
+    Some(match in_time(app.probe(&config.files, &config.settings)?).await {
+        Ok(found) => Finding::ok("engine", found),
+        Err(error) => {
+            Finding::failure("engine", error, "start the engine, or correct the settings that refer to it")
+        }
+    })
+}
