@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. A test compares the metrics named here with what a running cluster exports.
-# severity: page, act now; ticket, act today.
+# severity: page, act now; ticket, act today. failures.md explains what to do about each.
 groups:
   - name: baton-chain
     rules:
@@ -31,7 +31,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Leadership of chain {{ $labels.chain_id }} changes often"
-          description: "The Raft time-outs are too short for network or disks, or two members have problems. See Timing in docs/guides/cluster.md."
+          description: "The Raft time-outs are too short for network or disks, or two members have problems. Run `baton cluster timing`."
       - alert: BatonPaused
         expr: max by (chain_id) (evnode_failover_paused) == 1
         for: 10m
@@ -57,7 +57,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: the node cannot sign"
-          description: "Before you change anything, read The guard in docs/guides/single-node.md."
+          description: "Before you change anything, read The guard refuses in docs/failures.md."
   - name: baton-members
     rules:
       - alert: BatonMemberDown
