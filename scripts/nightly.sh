@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# geth abuse elections disks upgrade.
+# record geth abuse elections disks upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -19,6 +19,7 @@ run() { scripts/cargo.sh test --locked --workspace --profile ci --features failp
 
 BATON_SEEDS=${SEEDS:-1000} night histories run simulated histories::
 BATON_SEEDS=${SEEDS:-200} night seeds run simulated --skip histories:: --skip trust::
+night record scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib -- --ignored --nocapture record::search::
 night mutations scripts/sim.sh mutations
 BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 night kills run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::
 night elections run processes elections:: --ignored --test-threads 1

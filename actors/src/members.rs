@@ -15,6 +15,7 @@ pub mod metrics;
 pub mod pausing;
 pub(crate) mod pledge;
 pub(crate) mod process_voter;
+pub(crate) mod record;
 pub mod removal;
 pub(crate) mod shared;
 pub mod transport;

@@ -28,6 +28,7 @@ pub mod retention;
 mod serve;
 mod settings_record;
 mod succession;
+mod third_vote;
 mod transfer;
 
 use std::cell::{Cell, RefCell};
@@ -69,9 +70,9 @@ pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
 
 use crate::members::process_voter::Calls;
+use crate::members::record::link::RecordLink;
 use crate::members::shared::{ClusterState, Openraft, Times};
 use crate::members::transport::Transport;
-use crate::vote_store::ThirdVote;
 use network::{Network, Pulse};
 use notify::role;
 use opening::{open, released};
@@ -207,6 +208,7 @@ pub struct Raft {
     read_rounds: requests::read_index::ReadRounds,
     /// State of the record of the cluster's settings.
     keeper: settings_record::Keeper,
+    record: third_vote::RecordKeeper,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
     /// The last `MembershipDenialChanged` notification.
@@ -234,6 +236,7 @@ impl Raft {
         store: Store,
         transport: Arc<dyn Transport>,
     ) -> Self {
+        let (record, record_queue) = RecordLink::new(config.election_timeout_max);
         let shared = Arc::new(ClusterState::new(
             config.member.clone(),
             config.settings.clone(),
@@ -254,6 +257,7 @@ impl Raft {
                 election_max: config.election_timeout_max,
                 request_timeout: config.question_within,
             },
+            record,
         ));
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
@@ -287,6 +291,7 @@ impl Raft {
             hints: requests::hints::Hints::default(),
             read_rounds: requests::read_index::ReadRounds::default(),
             keeper: settings_record::Keeper::default(),
+            record: third_vote::RecordKeeper::new(record_queue),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,
@@ -296,13 +301,6 @@ impl Raft {
             settled: Rc::default(),
             closing: false,
         }
-    }
-
-    /// Sets this node's access to the record that holds a third vote.
-    #[must_use]
-    pub fn with_third_vote(self, third_vote: ThirdVote) -> Self {
-        self.shared.third_vote.get_or_init(|| third_vote);
-        self
     }
 
     fn begin_open(&mut self, ctx: &mut Context<Self>) {
@@ -324,6 +322,7 @@ impl Raft {
         };
         let network = Network {
             calls,
+            record: self.shared.record.clone(),
             own: self.shared.id(),
             pledges: self.shared.pledges.clone(),
             heartbeat: self.config.heartbeat_interval,

@@ -572,6 +572,12 @@ pub struct ClusterView {
     /// The reason why blocks do not reach DA, as reported by the leader.
     #[serde(default)]
     pub da_trouble: Option<String>,
+    /// The reason why the vote record gives this node no vote, or is not a voter yet.
+    #[serde(default)]
+    pub record_trouble: Option<String>,
+    /// Whether this node leads and commits with the vote record, because the other machine is silent or behind.
+    #[serde(default)]
+    pub record_asked: bool,
 }
 
 /// One member's entry in a `ClusterView`.

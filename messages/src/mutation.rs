@@ -150,6 +150,14 @@ mutations! {
         "A request that waits for execution gets its reply at the commit.";
     SnapshotOvertakes: "snapshot overtakes the log", "B12, P4", "storage/src/writer.rs",
         "A snapshot is written before log changes that were queued ahead of it.";
+    RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
+        "A write of the vote record replaces whatever another member has written since the read.";
+    RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",
+        "The vote record votes for a candidate that lacks its last entry.";
+    LeaderCommitsAlone: "leader commits without the record", "P1, P3", "actors/src/members/record/voter.rs",
+        "An append counts as acknowledged although the vote record was not written.";
+    RestoredRecordVotes: "restored record votes", "P1, P3", "actors/src/members/record/rules.rs",
+        "A vote record whose counter went back is used as if it were intact.";
 }
 
 impl Mutation {

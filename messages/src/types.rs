@@ -214,6 +214,23 @@ pub struct Member {
     pub witness: bool,
 }
 
+/// The member name of the vote record.
+pub const RECORD_NAME: &str = "record";
+
+/// Returns whether an address is the URL of a vote record, and not the `host:port` of a node.
+#[must_use]
+pub fn is_record_address(address: &str) -> bool {
+    address.contains("://")
+}
+
+impl Member {
+    /// Returns whether this voter is the vote record: an object in an external store, without a process or a log.
+    #[must_use]
+    pub fn is_record(&self) -> bool {
+        self.witness && is_record_address(&self.address)
+    }
+}
+
 /// Permission to produce blocks for one term.
 ///
 /// The supervisor issues grants. A grant's term is checked by Raft, by the guard, by the DA adapter and by

@@ -25,6 +25,7 @@ mod namespaces;
 mod queue;
 pub mod raft_types;
 mod reader;
+mod record_counter;
 mod records;
 mod recover;
 mod replicated;

@@ -61,6 +61,7 @@ use crate::net::{Net, Weather};
 use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
 use crate::p2p_net::P2pNet;
 use crate::power::{Cut, Power, Touched};
+use crate::vote_store::FakeVoteStore;
 
 pub(crate) use answers::Accepting;
 pub(crate) use checks::ALARM;
@@ -161,6 +162,8 @@ pub struct ClusterPlan {
     pub delays_replies: bool,
     /// The readers. If there are any, all members have consistent reads.
     pub readers: Option<Readers>,
+    /// The store of the vote record. If there is one, every member is configured to use it.
+    pub vote_store: Option<FakeVoteStore>,
 }
 
 impl Default for ClusterPlan {
@@ -189,6 +192,7 @@ impl Default for ClusterPlan {
             tuning: Tuning::default(),
             delays_replies: false,
             readers: None,
+            vote_store: None,
         }
     }
 }
@@ -321,6 +325,10 @@ impl Cluster {
     #[must_use]
     pub const fn net(&self) -> &Net {
         &self.net
+    }
+
+    pub(crate) fn vote_store(&self) -> Option<FakeVoteStore> {
+        self.plan.vote_store.clone()
     }
 
     /// Returns the number of machines.

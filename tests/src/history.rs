@@ -30,6 +30,7 @@ mod invalid_requests;
 mod mistakes;
 mod operator;
 pub(crate) mod panics;
+mod record;
 mod recovery;
 mod trials;
 mod triggers;
@@ -55,6 +56,7 @@ pub use event::{Event, EventKind};
 pub use forgeries::Lie;
 pub use form::{Form, NoForm};
 pub use full::{FullDeed, FullNode};
+pub use record::RecordDeed;
 pub use triggers::{Strike, Trigger};
 
 /// A cluster configuration and a schedule of deeds (faults and operator actions).
@@ -278,6 +280,8 @@ pub enum What {
     PostedAndForced { node: Who },
     /// A node's disk watch, which monitors free space, reports low space for a while. Writes still succeed.
     LowSpace { node: Who, for_ms: u64 },
+    /// A fault that affects the vote record.
+    Record(RecordDeed),
 }
 
 /// A port whose replies can be delayed.

@@ -69,6 +69,7 @@ mod stage;
 pub mod story;
 mod tap;
 pub mod threads;
+mod vote_store;
 
 pub use ahead::sign_ahead;
 pub use alone::is_alone;
@@ -92,6 +93,7 @@ pub use rate::Rate;
 pub use run::{SimClock, listed, listed_seeds, seeds, sim_run};
 pub use skip::skip;
 pub use stage::{GRANT, Stage, root_of, tx};
+pub use vote_store::{FakeVoteStore, RECORD_ADDRESS, RecordFault};
 
 /// Runs the code examples of the README as doctests.
 #[cfg(doctest)]

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use baton_messages::mutation::{Mutation, plant};
 
-use crate::history::{Broken, Event, History, Outcome};
+use crate::history::{Broken, Event, Form, History, Outcome};
 use crate::story;
 use crate::threads::broken_order;
 
@@ -24,12 +24,16 @@ const ORDER_ATTEMPTS: u64 = 50;
 const MAX_LISTED_SEEDS: usize = 8;
 
 /// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
-const SHORT_HISTORIES: [(&str, &str); 8] = [
+const SHORT_HISTORIES: [(&str, &str); 12] = [
     ("accept before the quorum", include_str!("mutants/accept-before-the-quorum.json")),
     ("executed at commit", include_str!("mutants/executed-at-commit.json")),
     ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
     ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
     ("read from a deposed leader", include_str!("mutants/read-from-a-deposed-leader.json")),
+    ("leader commits without the record", include_str!("mutants/leader-commits-without-the-record.json")),
+    ("record ignores logs", include_str!("mutants/record-ignores-logs.json")),
+    ("record without compare-and-set", include_str!("mutants/record-without-compare-and-set.json")),
+    ("restored record votes", include_str!("mutants/restored-record-votes.json")),
     ("snapshot lifts no pause", include_str!("mutants/snapshot-lifts-no-pause.json")),
     ("snapshot without forced position", include_str!("mutants/snapshot-without-forced-position.json")),
     ("window not rebuilt", include_str!("mutants/window-not-rebuilt.json")),
@@ -52,8 +56,13 @@ fn is_of_an_app(mutation: Mutation) -> bool {
     mutation.place().starts_with("node/evm/")
 }
 
+/// Returns the form of the clusters in which the bug can take effect.
+fn form(mutation: Mutation) -> Form {
+    if mutation.place().contains("/record/") { Form::RECORD } else { Form::USUAL }
+}
+
 fn run(mutation: Mutation, seed: u64) -> Outcome {
-    let history = History::of(seed);
+    let history = History::with(form(mutation), seed);
     match is_of_an_app(mutation) {
         #[cfg(feature = "evm")]
         true => history.run_app(crate::evm::EvmChain),
@@ -70,7 +79,8 @@ fn with(mutation: Mutation, seed: u64) -> Outcome {
 }
 
 fn without(mutation: Mutation, seed: u64) -> Arc<Outcome> {
-    if is_of_an_app(mutation) { Arc::new(run(mutation, seed)) } else { History::outcome_of(seed) }
+    let is_cached = !is_of_an_app(mutation) && form(mutation) == Form::USUAL;
+    if is_cached { History::outcome_of(seed) } else { Arc::new(run(mutation, seed)) }
 }
 
 /// The most recently saved output of [`table`].

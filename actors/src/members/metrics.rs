@@ -82,6 +82,11 @@ crate::metrics! {
             /// text below omits this case.
             pub conditions_dropped: Counter
                 => "conditions_dropped", "State reports dropped because the previous one was still in flight";
+            pub record_usable: Gauge => "record_usable", "1 if the vote record is a voter that this node can use";
+            pub record_asked: Gauge
+                => "record_asked", "1 if this leader commits with the vote record instead of the other machine";
+            pub record_writes: Counter => "record_writes", "Writes of the vote record";
+            pub record_failures: Counter => "record_failures", "Requests for the vote record that failed";
             pub commit: Histogram = latency() => "commit" in Seconds,
                 "From a proposal to its result: one quorum round trip, sync and apply";
             pub apply: Histogram = latency() => "apply" in Seconds, "From commit to apply";

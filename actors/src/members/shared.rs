@@ -32,6 +32,7 @@ use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts::{Assembly, HeadPart, PartError};
 use super::metrics::Metrics;
 use super::pledge::Pledges;
+use super::record::link::RecordLink;
 use super::transport::{CallError, Class, Transport};
 use super::wire::{self, Answer, Request};
 
@@ -46,8 +47,9 @@ pub struct ClusterState {
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
     /// The time at which a post first waited for a voter's status report.
     pub(crate) awaits_reports_since: OnceLock<Instant>,
-    /// This node's access to the vote record.
-    pub(crate) third_vote: OnceLock<crate::vote_store::ThirdVote>,
+    /// The configured address of the vote record.
+    pub(crate) record_address: OnceLock<String>,
+    pub(crate) record: Arc<RecordLink>,
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) metrics: Metrics,
@@ -206,13 +208,15 @@ impl ClusterState {
         snapshots: Option<Snapshots>,
         forming: Vec<String>,
         times: Times,
+        record: RecordLink,
     ) -> Self {
         Self {
             own,
             settings,
             cluster_settings: OnceLock::new(),
             awaits_reports_since: OnceLock::new(),
-            third_vote: OnceLock::new(),
+            record_address: OnceLock::new(),
+            record: Arc::new(record),
             store,
             transport,
             metrics,
@@ -337,7 +341,12 @@ impl ClusterState {
 
     /// Returns whether this node has reported that it is shutting down.
     pub(crate) fn is_closing(&self) -> bool {
-        self.state().conditions.get(&self.id()).is_some_and(|(report, _)| report.closing)
+        self.is_stopping(self.id())
+    }
+
+    /// Returns whether a member has reported that it is shutting down.
+    pub(crate) fn is_stopping(&self, member: MemberId) -> bool {
+        self.state().conditions.get(&member).is_some_and(|(report, _)| report.closing)
     }
 
     /// Returns the DA problem that the current leader has reported in its term.
@@ -463,7 +472,11 @@ impl ClusterState {
     pub(crate) fn addresses(&self) -> Vec<String> {
         let Some(view) = self.view() else { return vec![] };
         let (own, leader) = (self.id(), view.current_leader);
-        let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != own);
+        let others = view
+            .membership_config
+            .membership()
+            .nodes()
+            .filter(|(id, member)| **id != own && !member.is_record());
         let mut others: Vec<_> = others.map(|(id, member)| (leader != Some(*id), &member.address)).collect();
         others.sort_unstable();
         others.into_iter().map(|(_, address)| address.clone()).collect()
@@ -545,6 +558,8 @@ impl ClusterState {
             waits_for,
             silent_after_ms: u64::try_from(self.silent_after().as_millis()).unwrap_or(u64::MAX),
             da_trouble: self.da_trouble(&view),
+            record_trouble: self.record.trouble(),
+            record_asked: self.record.is_asked(),
         }
     }
 
@@ -556,6 +571,9 @@ impl ClusterState {
         request: &Request,
         within: Duration,
     ) -> Result<Answer, CallError> {
+        if member.is_record() {
+            return Err(CallError::Unreachable("the vote record serves no requests".to_owned()));
+        }
         let bytes = wire::encode(request);
         let limit = self.transport.limit(class);
         if bytes.len() > limit {

@@ -1,6 +1,6 @@
 //! The interface through which Raft reaches another voter or a learner.
 //!
-//! A voter is a Baton process (`process_voter`) or a record in an external store.
+//! A voter is a Baton process (`process_voter`) or a record in an external store (`record`).
 
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
 use baton_messages::command::SHARED_VERSION;
-use baton_messages::types::{LogIndex, Member, MemberId};
+use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
 use baton_storage::raft_types::TypeConfig;
 use openraft::ChangeMembers;
 use openraft::ServerState;
@@ -40,7 +40,9 @@ async fn prepare(
 ) -> Result<Prepared, ChangeError> {
     leading(shared)?;
     let identified = match (change, identified) {
-        (MemberChange::Add { address, .. }, None) => Some(identify(shared, address).await?),
+        (MemberChange::Add { address, .. }, None) if !is_record_address(address) => {
+            Some(identify(shared, address).await?)
+        }
         (_, identified) => identified,
     };
     if let Some(identity) = &identified {
@@ -173,7 +175,12 @@ pub(crate) fn reachable(shared: &ClusterState, view: &View) -> BTreeSet<MemberId
         .iter()
         .flatten()
         .filter(|(_, at)| at.as_ref().is_some_and(|at| openraft::Instant::elapsed(&**at) < fresh));
-    answered.map(|(id, _)| *id).chain([shared.id()]).collect()
+    let mut reachable: BTreeSet<_> = answered.map(|(id, _)| *id).chain([shared.id()]).collect();
+    // While the record is not needed, its heartbeats are answered without the store.
+    if let Some(record) = super::third_vote::record_of(view).filter(|_| !shared.record.is_usable()) {
+        reachable.remove(&MemberId::of(record.storage));
+    }
+    reachable
 }
 
 fn situation(shared: &ClusterState, view: &View) -> Situation {
@@ -193,6 +200,7 @@ fn situation(shared: &ClusterState, view: &View) -> Situation {
         conditions: conditions.into_iter().map(|(id, (condition, _))| (id, condition)).collect(),
         first_body: shared.reader().complete_from(),
         holds: None,
+        adds_record: shared.record_address.get().is_some(),
     }
 }
 
@@ -204,7 +212,7 @@ async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
     let (id, member) = membership.nodes().find(|(_, member)| member.name == name)?;
-    if *id == shared.id() {
+    if *id == shared.id() || member.is_record() {
         return None;
     }
     let within = shared.times.request_timeout.min(Duration::from_secs(1));

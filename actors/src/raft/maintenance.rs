@@ -6,6 +6,7 @@
 //! - Purge the log.
 //! - Activate a newer command version once all voters support it.
 //! - Keep the record of the cluster's settings current.
+//! - Read the vote record, or add it to the membership.
 //! - Complete interrupted membership changes.
 //! - Notify the leader if this node's address has changed.
 //! - Repeat the leader's report of a DA problem.
@@ -102,6 +103,7 @@ impl Raft {
             .filter(|term| view.state == ServerState::Leader && term.0 == view.current_term);
         self.review_settings(&view, led, ctx);
         self.begin_activation(&view, ctx);
+        self.maintain_record(&view, led, ctx);
         self.maintenance.beats = self.maintenance.beats.wrapping_add(1);
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);
@@ -188,8 +190,10 @@ impl Raft {
         let conditions = self.shared.conditions();
         let (own, known) = (self.shared.id(), self.store.known_command_version());
         let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
+        // The vote record applies no entries.
+        let record = super::third_vote::record_of(view).map(|record| MemberId::of(record.storage));
         let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
-            _ if id == own => Some(known),
+            _ if id == own || Some(id) == record => Some(known),
             Some((condition, age)) if *age < fresh => Some(condition.command_version),
             Some(_) | None => None,
         });
@@ -256,6 +260,10 @@ impl Raft {
         self.notify_denial(view.state == ServerState::Leader);
         for (id, member) in membership.nodes() {
             if *id == own {
+                continue;
+            }
+            if member.is_record() {
+                self.report_for_record(*id, &condition);
                 continue;
             }
             if !self.reports_in_flight.insert(*id) {

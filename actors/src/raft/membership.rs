@@ -10,7 +10,7 @@ mod refusal;
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::cluster::{Condition, MemberChange, MemberNames};
-use baton_messages::types::{Height, LogIndex, Member, MemberId};
+use baton_messages::types::{Height, LogIndex, Member, MemberId, is_record_address};
 use baton_storage::raft_types::Membership;
 use openraft::ChangeMembers;
 use uuid::Uuid;
@@ -41,6 +41,8 @@ pub struct Situation {
     /// The queue length of the member to be removed, as that member has just reported it. `None` if that
     /// member is down.
     pub holds: Option<QueueLength>,
+    /// Whether the leader adds a vote record to a membership of two machines.
+    pub adds_record: bool,
 }
 
 /// The number of accepted transactions that a member has not yet seen in a block.
@@ -143,6 +145,9 @@ impl Situation {
                 if !self.is_voter(id) {
                     return Ok(None);
                 }
+                if self.is_record(id) {
+                    return Err(Refusal::RecordLearner);
+                }
                 self.not_the_leader(id, name)?;
                 self.keeps_quorum(|voters| voters.retain(|voter| *voter != id), force)?;
                 let change = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
@@ -159,6 +164,9 @@ impl Situation {
         address: &str,
         identified: Option<&Identity>,
     ) -> Result<Option<Change>, Refusal> {
+        if is_record_address(address) {
+            return Err(Refusal::RecordAddress(address.to_owned()));
+        }
         let Some(found) = identified else { return Err(Refusal::NoReply(address.to_owned())) };
         let member = Member { name: name.to_owned(), address: address.to_owned(), ..found.member.clone() };
         let id = MemberId::of(member.storage);
@@ -232,7 +240,7 @@ impl Situation {
         self.keeps_quorum(without, force)?;
         // If this member has all block bodies, it must stay until enough other voters have fetched them. An
         // unreachable member cannot serve its blocks, so there is no reason to keep it.
-        if self.reachable.contains(&id) && self.has_all_bodies(id) {
+        if self.reachable.contains(&id) && self.has_all_bodies(id) && !self.is_record(id) {
             self.keeps_bodies(without)?;
         }
         Ok(Some(Change { change: ChangeMembers::RemoveVoters(BTreeSet::from([id])), retain: false }))
@@ -263,6 +271,10 @@ impl Situation {
     fn id(&self, name: &str) -> Result<MemberId, Refusal> {
         let found = self.membership.nodes().find(|(_, member)| member.name == name);
         found.map(|(id, _)| *id).ok_or_else(|| Refusal::Unknown(name.to_owned()))
+    }
+
+    fn is_record(&self, id: MemberId) -> bool {
+        self.membership.get_node(&id).is_some_and(Member::is_record)
     }
 
     fn is_voter(&self, id: MemberId) -> bool {

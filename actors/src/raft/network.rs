@@ -28,6 +28,8 @@ use tokio::time::Instant;
 use super::coalescing::gathered;
 use crate::members::pledge::Pledges;
 use crate::members::process_voter::{Calls, ProcessVoter};
+use crate::members::record::link::RecordLink;
+use crate::members::record::voter::RecordVoter;
 use crate::members::transport::{CallError, Class};
 use crate::members::validate;
 use crate::members::voter::{RemoteVoter, VoteReply};
@@ -75,6 +77,7 @@ const HANG_AFTER_BEATS: u32 = 40;
 #[derive(Clone)]
 pub struct Network {
     pub(crate) calls: Calls,
+    pub(crate) record: Arc<RecordLink>,
     pub(crate) own: MemberId,
     /// This node's support for other candidates.
     pub(crate) pledges: Arc<Pledges>,
@@ -95,7 +98,13 @@ impl std::fmt::Debug for Network {
 impl Network {
     /// Returns a client whose appends use the transport class `class`.
     fn client(&self, target: MemberId, member: &Member, class: Class) -> MemberClient {
-        let voter = Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class));
+        let voter: Box<dyn RemoteVoter> = match member.is_record() {
+            true => {
+                let (link, store) = (self.record.clone(), self.calls.store.clone());
+                Box::new(RecordVoter { link, store, identity: member.storage, class })
+            }
+            false => Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class)),
+        };
         MemberClient { network: self.clone(), target, voter }
     }
 }

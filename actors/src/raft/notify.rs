@@ -14,6 +14,7 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use tracing::debug;
 
 use super::Raft;
+use crate::members::record::duty::Need;
 use crate::members::shared;
 
 type MetricsWatch = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
@@ -53,6 +54,7 @@ impl Raft {
         self.metrics.applied.set(gauge(index(metrics.last_applied)));
         self.metrics.purged.set(gauge(index(metrics.purged)));
         self.notify_members(metrics);
+        self.review_record(metrics, ctx);
         let leader = metrics.current_leader;
         let handed_over = self.shared.was_handed_over(term, leader);
         self.notify_leadership(LeadershipChanged { term, role, leader, handed_over });
@@ -154,6 +156,7 @@ impl Raft {
     }
 
     pub(crate) fn notify_no_leader(&mut self) {
+        self.shared.record.set_need(Need::default());
         let term = self.notified_leadership.as_ref().map_or(Term(0), |notified| notified.term);
         self.notify_leadership(LeadershipChanged {
             term,

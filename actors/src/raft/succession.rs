@@ -8,6 +8,9 @@
 //! Each voter supports one candidate (see `pledge`), and the early election is only for the term after the lost
 //! one. A slow candidate therefore cannot depose the winner.
 //!
+//! The vote record has no connection to the leader. In its place, the candidate waits whether the leader connects
+//! again.
+//!
 //! A machine that vanishes closes no connections. In that case, or if the early election fails, the normal
 //! election timeouts apply.
 
@@ -34,6 +37,9 @@ const STAGGER: Duration = Duration::from_millis(10);
 /// Delay between pre-vote attempts. A retry can succeed because other voters may notice the leader's exit
 /// slightly later than this node.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
+
+/// Time without the leader before the vote record is asked, in heartbeat intervals.
+const RECORD_DELAY_BEATS: u32 = 2;
 
 /// A member's process ended: the remote side closed all of its connections to this node.
 #[derive(Clone, Copy, Debug, Message)]
@@ -93,12 +99,13 @@ impl Handler<MemberGone> for Raft {
         let can_lead = |id: &MemberId| conditions.get(id).is_some_and(|(report, _)| report.is_eligible());
         let first = membership.voter_ids().filter(|id| *id < own && *id != gone && can_lead(id)).count();
         let turn = STAGGER * u32::try_from(first).unwrap_or(u32::MAX);
+        let beats = super::third_vote::record_of(&view).map_or(0, |_| RECORD_DELAY_BEATS);
         let election = Succession {
             shared: self.shared.clone(),
             raft,
             gone,
             view,
-            until: Instant::now() + self.config.election_timeout_min,
+            until: Instant::now() + self.config.election_timeout_min + self.config.heartbeat_interval * beats,
         };
         // Run one early election at a time, even if the leader's connections break repeatedly.
         if let Some(before) = self.succession.take() {
@@ -211,8 +218,22 @@ impl Succession {
         }
     }
 
+    /// Returns whether the leader stays away and the record would vote for this node.
+    async fn record_pre_vote(&self, record: &Member, ballot: Ballot, within: Duration) -> bool {
+        // The record keeps no pledge that would have to be withdrawn.
+        if ballot.vote.term == self.view.current_term {
+            return false;
+        }
+        sleep(self.shared.times.heartbeat * RECORD_DELAY_BEATS).await;
+        let reply = self.shared.record.pre_vote(record.storage, &ballot, within);
+        self.is_vacant() && reply.await.is_ok_and(|reply| reply.granted) && self.is_vacant()
+    }
+
     /// Requests a pre-vote, and returns whether the voter granted it.
     async fn pre_vote(&self, member: &Member, ballot: Ballot, within: Duration) -> bool {
+        if member.is_record() {
+            return self.record_pre_vote(member, ballot, within).await;
+        }
         let Some(cluster) = self.shared.store.cluster() else { return false };
         let request = Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) });
         let answer = self.shared.send_request(member.clone(), Class::Urgent, &request, within).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseActFuture, WrapFuture};
 use baton_messages::cluster::{TransferError, TransferLeadership};
 use baton_messages::raft::RaftHealthChanged;
-use baton_messages::types::{LogIndex, MemberId, Term};
+use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tracing::{debug, info};
@@ -28,6 +28,9 @@ fn check(view: &View, own: MemberId, term: Term, to: MemberId) -> Result<(), Tra
     }
     if !membership.voter_ids().any(|voter| voter == to) {
         return Err(TransferError::Target("it is not a voter".to_owned()));
+    }
+    if membership.get_node(&to).is_some_and(Member::is_record) {
+        return Err(TransferError::Target("it is the vote record".to_owned()));
     }
     if membership.get_joint_config().len() > 1 {
         return Err(TransferError::Target("a change of the membership is in progress".to_owned()));
@@ -152,7 +155,6 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
 
-    use baton_messages::types::Member;
     use baton_storage::raft_types::{Membership, StoredMembership, log_id};
 
     use super::*;

@@ -46,7 +46,8 @@ struct Run {
     /// Range of seeds, such as 0..1000. A single number N means 0..N.
     #[arg(long, default_value = "0..1000", value_parser = range)]
     seeds: Range<u64>,
-    /// Cluster shape: 1 to 7 voters, or 3+w for three voters of which the last is a witness.
+    /// Cluster shape: 1 to 7 voters, 3+w for three voters of which the last is a witness, or 2+r for two
+    /// machines and a vote record.
     #[arg(long, default_value_t = Form::USUAL)]
     shape: Form,
     /// Number of threads. Defaults to one per core.
@@ -64,7 +65,8 @@ struct Run {
 struct One {
     /// Seed of the history.
     seed: u64,
-    /// Cluster shape: 1 to 7 voters, or 3+w for three voters of which the last is a witness.
+    /// Cluster shape: 1 to 7 voters, 3+w for three voters of which the last is a witness, or 2+r for two
+    /// machines and a vote record.
     #[arg(long, default_value_t = Form::USUAL)]
     shape: Form,
     /// Name of a bug to plant.

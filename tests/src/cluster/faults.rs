@@ -253,7 +253,7 @@ impl Cluster {
     }
 
     /// Replaces the disk of a stopped node.
-    pub(crate) fn replace_disk(&mut self, index: usize, disk: Disk) {
+    pub fn replace_disk(&mut self, index: usize, disk: Disk) {
         self.hosts[index].replace_disk(disk);
     }
 

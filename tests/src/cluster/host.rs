@@ -339,6 +339,10 @@ impl Host {
         self.machine().disk.damage_seen() > self.damage_before.get()
     }
 
+    pub(super) const fn vote_store(&self) -> Option<&crate::vote_store::FakeVoteStore> {
+        self.plan.vote_store.as_ref()
+    }
+
     pub(crate) fn is_witness(&self) -> bool {
         self.plan.witness == Some(self.index)
     }
@@ -422,6 +426,9 @@ impl Host {
         }
         if self.plan.tuning.acknowledges_by_quorum(self.index) {
             wiring.settings.sequencer.acknowledge = Acknowledge::Quorum;
+        }
+        if let Some(store) = &self.plan.vote_store {
+            wiring.third_vote = store.access(self.index, self.machine.borrow().disk.clone());
         }
         wiring.settings.reads = self.plan.readers.as_ref().map(|_| readers::BARRIER);
         match &self.plan.adjust {

@@ -60,6 +60,8 @@ pub(super) enum Action {
     Da,
     DaOf(usize),
     Guard(usize),
+    /// Ends a fault of the vote record for one node, or for all nodes.
+    Record(Option<usize>),
     Resume,
     /// Polls a node's shutdown. Once the shutdown is complete, the node stays down. The last field is the
     /// downtime in milliseconds.
@@ -400,6 +402,7 @@ impl Driver {
                 self.cluster.report_low_space(index, true);
                 self.schedule(*for_ms, Action::SpaceFreed(index));
             }
+            What::Record(deed) => return self.record_deed(*deed),
             What::Rejected { node } => {
                 let index =
                     self.serving(*node).filter(|index| self.cluster.machine(*index).app.is_key_value())?;
@@ -538,6 +541,9 @@ impl Driver {
             Action::Da => self.cluster.ledger().heal(),
             Action::DaOf(index) => self.cluster.cut_da(index, false),
             Action::Guard(index) => self.cluster.machine(index).guard.fail(false),
+            Action::Record(node) => {
+                self.cluster.vote_store().iter().for_each(|store| store.set_fault(node, None))
+            }
             Action::Resume => {
                 self.resume();
                 // The request has no effect while there is no leader, so the operator repeats it.

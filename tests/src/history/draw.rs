@@ -8,6 +8,7 @@
 
 mod full;
 mod limits;
+mod record;
 mod stress;
 
 use rand::rngs::StdRng;
@@ -118,7 +119,11 @@ impl SeededRng {
 
 pub(super) fn history(seed: u64, form: Form) -> History {
     let mut rng = SeededRng::new(seed ^ 0x6869_7374_6f72_7900);
-    let shape = shape(&mut rng, form);
+    let mut shape = shape(&mut rng, form);
+    if form == Form::RECORD {
+        // An older release has no record.
+        shape.older.clear();
+    }
     let near = limits::near(seed, form);
     // Disable forced inclusion if some voters run an older release. That release's log entries cannot record
     // the progress of forced inclusion.
@@ -153,6 +158,9 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         }
     }
     deeds.extend(rare_deeds(seed));
+    if form == Form::RECORD {
+        deeds.extend(record::deeds(seed));
+    }
     let mut shape = match near {
         Some(near) => {
             deeds.extend(near.deeds);

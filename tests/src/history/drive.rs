@@ -22,12 +22,15 @@ use super::full::FullFaults;
 use super::invalid_requests::{PendingVerdicts, Refusals};
 use super::operator::Operator;
 use super::triggers::Triggers;
-use super::{Broken, Coverage, Deed, EventKind, History, Left, Outcome, Situation, What, forced, panics};
+use super::{
+    Broken, Coverage, Deed, EventKind, Form, History, Left, Outcome, Situation, What, forced, panics,
+};
 use crate::app::{ChainApp, SimPools};
 use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan, Readers};
 use crate::net::Weather;
 use crate::p2p_net::P2pNet;
 use crate::rate::Rate;
+use crate::vote_store::FakeVoteStore;
 
 /// Limit on the real time that one history may take.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -183,6 +186,7 @@ impl Driver {
             tuning: shape.tuning,
             readers: (shape.read_ms > 0).then(|| Readers::every(Duration::from_millis(shape.read_ms))),
             delays_replies: history.deeds.iter().any(|deed| matches!(deed.what, What::Delay { .. })),
+            vote_store: (history.form == Form::RECORD).then(FakeVoteStore::default),
             ..ClusterPlan::default()
         };
         let mut cluster = Cluster::of(shape.voters, history.seed, plan);

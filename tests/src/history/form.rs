@@ -12,6 +12,7 @@ const MOST: usize = 7;
 const LEAST_WITH_WITNESS: usize = 3;
 
 /// A cluster size, written as `5` for five voters, or as `3+w` for three voters of which one is a witness.
+/// `2+r` is two machines and a vote record.
 ///
 /// Without `+w`, a seed may still make the last voter a witness, provided that the cluster has at least three
 /// voters.
@@ -19,12 +20,22 @@ const LEAST_WITH_WITNESS: usize = 3;
 #[serde(into = "String", try_from = "String")]
 pub struct Form {
     voters: usize,
-    witness: bool,
+    third: Third,
+}
+
+/// The kind of voter that a form asks for besides ordinary members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Third {
+    None,
+    Witness,
+    Record,
 }
 
 impl Form {
     /// The default size: three voters.
-    pub const USUAL: Self = Self { voters: 3, witness: false };
+    pub const USUAL: Self = Self { voters: 3, third: Third::None };
+    /// Two machines and a vote record.
+    pub const RECORD: Self = Self { voters: 2, third: Third::Record };
 
     /// Returns the number of initial voters.
     #[must_use]
@@ -35,7 +46,7 @@ impl Form {
     /// Returns whether the last voter is a witness. `drawn` is `true` if the seed has randomly chosen a
     /// witness.
     pub(super) const fn witness(self, drawn: bool) -> bool {
-        self.witness || (drawn && self.voters >= LEAST_WITH_WITNESS)
+        matches!(self.third, Third::Witness) || (drawn && self.voters >= LEAST_WITH_WITNESS)
     }
 }
 
@@ -48,7 +59,7 @@ impl Default for Form {
 /// The error for a string that is not a valid cluster size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no form of a cluster: a number of voters from 1 to {MOST}, such as 5, or from {LEAST_WITH_WITNESS} with one of them a witness, such as 3+w"
+    "{0:?} is no form of a cluster: a number of voters from 1 to {MOST}, such as 5, or from {LEAST_WITH_WITNESS} with one of them a witness, such as 3+w, or 2+r for two machines and a vote record"
 )]
 pub struct NoForm(String);
 
@@ -57,19 +68,25 @@ impl FromStr for Form {
 
     fn from_str(text: &str) -> Result<Self, NoForm> {
         let no_form = || NoForm(text.to_owned());
-        let (number, witness) = match text.strip_suffix("+w") {
-            Some(number) => (number, true),
-            None => (text, false),
+        let (number, third, sizes) = match text.split_once('+') {
+            None => (text, Third::None, 1..=MOST),
+            Some((number, "w")) => (number, Third::Witness, LEAST_WITH_WITNESS..=MOST),
+            Some((number, "r")) => (number, Third::Record, 2..=2),
+            Some(_) => return Err(no_form()),
         };
         let voters = number.parse().map_err(|_| no_form())?;
-        let least = if witness { LEAST_WITH_WITNESS } else { 1 };
-        if (least..=MOST).contains(&voters) { Ok(Self { voters, witness }) } else { Err(no_form()) }
+        if sizes.contains(&voters) { Ok(Self { voters, third }) } else { Err(no_form()) }
     }
 }
 
 impl fmt::Display for Form {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.voters, if self.witness { "+w" } else { "" })
+        let suffix = match self.third {
+            Third::None => "",
+            Third::Witness => "+w",
+            Third::Record => "+r",
+        };
+        write!(f, "{}{suffix}", self.voters)
     }
 }
 
@@ -93,10 +110,10 @@ mod tests {
 
     #[test]
     fn valid_cluster_sizes_round_trip_and_invalid_ones_are_rejected() {
-        for text in ["1", "2", "3", "5", "7", "3+w", "7+w"] {
+        for text in ["1", "2", "3", "5", "7", "3+w", "7+w", "2+r"] {
             assert_eq!(text.parse::<Form>().map(|form| form.to_string()), Ok(text.to_owned()));
         }
-        for text in ["", "0", "8", "2+w", "w", "3+", "-1", "3 + w"] {
+        for text in ["", "0", "8", "2+w", "3+r", "w", "3+", "-1", "3 + w"] {
             assert_eq!(text.parse::<Form>(), Err(NoForm(text.to_owned())));
         }
     }

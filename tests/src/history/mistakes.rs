@@ -31,7 +31,8 @@ impl Driver {
     pub(super) fn mistake_trial(&mut self, history: &History) {
         let Some(leader) = self.cluster.leader() else { return };
         match SeededRng::new(history.seed ^ 0x6d69_7374_616b_6573).below(100) / PERCENT {
-            0 => self.unsafe_membership_changes(leader),
+            // Two machines that get a vote record need no `force`.
+            0 if self.cluster.vote_store().is_none() => self.unsafe_membership_changes(leader),
             1 => self.missing_guard(leader),
             2 => self.old_guard(leader),
             3 => self.old_store(leader),

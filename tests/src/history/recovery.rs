@@ -110,6 +110,7 @@ impl Driver {
         if history.seed.is_multiple_of(HAND_OFF_EVERY) {
             self.hand_off(block_time);
         }
+        self.record_trial();
         self.trial(history);
         self.second_trial(history);
         self.cluster.readers().inspect(|readers| readers.end());
@@ -157,6 +158,7 @@ impl Driver {
         self.cluster.heal();
         self.cluster.net().set_weather(Weather::default());
         self.cluster.ledger().heal();
+        self.heal_record();
         self.cluster.set_clocks();
         for index in 0..self.cluster.len() {
             self.heal_disk(index, DiskFault::Hang);
@@ -199,7 +201,7 @@ impl Driver {
 
     /// Returns whether every running node is at most one block behind the tip, and has no missing block
     /// bodies.
-    fn is_caught_up(&self) -> bool {
+    pub(super) fn is_caught_up(&self) -> bool {
         let tip = self.cluster.reached_heights().0;
         self.cluster.up().all(|index| {
             let reader = self.cluster.host(index).node().map(|node| node.reader().clone());

@@ -16,6 +16,7 @@ mod log;
 mod membership;
 mod pause;
 mod reads;
+mod record;
 mod recovery;
 mod regressions;
 mod removal;

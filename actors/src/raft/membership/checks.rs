@@ -87,6 +87,8 @@ impl Situation {
     pub(super) fn keeps_bodies(&self, change: impl FnOnce(&mut BTreeSet<MemberId>)) -> Result<(), Refusal> {
         let mut voters: BTreeSet<MemberId> = self.membership.voter_ids().collect();
         change(&mut voters);
+        // The vote record stores no blocks.
+        voters.retain(|id| !self.is_record(*id));
         let complete = voters.iter().filter(|id| self.has_all_bodies(**id)).count();
         if complete <= voters.len() / 2 {
             return Err(Refusal::FewBodies { voters: voters.len(), complete, first: self.lowest_body() });
@@ -97,7 +99,7 @@ impl Situation {
     /// Checks that a majority of the voters after the change is reachable.
     ///
     /// A change that leaves exactly two voters also requires `--force`, because the chain stops if either of
-    /// them fails.
+    /// them fails. Two machines that get a vote record are exempt.
     pub(super) fn keeps_quorum(
         &self,
         change: impl FnOnce(&mut BTreeSet<MemberId>),
@@ -109,7 +111,8 @@ impl Situation {
         if reachable <= voters.len() / 2 {
             return Err(Refusal::NoMajority { voters: voters.len(), reachable });
         }
-        if voters.len() == 2 && !force {
+        let gets_record = self.adds_record && !voters.iter().any(|id| self.is_record(*id));
+        if voters.len() == 2 && !force && !gets_record {
             return Err(Refusal::TwoVoters);
         }
         Ok(())

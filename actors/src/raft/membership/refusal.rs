@@ -141,6 +141,12 @@ pub enum Refusal {
     /// The change would leave two voters, which cannot tolerate any failure.
     #[error("with two voters, the chain stops if either fails: have one or three, or use --force")]
     TwoVoters,
+    /// The address to add is that of a vote record.
+    #[error("{0} is not a node: set raft.record.url on both machines, and the leader adds the record")]
+    RecordAddress(String),
+    /// The member to demote is the vote record.
+    #[error("the vote record cannot be a learner: remove it instead")]
+    RecordLearner,
 }
 
 impl From<Refusal> for ChangeError {

@@ -36,6 +36,7 @@ fn situation(voters: u64, learners: u64) -> Situation {
         conditions: nodes.keys().map(|id| (*id, condition.clone())).collect(),
         first_body: Height(1),
         holds: None,
+        adds_record: false,
     }
 }
 
@@ -292,4 +293,19 @@ fn one_change_at_a_time() {
     let configs = vec![(1..=3).map(id).collect(), (1..=4).map(id).collect()];
     now.membership = Membership::new(configs, nodes).expect("coherent");
     assert_eq!(planned(&now, &promote(&["n4"])), Err(Refusal::InProgress));
+}
+
+#[test]
+fn two_machines_need_no_force_if_they_get_a_record() {
+    let mut now = situation(1, 1);
+    assert_eq!(planned(&now, &promote(&["n2"])), Err(Refusal::TwoVoters));
+    now.adds_record = true;
+    assert!(planned(&now, &promote(&["n2"])).is_ok());
+    let record = Member { address: "etcd://h:1/k".to_owned(), witness: true, ..member(3) };
+    let nodes = BTreeMap::from([(id(1), member(1)), (id(2), member(2)), (id(3), record)]);
+    let membership = Membership::new(vec![nodes.keys().copied().collect()], nodes).expect("coherent");
+    let now = Situation { membership, adds_record: true, ..situation(3, 0) };
+    assert!(planned(&now, &MemberChange::Remove("n3".to_owned())).is_ok());
+    assert_eq!(planned(&now, &MemberChange::Remove("n2".to_owned())), Err(Refusal::TwoVoters));
+    assert_eq!(planned(&now, &MemberChange::Demote("n3".to_owned())), Err(Refusal::RecordLearner));
 }

@@ -103,11 +103,27 @@ impl Raft {
             let _token = has_room.then_some(token)?;
             match id == shared.id() {
                 true => timeout(shared.times.election_max, report(&shared)).await.ok()?.ok(),
-                false => remote_report(&shared, member?).await,
+                false => match member? {
+                    record if record.is_record() => record_report(&shared, &record).await,
+                    member => remote_report(&shared, member).await,
+                },
             }
         };
         report.map(move |report| (id, report)).boxed_local()
     }
+}
+
+/// Reads the vote record, but only while a voting machine is silent. Otherwise reads would load the store.
+async fn record_report(shared: &ClusterState, record: &Member) -> Option<ReadReport> {
+    let (view, record_id) = (shared.view()?, MemberId::of(record.storage));
+    let is_silent = |id: MemberId| shared.report_age(id).is_none_or(|age| age > shared.times.election_max);
+    let mut others =
+        view.membership_config.membership().voter_ids().filter(|id| ![record_id, shared.id()].contains(id));
+    if !shared.record.is_asked() && !others.any(is_silent) {
+        return None;
+    }
+    let state = shared.record.request(record.storage, None).await.ok()?;
+    Some(ReadReport { vote: state.vote, commit: None })
 }
 
 /// Requests another member's report. Failures are not recorded, because status reports already reveal them.

@@ -143,6 +143,9 @@ impl Logs {
             return;
         }
         let holds = |id: &MemberId| {
+            if membership.membership().get_node(id).is_some_and(|member| member.is_record()) {
+                return host.vote_store().is_some_and(|store| store.has_covered(entry.0, index));
+            }
             let member = hosts.iter().find(|host| host.id() == *id);
             member.is_none_or(|member| {
                 self.lost.contains(id) || member.with_machine(|machine| machine.disk.holds(index, entry))
