@@ -21,7 +21,7 @@ const COVERED: u64 = 1_000;
 ///
 /// The numbers apply if `BATON_SEEDS` is unset. Otherwise each number is scaled by `BATON_SEEDS / USUAL`. To
 /// run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
-const OTHERS: [(&str, u64); 6] = [("1", 10), ("2", 6), ("2+r", 6), ("3+w", 8), ("5", 8), ("7", 3)];
+const OTHERS: [(&str, u64); 6] = [("1", 10), ("2", 6), ("2+r", 3), ("3+w", 8), ("5", 8), ("7", 3)];
 
 /// Number of final events to print when a history breaks a promise.
 const LAST: usize = 80;

@@ -7,6 +7,7 @@
 //! * Unless a machine was silent and has not caught up since, either machine's log satisfies the record.
 
 use std::collections::{HashSet, VecDeque};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use baton_messages::types::MemberId;
 use baton_storage::{LogIdRecord, VoteRecord};
@@ -305,7 +306,10 @@ impl Search {
 
     /// Returns the number of reachable states, or the violation with the shortest path.
     fn run(self) -> Result<usize, Violation> {
-        let (mut seen, mut queue) = (HashSet::from([World::default()]), VecDeque::from([World::default()]));
+        // Hashes of 64 bits keep the large search within a gigabyte. A collision is unlikely, and could only skip a state.
+        let hash = |world: &World| BuildHasherDefault::<DefaultHasher>::default().hash_one(world);
+        let (mut seen, mut queue) =
+            (HashSet::from([hash(&World::default())]), VecDeque::from([World::default()]));
         let mut steps = vec![];
         // The other bugs must be found by their effect on safety.
         let checks_takeover = self.bug.is_none_or(|bug| bug == Bug::RecordAskedFirst);
@@ -320,7 +324,7 @@ impl Search {
             self.steps(world, &mut steps);
             for step in steps.drain(..) {
                 let next = step?;
-                if next != world && seen.insert(next) {
+                if next != world && seen.insert(hash(&next)) {
                     queue.push_back(next);
                 }
             }

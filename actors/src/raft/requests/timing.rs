@@ -44,7 +44,8 @@ impl Handler<MeasureTiming> for Raft {
 async fn collect(shared: &ClusterState, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
     let (view, _permit) = begin(shared, duration)?;
     let (view, membership) = (&view, view.membership_config.membership());
-    let pending = membership.nodes().map(|(id, member)| async move {
+    let machines = membership.nodes().filter(|(_, member)| !member.is_record());
+    let pending = machines.map(|(id, member)| async move {
         let outcome = match *id == shared.id() {
             true => Outcome::Measured(measure(shared, view, duration).await),
             false => request(shared, *id, member, duration).await,
@@ -92,7 +93,11 @@ async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration:
 }
 
 async fn measure(shared: &ClusterState, view: &View, duration: Duration) -> Measurement {
-    let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
+    let others = view
+        .membership_config
+        .membership()
+        .nodes()
+        .filter(|(id, member)| **id != shared.id() && !member.is_record());
     let round_trips: Vec<_> = others.map(|(_, member)| round_trip(shared, member, duration)).collect();
     let sync = repeat(duration, || async { shared.store.probe_sync().await.map_err(|it| it.to_string()) });
     let (sync, round_trips) = join(sync, join_all(round_trips)).await;
