@@ -16,7 +16,9 @@ base=${BASE_PORT:-28600}
 begin_work
 (umask 077; head -c 32 /dev/urandom | base64 >passphrase)
 export DA=http://127.0.0.1:$base OLD=$work/old OLD_RPC=127.0.0.1:$((base + 1)) NEW_RPC=127.0.0.1:$((base + 3))
-TLS=--raft.tls.insecure_loopback
+export BATON_NODE_BLOCK_TIME=100ms BATON_DA_BLOCK_TIME=1s BATON_KV_LISTEN=127.0.0.1:$((base + 12))
+export BATON_P2P_LISTEN_ADDRESS=/ip4/127.0.0.1/tcp/$((base + 13))
+ln -s "$testapp" bin/testapp
 
 rpc_of() { echo "127.0.0.1:$((base + ${1#node} * 10))"; }
 cluster_of() { echo "127.0.0.1:$((base + ${1#node} * 10 + 1))"; }
@@ -28,36 +30,19 @@ stop() { # name
 }
 
 da_of_ev_node=(--evnode.da.address "$DA" --evnode.da.namespace my-namespace --evnode.da.block_time 1s --evnode.da.batching_strategy immediate)
-old=(start --home "$OLD" --evnode.node.aggregator --evnode.signer.passphrase_file "$work/passphrase" --evnode.rpc.address "$OLD_RPC"
-    --evnode.p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + 4))" --evnode.node.scrape_interval 100ms "${da_of_ev_node[@]}")
+old=(--evnode.node.aggregator --evnode.signer.passphrase_file "$work/passphrase" --evnode.rpc.address "$OLD_RPC"
+    --evnode.p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + 4))" --evnode.node.scrape_interval 100ms
+    --evnode.node.block_time 100ms "${da_of_ev_node[@]}")
+export OLD_FLAGS=${old[*]}
 
-start_old() {
-    run old "$testapp" "${old[@]}" --evnode.node.block_time 100ms --kv-endpoint "127.0.0.1:$((base + 2))"
-    until_true "the old sequencer" answers "$OLD_RPC"
-}
-
-run_old_out() {
-    run old "$testapp" "${old[@]}" --evnode.node.block_time 100ms --evnode.node.lazy_mode --evnode.node.lazy_block_interval 24h
-    until_true "the old sequencer" answers "$OLD_RPC"
-}
-
-stop_old() { stop old; }
-
-follow() {
-    run follower baton start --home "$1" --rpc.address "$NEW_RPC" --kv.listen "" --p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + 5))" --da.block_time 1s
-    until_true "the follower" answers "$NEW_RPC"
-    until_true "the follower to follow" is_level
-}
-
-is_level() { [ "$(height_of "$NEW_RPC" || echo 0)" -ge 30 ]; }
-
-stop_follower() { stop follower; }
+# Stands in for systemd. The guide only stops and disables the old sequencer.
+systemctl() { if [ "$1" = stop ]; then stop old; fi; }
 
 produce() {
     local number=${1#node}
     run "$1" baton start --home "$1" --rpc.address "$(rpc_of "$1")" --kv.listen "127.0.0.1:$((base + number * 10 + 2))" \
-        --p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + number * 10 + 3))" --node.block_time 100ms --da.block_time 1s \
-        --signer.passphrase_file passphrase --raft.enable --raft.raft_addr "$(cluster_of "$1")" $TLS
+        --p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + number * 10 + 3))" --signer.passphrase_file passphrase \
+        --raft.enable --raft.raft_addr "$(cluster_of "$1")" --raft.tls.insecure_loopback
     until_true "$1 to answer" answers "$(rpc_of "$1")"
 }
 
@@ -68,7 +53,10 @@ height_of() {
 
 run da baton da --listen "${DA#http://}" --block-time 1s
 "$testapp" init --home "$OLD" --evnode.node.aggregator --evnode.signer.passphrase_file passphrase >init.log 2>&1
-start_old
+run old "$testapp" start --home "$OLD" "${old[@]}" --kv-endpoint "127.0.0.1:$((base + 2))"
+reached() { [ "$(height_of "$1" || echo 0)" -ge "$goal" ]; }
+goal=30
+until_true "the old sequencer's blocks" reached "$OLD_RPC"
 for i in 1 2 3; do curl -sf -o /dev/null -d "before$i=$i" "http://127.0.0.1:$((base + 2))/tx"; done
 
 # Start an ev-node full node that follows from DA.
@@ -84,8 +72,18 @@ set -x
 eval "$script"
 set +x
 
+# Grow the new sequencer into a cluster of three.
+running[node1]=$!
+stop node1
+produce node1
+for node in node2 node3; do
+    baton init --home "$node" --member --join "$(cluster_of node1)" --signer-from node1/config --raft.node_id "$node" \
+        --raft.raft_addr "$(cluster_of "$node")" --raft.tls.insecure_loopback --da.address "$DA"
+    produce "$node"
+done
+until_true "three voters" baton cluster promote --home node1 node2 node3
+
 goal=$(($(height_of "$NODE1_RPC") + 20))
-reached() { [ "$(height_of "$1" || echo 0)" -ge "$goal" ]; }
 until_true "the cluster to go on" reached "$NODE1_RPC"
 until_true "ev-node's full node, which was never restarted" reached "$FULL_RPC"
 block() { curl -sf -X POST -H 'content-type: application/json' -d "{\"height\":\"$2\"}" "http://$1/evnode.v1.StoreService/GetBlock" | grep -o '"signature":"[^"]*"'; }
