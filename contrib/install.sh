@@ -101,13 +101,16 @@ if [ ! -e "$home/data/baton" ]; then
     output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
 fi
 
+if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
 if [ -e "$from/passphrase" ]; then
-    as_node "$baton" config check --home "$home" --signer.passphrase_file - <"$passphrase"
+    as_node "$baton" "$@" --home "$home" --signer.passphrase_file - <"$passphrase"
+    key=" --signer.passphrase_file $passphrase"
 else
-    as_node "$baton" config check --home "$home"
+    as_node "$baton" "$@" --home "$home"
+    key=''
 fi
 if [ -n "$system" ]; then
-    echo "installed; start the node with: systemctl enable --now baton"
+    echo "installed; start the node with \`systemctl enable --now baton\`, or restart it"
 else
-    echo "installed; start the node with: baton start --home $home$([ ! -e "$passphrase" ] || echo " --signer.passphrase_file $passphrase")"
+    echo "installed; start the node with \`baton start --home $home$key\`"
 fi

@@ -19,7 +19,8 @@ begin_work() {
 
 clean_up() {
     local status=$?
-    kill "${running[@]}" 2>/dev/null || true
+    # shellcheck disable=SC2046  # one word per process
+    kill $(jobs -p) 2>/dev/null || true
     wait 2>/dev/null || true
     if ((status != 0)); then
         say "failed; the ends of the logs:"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# record geth abuse elections disks upgrade.
+# record geth abuse elections disks production upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -38,6 +38,7 @@ abuse() {
 }
 night abuse abuse
 BATON_KILLS=${KILLS:-50} night disks run processes evm_long::replace:: --ignored
+night production run processes production:: --ignored
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh

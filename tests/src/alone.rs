@@ -26,7 +26,7 @@ pub fn is_alone(test: &str) -> bool {
 
 /// Runs one test in a child process. `command` must start the current test binary.
 pub(crate) fn run_again(command: &mut Command, test: &str) {
-    let command = command.args([test, "--exact", "--nocapture"]).stdin(Stdio::null());
+    let command = command.args([test, "--exact", "--nocapture", "--include-ignored"]).stdin(Stdio::null());
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let stdout_text = String::from_utf8_lossy(&output.stdout);
     print!("{stdout_text}");

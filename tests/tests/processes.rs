@@ -39,6 +39,7 @@ mod metrics;
 mod one_url;
 mod operator;
 mod page;
+mod production;
 mod soak;
 mod timing;
 mod your_app;

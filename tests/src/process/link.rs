@@ -3,7 +3,7 @@
 //! The proxy needs no privileges, and does not drop real packets. To an application, a lost TCP packet looks
 //! like a delay. The proxy therefore simulates a loss by holding the data for one retransmission timeout.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,7 +50,16 @@ impl Link {
     ///
     /// Panics if no port is free.
     pub async fn to(target: SocketAddr) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a port");
+        Self::at(Ipv4Addr::LOCALHOST, target).await
+    }
+
+    /// Like [`Self::to`], but listens on `host`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if no port is free.
+    pub async fn at(host: Ipv4Addr, target: SocketAddr) -> Self {
+        let listener = TcpListener::bind((host, 0)).await.expect("there is a port");
         let address = listener.local_addr().expect("it is bound");
         let weather = Arc::new(watch::Sender::new(Weather::default()));
         let seen = weather.clone();

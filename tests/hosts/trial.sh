@@ -1,0 +1,41 @@
+# shellcheck shell=bash
+# Additions to docs/guides/production.md for its full test: the events that the guide assumes, checks of what it
+# promises, and a time under load. run.sh sources this file before the guide.
+
+if [ -e "$STAGE/netem" ]; then
+    for host in node{1..6}; do ssh "root@$host" "tc qdisc add dev eth0 $(cat "$STAGE/netem")"; done
+fi
+ssh root@front 'cat >/etc/systemd/system/prometheus.service' <<END
+ExecStart=$(command -v prometheus) --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/prometheus
+END
+
+load() { baton load --eth http://10.0.0.10:8545 --rate 20 --connections 4 --json --for "$1"; }
+balance() { rpc eth_getBalance "\"$OWNER\", \"latest\""; }
+scrapes_six() { curl -fs 'http://10.0.0.10:9090/api/v1/query?query=count(evnode_node_tip_height)' | grep -q '"6"]'; }
+full_node_has() { [ "$(URL=http://10.0.0.9:8545 balance)" = "$1" ]; }
+processes() { for host in node{1..5}; do ssh "root@$host" cat /run/units/baton/pid; done; }
+
+section() {
+    case $1 in
+        *Timing) until_true scrapes_six ;;
+        *Upgrade) old_processes=$(processes) ;;
+        *Backup) [ -z "$(sort <<<"$old_processes"$'\n'"$(processes)" | uniq -d)" ] ;;
+        *Restore)
+            # These transfers are not in the backup.
+            load 2s
+            kept=$(balance)
+            until_true full_node_has "$kept"
+            for host in node{1..5}; do ssh "root@$host" 'systemctl stop baton && rm -r /var/lib/baton /etc/baton.passphrase'; done
+            ;;
+        *Replace*) [ "$(balance)" = "$kept" ] ;;
+    esac
+}
+
+finish() {
+    # The members use the proposed times, and the delay is in effect.
+    ssh root@node6 baton config show --home /var/lib/baton | grep -E "raft.election_timeout_max.* \"?$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)"
+    awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }' timing.yaml
+    on_leader cluster status --json >before.json
+    load "${SECONDS_OF_LOAD}s" >load.json
+    on_leader cluster status --json >after.json
+}

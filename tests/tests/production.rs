@@ -1,0 +1,208 @@
+//! Runs the guides that deploy a cluster from a plan, and checks a plan's output with the programs that read it.
+//!
+//! `tests/hosts/run.sh` provides the hosts.
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use sim::process::{Apart, Haproxy, Link, Weather, baton, free_ports};
+use sim::skip;
+use tempfile::TempDir;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// The delay between two members, in each direction.
+const DELAY: Duration = Duration::from_millis(40);
+
+/// Runs a command, and returns its stdout and stderr.
+#[track_caller]
+fn run(command: &mut Command) -> (String, String) {
+    let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let [stdout, stderr] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert!(output.status.success(), "{command:?}\n{stdout}\n{stderr}");
+    (stdout, stderr)
+}
+
+/// The directory of the hosts on which a guide runs.
+struct Stage(TempDir);
+
+impl Stage {
+    fn new() -> Self {
+        Self(tempfile::tempdir().expect("a temporary directory"))
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).expect("the directory is writable");
+    }
+
+    fn json(&self, name: &str) -> Value {
+        let text = fs::read(self.0.path().join("operator").join(name)).expect("the script wrote the file");
+        serde_json::from_slice(&text).expect("the file is JSON")
+    }
+
+    /// Runs a guide up to the section `until`, or to its end if that is empty. Returns the operator's stdout.
+    fn follow(&self, guide: &str, until: &str) -> String {
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"]);
+        command.args([format!("{ROOT}/tests/hosts/run.sh"), format!("{ROOT}/docs/guides/{guide}")]);
+        run(command.arg(baton()).arg(self.0.path()).arg(until)).0
+    }
+}
+
+#[test]
+fn five_commands_give_three_hosts_a_cluster() {
+    if Apart::of("production::five_commands_give_three_hosts_a_cluster") == Apart::Done {
+        return;
+    }
+    let stage = Stage::new();
+    stage.write(
+        "after.sh",
+        "until_true curl -fsS --data a=b 'http://10.0.0.2:9090/tx?wait=executed' >posted.json",
+    );
+    let shown = stage.follow("cluster-plan.md", "");
+    assert!(shown.contains("node3  witness  10.0.0.3:5001"), "{shown}");
+    assert!(stage.json("posted.json")["height"].as_u64() > Some(0));
+}
+
+#[test]
+fn the_production_guide_starts_five_members() {
+    if Haproxy::program().is_none() {
+        return skip("the_production_guide_starts_five_members", "haproxy", "haproxy is not installed");
+    }
+    if Apart::of("production::the_production_guide_starts_five_members") == Apart::Done {
+        return;
+    }
+    let shown = Stage::new().follow("production.md", "5. Monitoring");
+    assert!((1..=5).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
+    assert!(shown.contains(r#""result":"0xd3c21bcecceda1000000""#), "the owner has a million ether: {shown}");
+}
+
+/// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes a quarter of an hour"]
+async fn the_whole_guide_runs_with_distant_members() {
+    if Apart::of("production::the_whole_guide_runs_with_distant_members") == Apart::Done {
+        return;
+    }
+    let seconds: u64 =
+        std::env::var("BATON_QUIET_SECONDS").map_or(600, |text| text.parse().expect("a number"));
+    let stage = Stage::new();
+    let _links = delay(&stage).await;
+    stage.write("before.sh", &format!("SECONDS_OF_LOAD={seconds}\n. '{ROOT}/tests/hosts/trial.sh'"));
+    stage.write("after.sh", "finish");
+    let shown = tokio::task::block_in_place(|| stage.follow("production.md", ""));
+    println!("{shown}");
+
+    let (before, after, load) =
+        (stage.json("before.json"), stage.json("after.json"), stage.json("load.json"));
+    let members = after["members"].as_array().expect("the status has members");
+    let voters: Vec<_> =
+        members.iter().filter(|line| line["voter"] == true).map(|line| &line["name"]).collect();
+    assert_eq!(voters, ["node1", "node2", "node3", "node4", "node6"]);
+    assert!(before["term"].is_u64() && before["term"] == after["term"], "an election: {before}\n{after}");
+    assert!(load["mined"] == load["sent"] && load["mined"].as_u64() > Some(seconds), "{load}");
+    println!("{seconds} s in term {}: {load}", after["term"]);
+}
+
+/// Delays the traffic between members: with `netem` if the kernel has it, and otherwise with the returned proxies.
+async fn delay(stage: &Stage) -> Vec<Link> {
+    let netem = format!("root netem delay {}ms", DELAY.as_millis());
+    let mut probe = Command::new("unshare");
+    probe.args(["--net", "sh", "-c", &format!("tc qdisc add dev lo {netem}")]).stderr(Stdio::null());
+    if probe.status().is_ok_and(|status| status.success()) {
+        stage.write("netem", &netem);
+        return vec![];
+    }
+    let (mut links, mut dial) = (vec![], vec![]);
+    for number in 1..=6 {
+        // This process has a network namespace of its own, in which `run.sh` creates the address 10.0.0.100.
+        let link = Link::at(Ipv4Addr::UNSPECIFIED, SocketAddr::from(([10, 0, 0, number], 5001))).await;
+        link.set(Weather { delay: DELAY, ..Weather::default() });
+        dial.push(format!("node{number}@10.0.0.100:{}", link.address().port()));
+        links.push(link);
+    }
+    for number in 1..=6 {
+        stage.write(&format!("node{number}.env"), &format!("BATON_RAFT_DIAL={}\n", dial.join(",")));
+    }
+    links
+}
+
+/// Runs a plan with every role and kind of address, and returns its output.
+fn planned(stage: &Stage, engine: &str) -> PathBuf {
+    let fund = if engine == "evm" { "fund: [0x6B175474E89094C44Da98b954EedeAC495271d0F]" } else { "" };
+    let hosts = "a: 127.0.0.1, b: '::1', c: localhost, w: { address: 127.0.0.2, role: witness }, \
+                 f: { address: 127.0.0.3, role: full }";
+    let da = format!("address: 'http://127.0.0.1:{}', namespace: ns", free_ports(1));
+    let name = format!("{engine}.yaml");
+    stage.write(
+        &name,
+        &format!("chain: {{ id: one, {fund} }}\nengine: {engine}\nda: {{ {da} }}\nhosts: {{ {hosts} }}"),
+    );
+    run(Command::new(baton()).args(["cluster", "plan", "--insecure-fast-kdf", &name]).current_dir(&stage.0));
+    stage.0.path().join(engine)
+}
+
+/// Returns whether `program` is installed, and otherwise reports that `test` is skipped.
+fn has(program: &str, test: &str) -> bool {
+    let is_there = Command::new(program).arg("--version").output().is_ok();
+    if !is_there {
+        skip(test, program, &format!("{program} is not installed"));
+    }
+    is_there
+}
+
+#[test]
+fn haproxy_accepts_the_planned_configuration() {
+    let Some(haproxy) = Haproxy::program() else {
+        return skip("haproxy_accepts_the_planned_configuration", "haproxy", "haproxy is not installed");
+    };
+    for (engine, server) in [("evm", "server b [::1]:8545\n"), ("kv", "server b [::1]:9090 port 7331\n")] {
+        let stage = Stage::new();
+        let path = planned(&stage, engine).join("haproxy.cfg");
+        let (_, warnings) = run(Command::new(&haproxy).args(["-c", "-f"]).arg(&path));
+        assert!(!warnings.contains("WARNING"), "{warnings}");
+        let text = fs::read_to_string(path).expect("HAProxy has read it");
+        assert_eq!(text.matches(server).count(), 2, "{text}");
+        assert!(
+            !text.contains("server w ") && !text.contains("server f ") && !text.contains("BATON_"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn promtool_accepts_the_planned_configuration() {
+    if has("promtool", "promtool_accepts_the_planned_configuration") {
+        let stage = Stage::new();
+        let path = planned(&stage, "kv").join("prometheus.yml");
+        let (shown, _) = run(Command::new("promtool").args(["check", "config"]).arg(&path));
+        assert!(shown.contains("alerts.yml"), "{shown}");
+        assert_eq!(fs::read_to_string(path).expect("promtool has read it").matches(":7331").count(), 5);
+    }
+}
+
+#[test]
+fn systemd_accepts_the_planned_units() {
+    if !has("systemd-analyze", "systemd_accepts_the_planned_units") {
+        return;
+    }
+    let stage = Stage::new();
+    let out = planned(&stage, "kv");
+    for host in ["a", "w", "f"] {
+        // The check requires the program to exist.
+        let unit = fs::read_to_string(out.join(Path::new("hosts").join(host).join("baton.service")));
+        stage.write(
+            "baton.service",
+            &unit.expect("each host has a unit").replace("/usr/local/bin/baton", "/bin/true"),
+        );
+        let mut verify = Command::new("systemd-analyze");
+        let (_, warnings) =
+            run(verify.args(["verify", "--man=no"]).arg(stage.0.path().join("baton.service")));
+        assert!(!warnings.contains("baton.service"), "{host}: {warnings}");
+    }
+}
