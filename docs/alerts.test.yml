@@ -53,3 +53,25 @@ tests:
             exp_annotations:
               summary: "a has stopped at a difference in the rules"
               description: "It only votes. See docs/guides/cluster-settings.md for the repair."
+  - name: a vote record alerts once it is needed or unusable for a while
+    interval: 1m
+    input_series:
+      - { series: 'evnode_raft_record_asked{chain_id="c", instance="a"}', values: 0x2 1x5 }
+      - { series: 'evnode_node_record_trouble{chain_id="c", instance="b"}', values: 0 1 0 1x5 }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: BatonCommitsOnOneDisk }
+      - { eval_time: 3m, alertname: BatonVoteRecordUnusable }
+      - eval_time: 5m
+        alertname: BatonCommitsOnOneDisk
+        exp_alerts:
+          - exp_labels: { chain_id: c, severity: page }
+            exp_annotations:
+              summary: "Chain c runs on one machine and its vote record"
+              description: "New blocks and transactions are on one disk. Bring the other machine back."
+      - eval_time: 6m
+        alertname: BatonVoteRecordUnusable
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: b, severity: page }
+            exp_annotations:
+              summary: "b cannot use the vote record"
+              description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."

@@ -112,6 +112,20 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Chain {{ $labels.chain_id }} has two voters: the loss of either stops it"
+      - alert: BatonCommitsOnOneDisk
+        expr: max by (chain_id) (evnode_raft_record_asked) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Chain {{ $labels.chain_id }} runs on one machine and its vote record"
+          description: "New blocks and transactions are on one disk. Bring the other machine back."
+      - alert: BatonVoteRecordUnusable
+        expr: evnode_node_record_trouble == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the vote record"
+          description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
       - alert: BatonCertificateRunsOut
         expr: evnode_cluster_certificate_expiry_seconds != 0 and evnode_cluster_certificate_expiry_seconds < 14 * 86400
         labels: { severity: ticket }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# record geth abuse elections disks production upgrade.
+# record geth abuse elections disks lease production upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -39,6 +39,12 @@ abuse() {
 night abuse abuse
 BATON_KILLS=${KILLS:-50} night disks run processes evm_long::replace:: --ignored
 night production run processes production:: --ignored
+real_stores() {
+    local stores=${BATON_RECORD_STORES:-}
+    [ -n "$stores" ] || stores=$(scripts/record-stores.sh) || return
+    BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1
+}
+night lease real_stores
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh

@@ -6,7 +6,7 @@ pub mod cli;
 pub use baton_base::{body, exit, failpoints, genesis, home, logging, memory};
 pub use baton_core::{
     app, backup, catch_up, config, disk, doctor, following, import, init, keys, namespaces, plan, profile,
-    recover, run, start, store_tool, tls_tool, wiring, witness,
+    record, recover, run, start, store_tool, tls_tool, wiring, witness,
 };
 pub use baton_devtools::{dev_da, devnet, load};
 pub use baton_transport::{cluster, inquiry, p2p};

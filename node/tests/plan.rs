@@ -263,3 +263,11 @@ fn an_ethereum_plan_connects_balancer_members_and_full_nodes() {
         genesis.to_string()
     );
 }
+
+#[test]
+fn two_members_suffice_with_a_vote_record() {
+    let url = "kubernetes://baton/baton-record";
+    let site =
+        Site::planned(&format!("{HEAD}raft.record.url: {url}\nhosts:\n  a: 10.0.0.1\n  b: 10.0.0.2\n"));
+    assert_eq!(site.setting("out/hosts/b/home", "raft.record.url"), url);
+}

@@ -42,4 +42,5 @@ mod page;
 mod production;
 mod soak;
 mod timing;
+mod two_machines;
 mod your_app;

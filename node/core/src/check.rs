@@ -7,9 +7,9 @@ use baton_storage::rocks::Rocks;
 use crate::app;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
-use crate::keys;
+use crate::logging::note;
 use crate::namespaces::{self, Role};
-use crate::start;
+use crate::{keys, start, this_thread};
 
 /// Runs all startup checks, except whether the passphrase decrypts the key.
 ///
@@ -45,4 +45,27 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         start::check_first(config, false)?;
     }
     Ok(genesis)
+}
+
+/// Reports on standard error whether this node can read and write its vote record, if it has one.
+///
+/// A problem is only a warning, because a node starts and runs while the record's store is unavailable.
+///
+/// # Errors
+///
+/// Returns an error if no runtime can be started.
+pub fn report_record(config: &Config) -> Result<(), ExitError> {
+    let record = &config.raft.record;
+    let Some(location) = &record.location else { return Ok(()) };
+    if let Some(warning) = record.warning() {
+        note(&format!("warning: {warning}"));
+    }
+    let runtime = this_thread()?;
+    match runtime.block_on(record.probe()) {
+        Ok(()) => note(&format!("the vote record {location} can be read and written")),
+        Err(error) => note(&format!("warning: cannot use the vote record {location}: {error}")),
+    }
+    // Do not wait for a DNS lookup that has outlasted the probe.
+    runtime.shutdown_background();
+    Ok(())
 }

@@ -11,6 +11,7 @@ pub mod flags;
 pub mod key;
 pub mod old;
 pub mod recommended;
+mod record;
 pub mod reference;
 pub mod rules;
 pub mod settings;
@@ -270,6 +271,8 @@ pub struct Raft {
     pub trailing_logs: u64,
     /// Certificates (`raft.tls`).
     pub tls: TlsSettings,
+    /// The third vote of a cluster with two machines (`raft.record`).
+    pub record: crate::record::Settings,
 }
 
 /// A string that is hidden in debug output and zeroed when dropped.

@@ -98,9 +98,10 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
         let (peers, da, engine) = futures::join!(peers, services::da(config), services::engine(config));
         (ports, peers, da, engine)
     });
+    let record = runtime.block_on(services::record(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
-    findings.extend(ports.into_iter().chain(peers).chain(engine).chain(da));
+    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
     Ok(findings)
 }

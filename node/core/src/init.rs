@@ -92,6 +92,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     member::unmark(&files.beginning_mark())?;
     let store = Store::create(open_options(files, &genesis), Uuid::new_v4())?;
     store.close();
+    crate::check::report_record(&config)?;
     note(&format!(
         "created {} for chain {}; start the node with `baton start --home {0}`",
         root.display(),

@@ -19,6 +19,7 @@ pub mod namespaces;
 pub mod place;
 pub mod plan;
 pub mod profile;
+pub mod record;
 pub mod recover;
 pub mod run;
 pub mod start;

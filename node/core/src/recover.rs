@@ -318,7 +318,8 @@ fn dial_addresses<'a>(config: &'a Config, member: &'a Member) -> Vec<&'a str> {
 
 /// Returns the first of `others` that accepts a connection, with the address that accepted it.
 pub(crate) async fn first_reachable(config: &Config, others: &[Member]) -> Option<Member> {
-    for member in others {
+    // A vote record cannot continue the chain by itself.
+    for member in others.iter().filter(|member| !member.is_record()) {
         for address in dial_addresses(config, member) {
             if let Ok(Ok(_)) = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {
                 return Some(Member { address: address.to_owned(), ..member.clone() });

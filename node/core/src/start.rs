@@ -78,6 +78,10 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     }
     config.check_start()?;
     check_certificates(&config)?;
+    config.raft.record.check()?;
+    if let Some(warning) = config.raft.record.warning() {
+        warn!("{warning}");
+    }
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;
     if config.raft.witness || !config.node.aggregator {
@@ -108,6 +112,7 @@ fn check_certificates(config: &Config) -> Result<(), ExitError> {
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     config.check_start()?;
     check_certificates(config)?;
+    config.raft.record.check()?;
     crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     if !config.raft.witness && !config.da.address.is_empty() {
         Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;

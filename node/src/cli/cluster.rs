@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use baton_messages::cluster::PlannedChange;
+use baton_messages::types::{RECORD_NAME, is_record_address};
 use clap::{Args, Subcommand};
 
 use crate::admin::history::{Histories, last_copy};
@@ -316,6 +317,9 @@ fn done(change: &Change) -> String {
         Change::Promote { names } if names.len() == 1 => format!("{} is a voter", names[0]),
         Change::Promote { names } => format!("{} are voters", names.join(" ")),
         Change::Demote { name } => format!("{name} is a learner"),
+        Change::Remove { name } if name == RECORD_NAME => {
+            format!("{name} is removed: the leader adds a fresh one if raft.record.url is set")
+        }
         Change::Remove { name } => format!("{name} is removed: stop that node"),
         Change::Replace { old, new } => format!("{new} replaced {old}"),
     }
@@ -382,6 +386,9 @@ fn parse_add(member: &str) -> Result<Change, ExitError> {
         Some((name, address)) if is_name(name) && is_dialled(address) => {
             Ok(Change::Add { name: name.to_owned(), address: address.to_owned() })
         }
+        _ if is_record_address(member) => Err(ExitError::usage(
+            "to add a vote record, set raft.record.url on both members and restart them",
+        )),
         _ => Err(ExitError::usage(format!("{member:?} must be NODE@HOST:PORT, like node2@10.0.0.2:5001"))),
     }
 }
@@ -424,7 +431,7 @@ mod tests {
     fn a_member_to_add_has_a_name_and_an_address() {
         let wanted = Change::Add { name: "n4".to_owned(), address: "h4:5001".to_owned() };
         assert_eq!(parse_add("n4@h4:5001").unwrap(), wanted);
-        for bad in ["n4", "n4@", "@h:1", "n4@h", "n4@0.0.0.0:1", "n 4@h:1"] {
+        for bad in ["n4", "n4@", "@h:1", "n4@h", "n4@0.0.0.0:1", "n 4@h:1", "etcd://h:1/key"] {
             assert_eq!(parse_add(bad).unwrap_err().code, ExitCode::Usage, "{bad}");
         }
     }

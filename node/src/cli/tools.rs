@@ -45,6 +45,7 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
                 note(&format!("warning: {warning}"));
             }
             let genesis = check::check(&config)?;
+            check::report_record(&config)?;
             for recommendation in recommended::unset(&config.settings) {
                 note(&format!("recommended: {recommendation}"));
             }

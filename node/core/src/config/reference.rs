@@ -78,6 +78,8 @@ const RULES: &str = "
 - Names and addresses in `raft.peers` are unique; this node's entry has its advertised address.
 - Advertised addresses have a port and no wildcard.
 - `raft.tls.ca`, `raft.tls.cert` and `raft.tls.key` are set together, and exclude `raft.tls.insecure_loopback`.
+- `raft.record.url` needs a cluster member with `raft.raft_addr`, and excludes `raft.witness`. `raft.record.context` needs `raft.record.kubeconfig`.
+- `raft.record.cert` and `raft.record.key` are set together, and need `raft.record.ca`.
 - `baton start` needs `da.address`, `da.namespace` and `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
   and `da.namespace`, or `p2p.peers`.
 

@@ -38,6 +38,7 @@ pub(crate) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warn
     check_app(&settings)?;
     super::archive::check(&settings)?;
     cluster::check(&settings)?;
+    super::record::check(&settings)?;
     let config = typed(home, settings);
     check(&config)?;
     Ok((config, warnings))
@@ -272,6 +273,7 @@ fn raft(s: &Settings, home: &Path) -> Raft {
         snapshot_threshold: or(s.value(table::RAFT_SNAPSHOT_THRESHOLD), 8192),
         trailing_logs: or(s.value(table::RAFT_TRAILING_LOGS), 10_240),
         tls: tls(s, home),
+        record: super::record::typed(s, home),
     }
 }
 

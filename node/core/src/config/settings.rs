@@ -316,6 +316,8 @@ pub(super) fn redacted(key: &Key, text: &str) -> String {
     match key.rule {
         _ if key.secret && !text.is_empty() => "(secret)".to_owned(),
         Rule::Url => credentials::shown(text),
+        // A valid location has no credentials, and its path is the name of the record.
+        _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
         // A URL may carry credentials even in a setting that expects no URL.
         _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
         _ => text.to_owned(),

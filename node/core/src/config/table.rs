@@ -304,6 +304,14 @@ settings! {
     RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");
     RAFT_TLS_KEY = own("raft.tls.key", Text, "").doc("Private key of `raft.tls.cert`, readable by its owner only.");
     RAFT_TLS_INSECURE_LOOPBACK = own("raft.tls.insecure_loopback", Bool, "false").doc("No TLS between members. Refused unless all cluster addresses are loopback.");
+    // raft.record
+    RAFT_RECORD_URL = own("raft.record.url", Text, "")
+        .doc("Third vote of a cluster with two machines: `kubernetes://namespace/name` (a Lease) or `etcd://host:port[,host:port]/key`.");
+    RAFT_RECORD_KUBECONFIG = own("raft.record.kubeconfig", Text, "").doc("Kubeconfig file for the Lease; empty: the pod's service account.");
+    RAFT_RECORD_CONTEXT = own("raft.record.context", Text, "").doc("Context of `raft.record.kubeconfig`; empty: its current one.");
+    RAFT_RECORD_CA = own("raft.record.ca", Text, "").doc("PEM file with etcd's certificate authorities; empty: no TLS.");
+    RAFT_RECORD_CERT = own("raft.record.cert", Text, "").doc("Client certificate for etcd; its common name is the etcd user.");
+    RAFT_RECORD_KEY = own("raft.record.key", Text, "").doc("Private key of `raft.record.cert`.");
     // pruning
     PRUNING_PRUNING_MODE = unsupported("pruning.pruning_mode", Text, "disabled", &["disabled"], NO_PRUNING).doc("`disabled`, `all` or `metadata`.");
     PRUNING_PRUNING_KEEP_RECENT = ignored("pruning.pruning_keep_recent", Count, "100000", NO_PRUNING).doc("Blocks to keep.");

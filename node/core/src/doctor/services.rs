@@ -1,4 +1,5 @@
-//! Checks the programs on which the node depends: its DA node, and its engine if that is a separate process.
+//! Checks the programs on which the node depends: its DA node, the store of its vote record, and its engine if
+//! that is a separate process.
 
 use std::time::Duration;
 
@@ -50,5 +51,16 @@ pub(super) async fn engine(config: &Config) -> Option<Finding> {
         Err(error) => {
             Finding::failure("engine", error, "start the engine, or correct the settings that refer to it")
         }
+    })
+}
+
+/// Checks that the vote record can be read and written, without changing it.
+pub(super) async fn record(config: &Config) -> Option<Finding> {
+    let (record, remedy) = (&config.raft.record, "see docs/guides/two-machines.md");
+    let location = record.location.as_ref()?;
+    Some(match (record.probe().await, record.warning()) {
+        (Err(error), _) => Finding::failure("record", format!("{location}: {error}"), remedy),
+        (Ok(()), Some(warning)) => Finding::warning("record", warning, remedy),
+        (Ok(()), None) => Finding::ok("record", format!("{location} can be read and written")),
     })
 }

@@ -225,8 +225,13 @@ impl Plan {
         }
         let count = |role| self.hosts.iter().filter(|host| host.role == role).count();
         let (members, voters) = (count(Role::Member), count(Role::Member) + count(Role::Witness));
+        let has_record = self.settings.non_empty(table::RAFT_RECORD_URL).is_some();
         let rule = match (members, voters) {
-            (_, ..3) => "must have at least three members and witnesses, or the loss of one stops the chain",
+            (2, 2) if has_record => return Ok(()),
+            (_, ..3) => {
+                "must have at least three members and witnesses, or two members and raft.record.url: otherwise \
+                 the loss of one stops the chain"
+            }
             (..2, _) => "must have at least two members, because a witness cannot take over",
             (_, 9..) => {
                 "must have at most seven members and witnesses, and one more while it replaces another"

@@ -134,6 +134,10 @@ enum Note {
     TwoVoters,
     #[error("no spare voters: the loss of one more of the {0} voters stops the chain")]
     BareQuorum(usize),
+    #[error("no third vote: {0}")]
+    RecordTrouble(String),
+    #[error("commits are on one disk: the vote record stands in for the other machine")]
+    OneDisk,
     #[error("{node}: {warning}")]
     Pool { node: String, warning: String },
     #[error("{0}")]
@@ -172,6 +176,8 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    notes.extend(status.record_trouble.clone().map(Note::RecordTrouble));
+    notes.extend(status.record_asked.then_some(Note::OneDisk));
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     notes.extend(warnings.map(|warning| Note::Pool { node: node(), warning: warning.clone() }));
@@ -224,6 +230,20 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
 "
         );
         assert_eq!(page, wanted);
+    }
+
+    #[test]
+    fn a_vote_record_has_a_row_without_heights_and_its_own_notes() {
+        let mut node = node_status();
+        let view = node.cluster.as_mut().unwrap();
+        let record = &mut view.members[1].member;
+        (record.name, record.address) =
+            (baton_messages::types::RECORD_NAME.to_owned(), "etcd://h:1/k".to_owned());
+        record.witness = true;
+        (view.record_trouble, view.record_asked) = (Some("away".to_owned()), true);
+        let status = status("n1", &node);
+        assert_eq!(cells(&status.members[1])[1..7], ["record", "etcd://h:1/k", "-", "-", "-", "-"]);
+        assert_eq!(notes(&status), [Note::TwoVoters, Note::RecordTrouble("away".to_owned()), Note::OneDisk]);
     }
 
     #[test]

@@ -53,6 +53,12 @@ pub struct Status {
     /// Number of reachable voters that can fail without losing the quorum. `None` if there is no quorum.
     #[serde(default)]
     pub spare_voters: Option<usize>,
+    /// The reason why this node cannot use the vote record, or why the record is not a voter yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_trouble: Option<String>,
+    /// Whether this node leads and commits with the vote record, because the other machine does not acknowledge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record_asked: bool,
     /// The reasons why this node is not eligible.
     pub reasons: Vec<String>,
     /// Progress of DA inclusion.
@@ -141,7 +147,7 @@ pub struct Line {
     pub name: String,
     /// The address for cluster traffic.
     pub address: String,
-    /// `leader`, `voter`, `witness` or `learner`.
+    /// `leader`, `voter`, `witness`, `record` or `learner`.
     pub role: String,
     /// Whether the member is a voter.
     pub voter: bool,
@@ -202,6 +208,8 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         reads: status.reads.as_ref().map(|reads| reads.mode),
         acknowledge: status.queue.map(|queue| queue.acknowledging),
         waits_for: view.waits_for.clone(),
+        record_trouble: view.record_trouble.clone(),
+        record_asked: view.record_asked,
         pause: supervisor.and_then(|supervisor| supervisor.pause.clone()),
         reasons: supervisor.map(|view| split(&view.eligibility.reasons).0).unwrap_or_default(),
         paused: supervisor.and_then(|supervisor| supervisor.paused.clone()),
@@ -359,9 +367,11 @@ fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> V
 }
 
 fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
-    let condition = view.condition.as_ref();
+    // A vote record has no blocks and no process, so its condition holds nothing to show.
+    let condition = view.condition.as_ref().filter(|_| !view.member.is_record());
     let role = match (view.voter, view.member.witness) {
         _ if leader == Some(view.id) => "leader",
+        _ if view.member.is_record() => "record",
         (true, true) => "witness",
         (true, false) => "voter",
         (false, _) => "learner",

@@ -179,6 +179,11 @@ impl Collector for Node {
             "1 while the DA layer has an error",
             supervisor.map(|view| view.da_trouble.is_some().into()),
         )?;
+        gauges.put(
+            "record_trouble",
+            "1 while this node has a vote record that gives no vote, or is not a voter yet",
+            status.cluster.as_ref().map(|view| view.record_trouble.is_some().into()),
+        )?;
 
         let failover = supervisor.and_then(|view| view.last_failover.as_ref());
         if let Some(took_ms) = failover.map(|failover| failover.took_ms).or(self.fallback) {

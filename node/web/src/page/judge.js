@@ -44,6 +44,8 @@ const poolConcern = (s) => (s.pool?.warnings ?? []).map((text) => text[0].toUppe
 function concern(s) {
   if (s.da.trouble) return 'DA takes no blocks';
   if (s.da.max_backlog && s.da.backlog > s.da.max_backlog / 2) return `${count(s.da.backlog)} blocks wait for DA`;
+  if (s.cluster?.record_asked) return 'Commits are on one disk: the other machine does not answer';
+  if (s.cluster?.record_trouble) return 'The vote record gives no vote';
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
   return poolConcern(s);
 }

@@ -131,7 +131,7 @@ function takeover({ before: last, leader, cause, gap_ms }) {
 
 function spare(s) {
   const all = voters(s);
-  const away = all.filter((member) => !answers(member)).map((member) => member.name);
+  const away = all.filter((member) => !answers(member));
   const left = s.cluster?.spare_voters ?? null;
   // The others must not only vote: one of them has to make blocks.
   const heirs = all.filter((member) => member.eligible && answers(member) && member.id !== s.raft?.leader?.id);
@@ -146,8 +146,10 @@ function spare(s) {
   $('spare').className = `card ${left === null ? 'bad' : may ? 'good' : 'warn'}`;
   put($('may-fail'), answer);
   put($('spare-why'), why);
-  const start = away.length ? `Start ${away.join(' and ')} again.` : '';
-  put($('spare-do'), todo ? `To add one: ${todo}` : start);
+  const stopped = away.filter((member) => member.role !== 'record').map((member) => member.name);
+  const start = stopped.length ? `Start ${stopped.join(' and ')} again.` : '';
+  const record = s.cluster?.record_trouble ? `No third vote: ${s.cluster.record_trouble}` : '';
+  put($('spare-do'), todo ? `To add one: ${todo}` : `${start} ${record}`.trim());
 }
 
 function cluster(s) {

@@ -1,0 +1,113 @@
+//! The stores for the third vote of a cluster with two machines: a Kubernetes Lease or an etcd key.
+//!
+//! The clients only read and compare-and-set one short text. Raft's rules are applied by their caller.
+//! Credentials are read again while the node runs, so they can be renewed without a restart.
+
+mod credentials;
+mod etcd;
+mod failure;
+mod kubernetes;
+mod location;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use baton_actors::vote_store::{ThirdVote, VoteStore, VoteStoreError, VoteStores};
+pub use credentials::CredentialsError;
+use etcd::Etcd;
+pub use kubernetes::KubeconfigError;
+use kubernetes::{Lease, Source};
+pub use location::{EtcdKey, LeaseName, Location, LocationError};
+
+use crate::config::cluster::is_loopback;
+use crate::exit::ExitError;
+
+/// Timeout of one call to a store, including the connection.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The settings `raft.record.*`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// The record that a leader adds to a cluster of two voters.
+    pub location: Option<Location>,
+    /// The kubeconfig file. With `None`, the pod's service account is used.
+    pub kubeconfig: Option<PathBuf>,
+    /// The context to use instead of the kubeconfig's current one.
+    pub context: Option<String>,
+    /// The certificates for etcd. With `None`, the connection is not encrypted.
+    pub etcd_tls: Option<EtcdTls>,
+}
+
+/// The PEM files for connections to etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EtcdTls {
+    /// The authorities that sign etcd's certificates.
+    pub ca: PathBuf,
+    /// The client certificate and its private key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+impl Settings {
+    /// Returns the configured address and the clients, for the Raft actor.
+    #[must_use]
+    pub fn third_vote(&self) -> ThirdVote {
+        let address = self.location.as_ref().map(Location::to_string);
+        ThirdVote { address, stores: Some(Arc::new(self.clone())) }
+    }
+
+    /// Checks the credentials for the configured record, without connecting.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error with exit code 78 if a file is missing or invalid.
+    pub fn check(&self) -> Result<(), ExitError> {
+        let checked = match &self.location {
+            Some(Location::Kubernetes(_)) => self.kubernetes().and_then(|source| source.check()),
+            Some(Location::Etcd(_)) => self.etcd_tls.as_ref().map_or(Ok(()), |tls| tls.connector().map(drop)),
+            None => Ok(()),
+        };
+        checked.map_err(|error| ExitError::config(format!("raft.record: {error}")))
+    }
+
+    /// Checks that the store lets this node read and write the configured record. Changes nothing.
+    ///
+    /// A member that may only read looks healthy until it needs the record's vote.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store is unavailable or denies access, or if the Lease does not exist.
+    pub async fn probe(&self) -> Result<(), VoteStoreError> {
+        match &self.location {
+            Some(Location::Kubernetes(name)) => Lease::new(name.clone(), self.kubernetes()?).probe().await,
+            Some(Location::Etcd(key)) => Etcd::new(key.clone(), self.etcd_tls.clone()).probe().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a warning if the configured record is reached over the network without TLS.
+    #[must_use]
+    pub fn warning(&self) -> Option<&'static str> {
+        let Some(Location::Etcd(EtcdKey { endpoints, .. })) = &self.location else { return None };
+        (self.etcd_tls.is_none() && !endpoints.iter().all(|endpoint| is_loopback(endpoint))).then_some(
+            "etcd is reached without TLS, so any host on the network can forge the third vote: set raft.record.ca",
+        )
+    }
+
+    fn kubernetes(&self) -> Result<Source, CredentialsError> {
+        match &self.kubeconfig {
+            Some(path) => Ok(Source::Kubeconfig { path: path.clone(), context: self.context.clone() }),
+            None => Source::of_pod(),
+        }
+    }
+}
+
+impl VoteStores for Settings {
+    fn open(&self, address: &str) -> Result<Arc<dyn VoteStore>, VoteStoreError> {
+        let invalid = |error| VoteStoreError::Invalid(format!("invalid address of the record: {error}"));
+        Ok(match address.parse::<Location>().map_err(invalid)? {
+            Location::Kubernetes(name) => Arc::new(Lease::new(name, self.kubernetes()?)),
+            Location::Etcd(key) => Arc::new(Etcd::new(key, self.etcd_tls.clone())),
+        })
+    }
+}

@@ -1,0 +1,181 @@
+//! The connection to an etcd cluster. It uses one endpoint at a time, and moves to the next after a failure.
+
+use std::error::Error;
+use std::future::ready;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use axum::http::Uri;
+use axum::http::uri::PathAndQuery;
+use baton_actors::vote_store::VoteStoreError;
+use hyper_util::rt::TokioIo;
+use prost::Message;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tonic::client::Grpc;
+use tonic::metadata::MetadataValue;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Status};
+use tonic_prost::ProstCodec;
+use tower::service_fn;
+
+use crate::record::credentials::{Certificates, CredentialsError, Identity, Material, load_in_background};
+use crate::record::{CALL_TIMEOUT, EtcdTls, failure};
+
+/// Maximum size of a reply, in bytes.
+const MAX_REPLY_BYTES: usize = 64 << 10;
+
+/// The failures after which a request is sent to the next endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Repeat {
+    /// Any failure. The request has no effect.
+    Always,
+    /// A failure to connect. A write that was sent may have been applied, and would then conflict with itself.
+    IfUnsent,
+}
+
+/// The endpoints of one etcd cluster.
+#[derive(Debug)]
+pub(super) struct Endpoints {
+    addresses: Vec<String>,
+    tls: Option<EtcdTls>,
+    current: Mutex<Current>,
+}
+
+/// The endpoint in use.
+#[derive(Clone, Debug, Default)]
+struct Current {
+    /// Number of moves to the next endpoint so far, which selects the address.
+    moves: usize,
+    channel: Option<Channel>,
+}
+
+impl Endpoints {
+    pub(super) fn new(addresses: Vec<String>, tls: Option<EtcdTls>) -> Self {
+        Self { addresses, tls, current: Mutex::default() }
+    }
+
+    /// Calls the method at `path`. Tries each endpoint at most once, all within one timeout.
+    pub(super) async fn call<Q, A>(
+        &self,
+        path: &'static str,
+        request: Q,
+        repeat: Repeat,
+    ) -> Result<A, VoteStoreError>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        let (deadline, mut untried) = (Instant::now() + CALL_TIMEOUT, self.addresses.len());
+        loop {
+            let Current { moves, channel } = self.current().clone();
+            let address = &self.addresses[moves % self.addresses.len()];
+            let mut was_sent = false;
+            let attempt = async {
+                let channel = match channel {
+                    Some(channel) => channel,
+                    None => self.connect(address).await?,
+                };
+                self.update(moves, Current { moves, channel: Some(channel.clone()) });
+                was_sent = true;
+                unary(channel, path, request.clone()).await.map_err(|status| of_status(address, &status))
+            };
+            let error = match timeout_at(deadline, attempt).await {
+                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Err(error)) => error,
+                Err(_) => failure::timed_out(address),
+            };
+            // The next connection also reads the certificates again.
+            self.update(moves, Current { moves: moves + 1, channel: None });
+            untried -= 1;
+            if untried == 0 || Instant::now() >= deadline || (was_sent && repeat == Repeat::IfUnsent) {
+                return Err(error);
+            }
+        }
+    }
+
+    fn current(&self) -> MutexGuard<'_, Current> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores `next`, unless a concurrent call has already moved to another endpoint.
+    fn update(&self, moves: usize, next: Current) {
+        let mut current = self.current();
+        if current.moves == moves {
+            *current = next;
+        }
+    }
+
+    async fn connect(&self, address: &str) -> Result<Channel, VoteStoreError> {
+        let failed = |error: io::Error| failure::of_connection(address, &error);
+        let stream = TcpStream::connect(address).await.map_err(failed)?;
+        stream.set_nodelay(true).map_err(failed)?;
+        let Some(tls) = self.tls.clone() else { return handshake(stream, address).await.map_err(failed) };
+        let connector = load_in_background(move || tls.connector()).await?;
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other).map_err(failed)?;
+        handshake(connector.connect(name, stream).await.map_err(failed)?, address).await.map_err(failed)
+    }
+}
+
+impl EtcdTls {
+    /// Reads the files. Blocks on disk I/O.
+    pub(in crate::record) fn connector(&self) -> Result<TlsConnector, CredentialsError> {
+        let identity = match &self.identity {
+            Some((cert, key)) => Some(Identity { cert: Material::read(cert)?, key: Material::read(key)? }),
+            None => None,
+        };
+        let certificates = Certificates { ca: Material::read(&self.ca)?, identity };
+        Ok(Arc::new(certificates.client_config(b"h2")?).into())
+    }
+}
+
+/// Starts HTTP/2 on `stream`. The channel does not reconnect.
+async fn handshake(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    address: &str,
+) -> io::Result<Channel> {
+    let mut stream = Some(TokioIo::new(stream));
+    let closed = || io::Error::new(io::ErrorKind::NotConnected, "etcd closed the connection");
+    let connector = service_fn(move |_: Uri| ready(stream.take().ok_or_else(closed)));
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
+    endpoint.connect_with_connector(connector).await.map_err(io::Error::other)
+}
+
+async fn unary<Q, A>(channel: Channel, path: &'static str, message: Q) -> Result<A, Status>
+where
+    Q: Message + 'static,
+    A: Message + Default + 'static,
+{
+    let mut request = Request::new(message);
+    // With this header, an etcd member without a leader refuses at once instead of waiting for one.
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let mut grpc = Grpc::new(channel).max_decoding_message_size(MAX_REPLY_BYTES);
+    grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
+    let reply = grpc.unary(request, PathAndQuery::from_static(path), ProstCodec::default()).await?;
+    Ok(reply.into_inner())
+}
+
+fn of_status(address: &str, status: &Status) -> VoteStoreError {
+    // Only a status from the transport has a source.
+    if let Some(cause) = status.source() {
+        return match failure::of_connection(address, cause) {
+            // etcd closes the connection after the handshake, which can hide its reason.
+            VoteStoreError::Unavailable(reason) => VoteStoreError::Unavailable(format!(
+                "{reason}; if this persists, check that raft.record.ca and raft.record.cert fit etcd's settings"
+            )),
+            other => other,
+        };
+    }
+    let reason = format!("{address}: {}", failure::quote(status.message()));
+    match status.code() {
+        Code::PermissionDenied | Code::Unauthenticated => VoteStoreError::Denied(reason),
+        // The requests are well-formed, so this code means that etcd requires a user and the client has none.
+        Code::InvalidArgument => VoteStoreError::Denied(reason),
+        Code::Unimplemented | Code::OutOfRange => VoteStoreError::Invalid(reason),
+        _ => VoteStoreError::Unavailable(reason),
+    }
+}
