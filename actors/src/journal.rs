@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
 use baton_messages::cluster::{CommandAudited, HandshakeRefused, MembersChanged};
+use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
 use baton_messages::raft::{Applied, BlocksApplied};
 use baton_messages::report::DaReported;
@@ -96,10 +97,15 @@ pub enum Event {
     /// An operator ran a command.
     Command {
         command: String,
-        /// User ID of the calling process.
-        uid: u32,
-        /// ID of the calling process.
-        pid: Option<i32>,
+        /// The user or certificate that sent the command.
+        #[serde(flatten)]
+        principal: Principal,
+        /// The member that received the command and forwarded it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        via: Option<String>,
+        /// The client's own description of the sender.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        requester: String,
         /// Result of the command.
         outcome: String,
     },
@@ -349,11 +355,11 @@ impl Handler<MembersChanged> for Journal {
 }
 
 impl Handler<CommandAudited> for Journal {
-    type Result = ();
+    type Result = bool;
 
-    fn handle(&mut self, message: CommandAudited, _: &mut Context<Self>) {
-        let CommandAudited { command, uid, pid, outcome } = message;
-        self.record(vec![Event::Command { command, uid, pid, outcome }]);
+    fn handle(&mut self, message: CommandAudited, _: &mut Context<Self>) -> bool {
+        let CommandAudited { command, principal, via, requester, outcome } = message;
+        self.record(vec![Event::Command { command, principal, via, requester, outcome }])
     }
 }
 

@@ -8,6 +8,7 @@
 //! The rules are in submodules: grants in [`plan`], candidacy in [`election`], hand-offs in [`handoff`], and
 //! stall detection in [`watchdog`]. Losing leadership never ends the process (P8).
 
+mod control;
 pub mod da;
 pub mod election;
 pub mod eligibility_log;

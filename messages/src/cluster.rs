@@ -13,6 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Block;
+use crate::control::Principal;
 use crate::sequencer::Receipt;
 use crate::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tx};
 
@@ -595,16 +596,19 @@ pub struct MemberView {
     pub matched: Option<LogIndex>,
 }
 
-/// An operator command finished. Sent by the admin socket to the journal.
+/// Record an operator's command, and reply whether the line was written.
+///
+/// Sent by the admin service to the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
-#[rtype(result = "()")]
+#[rtype(result = "bool")]
 pub struct CommandAudited {
     /// The command that was requested.
     pub command: String,
-    /// The user id of the calling process.
-    pub uid: u32,
-    /// The id of the calling process, if the operating system reports it.
-    pub pid: Option<i32>,
+    pub principal: Principal,
+    /// The member that received the command and forwarded it.
+    pub via: Option<String>,
+    /// The client's own description of the sender. May be empty.
+    pub requester: String,
     /// The result of the command.
     pub outcome: String,
 }

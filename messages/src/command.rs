@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Block;
+use crate::control::KeyEntry;
 use crate::settings::SettingsEntry;
 use crate::types::{DaHeight, Hash, Height, Term, Tip, Tx};
 
@@ -200,6 +201,8 @@ pub enum Command {
     Queue(QueueEntry),
     /// Replaces the record of the cluster's settings. Requires command version 4.
     Settings(SettingsEntry),
+    /// Changes the idempotency keys of operators' commands. Requires command version 4.
+    Key(KeyEntry),
 }
 
 impl fmt::Display for Command {
@@ -223,6 +226,7 @@ impl fmt::Display for Command {
                 write!(f, "queue: {} dropped, {} added", entry.dropped.len(), entry.added.len())
             }
             Self::Settings(entry) => write!(f, "revision {} of the settings", entry.record.revision),
+            Self::Key(_) => f.write_str("idempotency key"),
         }
     }
 }
@@ -242,7 +246,7 @@ pub enum Refusal {
     Chain,
     /// The block's data does not match its header.
     Data,
-    /// A signature, DA range, included height, forced-inclusion position, queue change or settings record does not follow the
+    /// A signature, DA range, included height, forced-inclusion position, queue change, settings record or key does not follow the
     /// recorded one.
     OutOfOrder,
 }

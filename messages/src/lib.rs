@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod codec;
 pub mod command;
 mod commitment;
+pub mod control;
 pub mod da;
 pub mod engine;
 pub mod epoch;

@@ -2,6 +2,7 @@
 //!
 //! See `docs/wire.md` for an overview of the formats.
 
+pub mod control;
 mod convert;
 pub mod exchange;
 pub mod executor;

@@ -9,6 +9,7 @@ pub mod force;
 pub mod net_info;
 mod profile;
 pub mod queue;
+mod remote;
 mod running;
 pub mod snapshot;
 pub mod timing;
@@ -124,7 +125,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             args.node = with_home(args.node);
             run_client(net_info::run(*args))
         }
-        Command::Profile(args) => run_client(profile::run(&with_home(*args))),
+        Command::Profile(mut args) => {
+            args.node = with_home(args.node);
+            run_client(profile::run(&args))
+        }
         Command::Force(mut args) => {
             args.node = with_home(args.node);
             run_client(force::run(*args))
@@ -159,7 +163,9 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             }
         },
         Command::Snapshot(args) => match args.command.map_node(&with_home) {
-            SnapshotCommand::Create { no_wait, node } => run_client(snapshot::create(no_wait, &node)),
+            SnapshotCommand::Create { no_wait, node, remote } => {
+                run_client(snapshot::create(no_wait, &node, remote))
+            }
             command => snapshot::run(&command),
         },
         Command::Backup(args) => backup::run(args.command, before),

@@ -10,7 +10,7 @@ pub use baton_core::{
 };
 pub use baton_devtools::{dev_da, devnet, load};
 pub use baton_transport::{cluster, inquiry, p2p};
-pub use baton_web::{admin, explorer, kv_http, metrics, rpc, service, status};
+pub use baton_web::{admin, control, explorer, kv_http, metrics, rpc, service, status};
 
 // With these re-exports, an app needs to depend on this crate only.
 pub use {baton_actors as actors, baton_messages as messages, baton_storage as storage};

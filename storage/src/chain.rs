@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use baton_messages::chain::{Block, Data};
 use baton_messages::command::FIRST_COMMAND_VERSION;
+use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{Hash, Height, Tip};
@@ -47,6 +48,8 @@ pub(crate) struct Chain {
     pub(crate) pause: Option<Arc<str>>,
     /// The record of the cluster's settings, once the log has one.
     pub(crate) settings: Option<Arc<SettingsRecord>>,
+    /// The idempotency keys of operators' commands.
+    pub(crate) keys: Arc<KeyTable>,
     /// The sync progress of a full or light node; `None` on a cluster member.
     pub(crate) follow: Option<FollowRecord>,
     /// Pairs of conflicting signed headers.
@@ -136,6 +139,8 @@ impl Chain {
         };
         let settings = backend.get(Family::Meta, meta::SETTINGS)?;
         let settings = settings.map(|bytes| decode("the cluster's settings", &bytes)).transpose()?;
+        let keys = backend.get(Family::Meta, meta::KEYS)?;
+        let keys = keys.map(|bytes| decode("the idempotency keys", &bytes)).transpose()?.unwrap_or_default();
         let recent = Recent::default();
         let (follow, evidence) = (follow::load(backend)?, follow::load_evidence(backend)?);
         let left_out = follow::load_left_out(backend)?;
@@ -157,6 +162,7 @@ impl Chain {
             command_version,
             pause,
             settings,
+            keys,
             follow,
             evidence,
             left_out,

@@ -45,6 +45,7 @@ const CLUSTER_RECORDS: &[&[u8]] = &[
     meta::DA_NOTES,
     meta::SHARED_QUEUE,
     meta::SETTINGS,
+    meta::KEYS,
 ];
 
 /// Number of DA blocks that a converted store reads again. Submissions run concurrently, so the blobs of a later block

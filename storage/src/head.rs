@@ -8,6 +8,7 @@ use std::sync::Arc;
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition};
+use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::SettingsRecord;
@@ -52,6 +53,9 @@ pub struct Head {
     /// The record of the cluster's settings, once the log has one.
     #[serde(skip)]
     pub(crate) settings: Option<Arc<SettingsRecord>>,
+    /// The idempotency keys of operators' commands.
+    #[serde(skip)]
+    pub(crate) keys: Arc<KeyTable>,
 }
 
 const fn first_command_version() -> u8 {
@@ -99,6 +103,7 @@ impl Head {
         let mut sections = vec![];
         sections.extend(self.settings.as_ref().map(|record| (Section::Settings, codec::encode(record))));
         sections.extend(self.shared_queue.as_ref().map(|contents| (Section::Queue, contents.encode())));
+        sections.extend((!self.keys.is_empty()).then(|| (Section::Keys, codec::encode(&self.keys))));
         sections
     }
 
@@ -128,6 +133,7 @@ impl Head {
             match kind {
                 Section::Queue => head.shared_queue = Some(Contents::decode(content)?),
                 Section::Settings => head.settings = Some(codec::decode(content)?),
+                Section::Keys => head.keys = codec::decode(content)?,
             }
         }
         Ok(head)
@@ -210,6 +216,9 @@ impl Head {
         }
         if self.settings.as_ref().is_some_and(|record| !record.settings.is_bounded()) {
             return wrong("its record of the cluster's settings is too large".into());
+        }
+        if !self.keys.is_bounded() {
+            return wrong("it has too many idempotency keys".into());
         }
         if self.tip.height < here.height || (self.tip.height == here.height && self.tip.hash != here.hash) {
             return wrong(format!("its tip is {}, but {here} is committed here", self.tip));

@@ -247,6 +247,7 @@ impl Log {
             Content::Pause(reason) => EntryPayload::Normal(Command::Pause(reason)),
             Content::Queue(entry) => EntryPayload::Normal(Command::Queue(*entry)),
             Content::Settings(entry) => EntryPayload::Normal(Command::Settings(entry)),
+            Content::Key(entry) => EntryPayload::Normal(Command::Key(entry)),
             Content::Block(record) => {
                 let height = record.header.height;
                 let Some(data) = chain::body(backend, height, record.hash)? else {
@@ -475,6 +476,7 @@ pub(crate) fn record_of(entry: &Entry) -> LogRecord {
         EntryPayload::Normal(Command::Pause(reason)) => Content::Pause(reason.clone()),
         EntryPayload::Normal(Command::Queue(entry)) => Content::Queue(Box::new(entry.clone())),
         EntryPayload::Normal(Command::Settings(entry)) => Content::Settings(entry.clone()),
+        EntryPayload::Normal(Command::Key(entry)) => Content::Key(entry.clone()),
         EntryPayload::Normal(Command::Block(entry)) => Content::Block(Box::new(BlockRecord {
             term: entry.term,
             hash: entry.block.hash(),

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard};
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
 use baton_messages::command::{DaProgress, ForcedPosition, Lane};
+use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tip};
@@ -193,6 +194,12 @@ impl Reader {
     #[must_use]
     pub fn settings(&self) -> Option<Arc<SettingsRecord>> {
         self.chain().settings.clone()
+    }
+
+    /// Returns the idempotency keys of operators' commands.
+    #[must_use]
+    pub fn idempotency_keys(&self) -> Arc<KeyTable> {
+        self.chain().keys.clone()
     }
 
     /// Returns the progress of DA submission and inclusion.

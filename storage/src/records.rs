@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, ForcedPosition, HeaderSignature, Lane, QueueEntry, Submitted};
+use baton_messages::control::KeyEntry;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::SettingsEntry;
 use baton_messages::types::{DaHeight, Hash, Height, Member, MemberId, Term, Tip};
@@ -57,6 +58,8 @@ pub(crate) mod meta {
     pub(crate) const PAUSE: &[u8] = b"pause";
     /// The record of the cluster's settings. Absent until the log has one.
     pub(crate) const SETTINGS: &[u8] = b"cluster_settings";
+    /// The idempotency keys of operators' commands. Absent until the log has one.
+    pub(crate) const KEYS: &[u8] = b"idempotency_keys";
     /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
     /// A `WindowBegin`: the start of the replay window when it was last full. Older versions ignore this key.
@@ -260,6 +263,7 @@ pub(crate) enum Content {
     Pause(Option<String>),
     Queue(Box<QueueEntry>),
     Settings(SettingsEntry),
+    Key(KeyEntry),
 }
 
 /// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
@@ -387,6 +391,8 @@ mod tests {
             &entry(EntryPayload::Normal(settings)),
             &format!("01020901{}00000000", "00".repeat(32)),
         );
+        let key = Command::Key(KeyEntry::Release(Hash([0; 32])));
+        assert_golden(&entry(EntryPayload::Normal(key)), &format!("01020a02{}", "00".repeat(32)));
         let paused = Command::Pause(Some("da".to_owned()));
         assert_golden(&entry(EntryPayload::Normal(paused)), "01020701026461");
         let block = BlockRecord {

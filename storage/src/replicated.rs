@@ -4,6 +4,7 @@ use std::fmt::{Debug, Write};
 use std::sync::Arc;
 
 use baton_messages::command::{DaProgress, ForcedPosition};
+use baton_messages::control::KeyTable;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{LogIndex, Term, Tip};
 
@@ -33,6 +34,8 @@ pub struct Replicated {
     pub shared_queue: (usize, u64),
     /// The record of the cluster's settings.
     pub settings: Option<Arc<SettingsRecord>>,
+    /// The idempotency keys of operators' commands.
+    pub keys: Arc<KeyTable>,
     /// The applied membership.
     pub membership: StoredMembership,
 }
@@ -48,6 +51,7 @@ impl Replicated {
             pause,
             shared_queue,
             settings,
+            keys,
             // Local state: the signing history, missing bodies and the block cache.
             others_sign: _,
             missing: _,
@@ -72,6 +76,7 @@ impl Replicated {
             pause: pause.clone(),
             shared_queue: shared_queue.summary(),
             settings: settings.clone(),
+            keys: keys.clone(),
             membership: membership.clone(),
         }
     }
@@ -92,6 +97,7 @@ impl Replicated {
         differ(&mut text, "pause", &self.pause, &other.pause);
         differ(&mut text, "shared queue", &self.shared_queue, &other.shared_queue);
         differ(&mut text, "settings", &self.settings, &other.settings);
+        differ(&mut text, "idempotency keys", &self.keys, &other.keys);
         differ(&mut text, "membership", &self.membership, &other.membership);
         Some(text)
     }

@@ -150,6 +150,7 @@ impl Writer {
             pause: None,
             shared_queue: None,
             settings: None,
+            keys: Default::default(),
         };
         let mut batch = Batch::default();
         batch.delete(Family::Meta, meta::FOLLOW);

@@ -16,6 +16,7 @@ use baton_messages::command::{
     BlockEntry, Command, DaNote, FIRST_COMMAND_VERSION, FORCED_VERSION, HeaderSignature, Lane, Refusal,
     Submitted, Verdict,
 };
+use baton_messages::control::{KeyEntry, KeyTable};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{SettingsEntry, SettingsRecord};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Term, Tip};
@@ -131,6 +132,8 @@ struct Draft<'a> {
     shared_queue: SharedDraft,
     /// The new record of the cluster's settings, if an entry in the batch replaced it.
     settings: Option<Arc<SettingsRecord>>,
+    /// The new idempotency keys, if an entry in the batch changed them.
+    keys: Option<Arc<KeyTable>>,
 }
 
 impl Writer {
@@ -223,6 +226,7 @@ impl Writer {
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
+            keys: None,
         };
         let verdicts = entries.iter().map(|entry| draft.entry(entry)).collect::<Result<Vec<_>, _>>()?;
         let Draft { applied, membership, mut batch, blocks, command_version, pause, da_notes, .. } = draft;
@@ -259,6 +263,9 @@ impl Writer {
         chain.shared_queue.apply(draft.shared_queue);
         if draft.settings.is_some() {
             chain.settings = draft.settings;
+        }
+        if let Some(keys) = draft.keys {
+            chain.keys = keys;
         }
         for block in blocks {
             chain.recent.insert(block);
@@ -322,6 +329,7 @@ impl Writer {
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
+            keys: None,
         };
         let apply = |command: &Command| draft.command(Term(0), command);
         let verdicts = commands.iter().map(apply).collect::<Result<Vec<_>, _>>()?;
@@ -398,6 +406,7 @@ impl Writer {
             pause,
             shared_queue: None,
             settings: inner.chain.read().unwrap_or_else(PoisonError::into_inner).settings.clone(),
+            keys: inner.chain.read().unwrap_or_else(PoisonError::into_inner).keys.clone(),
         };
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
@@ -493,6 +502,7 @@ impl Writer {
             Some(record) => batch.put(Family::Meta, meta::SETTINGS, encode(record)),
             None => batch.delete(Family::Meta, meta::SETTINGS),
         }
+        put_keys(&mut batch, &head.keys);
         inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
         let mut chain = self.chain();
         chain.applied = applied;
@@ -504,6 +514,7 @@ impl Writer {
             chain.pause = head.pause.as_deref().map(Arc::from);
         }
         chain.settings.clone_from(&head.settings);
+        chain.keys.clone_from(&head.keys);
         chain.da_notes = DaNotes::default();
         chain.shared_queue = shared_queue;
         Ok(())
@@ -698,6 +709,13 @@ fn put_pause(batch: &mut Batch, pause: Option<&str>) {
     batch.put(Family::Meta, meta::PAUSE, encode(&pause));
 }
 
+fn put_keys(batch: &mut Batch, keys: &KeyTable) {
+    match keys.is_empty() {
+        true => batch.delete(Family::Meta, meta::KEYS),
+        false => batch.put(Family::Meta, meta::KEYS, encode(keys)),
+    }
+}
+
 pub(crate) fn put_range(batch: &mut Batch, range: &Submitted) {
     let record = RangeRecord { from: range.from, da_height: range.da_height };
     batch.put(Family::DaHeights, range_key(range.lane, range.to), encode(&record));
@@ -769,7 +787,19 @@ impl Draft<'_> {
                 Ok(if follows { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, tip) })
             }
             Command::Settings(entry) => Ok(self.replace_settings(entry)),
+            Command::Key(entry) => Ok(self.change_keys(entry)),
         }
+    }
+
+    fn change_keys(&mut self, entry: &KeyEntry) -> Verdict {
+        let stored = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).keys.clone();
+        let mut keys = self.keys.clone().unwrap_or_else(stored);
+        if !Arc::make_mut(&mut keys).apply(entry) {
+            return Verdict::Refused(Refusal::OutOfOrder, self.applied.tip);
+        }
+        put_keys(&mut self.batch, &keys);
+        self.keys = Some(keys);
+        Verdict::Recorded
     }
 
     /// Replaces the record of the cluster's settings, as a compare-and-set on its revision.

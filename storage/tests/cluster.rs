@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use baton_messages::command::{
     BlockEntry, COMMAND_VERSION, Command, ForcedPosition, Lane, Submitted, Verdict,
 };
+use baton_messages::control::KeyEntry;
 use baton_messages::settings::{ClusterSettings, SettingsEntry};
-use baton_messages::types::{DaHeight, Height, Member, MemberId};
+use baton_messages::types::{DaHeight, Hash, Height, Member, MemberId};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::{Entry, Membership, Payload, log_id};
 use baton_storage::{ClusterError, Completion, Head, HeadError, OpenError, Replicated, Store, StoreError};
@@ -171,6 +172,7 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
     let values = [("mark".to_owned(), mark.to_string())].into();
     let settings = ClusterSettings { values, ..ClusterSettings::default() };
     commands.push(Command::Settings(SettingsEntry::after(None, settings)));
+    commands.push(Command::Key(KeyEntry::Claim(Hash::of(&mark.to_be_bytes()), "begun".into())));
     let id = MemberId(mark);
     let members = BTreeMap::from([(id, Member { name: format!("node{mark}"), ..Member::default() })]);
     let membership = Membership::new(vec![BTreeSet::from([id])], members).unwrap();
@@ -183,9 +185,19 @@ fn non_default_entries(term: u64, mark: u64) -> Vec<Entry> {
 /// field only if the two values differ.
 fn expect_nothing_empty(state: &Replicated) {
     let empty = create(&Disk::new()).reader().replicated();
-    let Replicated { log, tip, da, forced, command_version, pause, settings, membership, shared_queue: _ } =
-        state;
-    assert!(*settings != empty.settings);
+    let Replicated {
+        log,
+        tip,
+        da,
+        forced,
+        command_version,
+        pause,
+        settings,
+        keys,
+        membership,
+        shared_queue: _,
+    } = state;
+    assert!(*settings != empty.settings && *keys != empty.keys);
     assert!(*log != empty.log && *tip != empty.tip && *membership != empty.membership);
     assert!(*forced != empty.forced && *command_version != empty.command_version && *pause != empty.pause);
     assert!(da.headers != empty.da.headers && da.data != empty.da.data);

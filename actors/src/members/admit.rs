@@ -62,6 +62,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Peer { .. }
         | Request::Admit(_)
         | Request::App(_)
+        | Request::Control(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
@@ -107,6 +108,7 @@ pub fn admit(
         | Request::Peer { .. }
         | Request::Admit(_)
         | Request::App(_)
+        | Request::Control(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }

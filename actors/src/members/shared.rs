@@ -71,6 +71,8 @@ pub struct ClusterState {
     hints: Option<Recipient<HintShared>>,
     /// Serves the requests that other members delegate to the app's server.
     pub(crate) app_handler: OnceLock<AppHandler>,
+    /// Serves the operators' commands that other members forward.
+    pub(crate) control_handler: OnceLock<AppHandler>,
     /// Limits the DA reports in flight to other members.
     pub(crate) reporting: Arc<tokio::sync::Semaphore>,
     /// The member names of the cluster that this node wants to form.
@@ -231,6 +233,7 @@ impl ClusterState {
             reports,
             hints,
             app_handler: OnceLock::new(),
+            control_handler: OnceLock::new(),
             reporting: Arc::new(tokio::sync::Semaphore::new(MAX_REPORTS_IN_FLIGHT)),
             forming,
             changing: tokio::sync::Mutex::default(),

@@ -5,6 +5,7 @@
 
 pub(super) mod app_calls;
 mod compare_settings;
+pub(super) mod control;
 pub(super) mod da_heads;
 pub(super) mod hints;
 pub(super) mod history;

@@ -152,6 +152,8 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
         }
         Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::App(request) => Ok(super::requests::app_calls::answer(shared, request).await?),
+        Request::Control(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
+        Request::Control(request) => Ok(super::requests::control::answer(shared, request).await?),
         Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
         Request::Timing { millis } => {
             Ok(Answer::Timing(timing::answer(shared, Duration::from_millis(millis)).await))
@@ -208,6 +210,7 @@ fn admit_disk(
         | Request::Fetch { .. }
         | Request::ReadIndex
         | Request::Pause { .. }
+        | Request::Control(_)
         | Request::Offers { .. }
         | Request::Chunk { .. }
         | Request::Admit(_)

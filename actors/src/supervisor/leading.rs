@@ -67,6 +67,18 @@ impl Supervisor {
         Ok(term)
     }
 
+    /// Checks that `to` can take over, or selects the best voter if `to` is `None`.
+    pub(super) fn choose_target(&self, to: Option<MemberId>, why: Why) -> Result<MemberId, HandOffError> {
+        let fit = match to {
+            Some(to) => {
+                let fit = self.fit(to, why);
+                fit.map(|()| to).map_err(|reason| format!("{}: {reason}", self.peers.name(to)))
+            }
+            None => self.best(why),
+        };
+        fit.map_err(HandOffError::NoTarget)
+    }
+
     /// Starts a hand-off to `to`, or to the best available voter if `to` is `None`.
     pub(super) fn begin_hand_over(
         &mut self,
@@ -76,14 +88,7 @@ impl Supervisor {
     ) -> Result<(), HandOffError> {
         let term = self.may_hand_over()?;
         let (now, times) = (self.now(), self.config.times);
-        let fit = match to {
-            Some(to) => {
-                let fit = self.fit(to, why);
-                fit.map(|()| to).map_err(|reason| format!("{}: {reason}", self.peers.name(to)))
-            }
-            None => self.best(why),
-        };
-        let to = fit.map_err(HandOffError::NoTarget)?;
+        let to = self.choose_target(to, why)?;
         let within = match self.storage.is_in_trouble() {
             true => times.election_max * 2,
             false => self.config.hand_over_within,

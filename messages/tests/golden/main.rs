@@ -219,3 +219,16 @@ fn the_encoding_of_the_settings_record_is_stable() {
     let entry = SettingsEntry { before: Some(Timestamp(5)), ..entry };
     golden(&Command::Settings(entry), &format!("0107{record}0105"));
 }
+
+#[test]
+fn the_encoding_of_idempotency_keys_is_stable() {
+    use baton_messages::control::{KeyEntry, KeyTable};
+    let (key, hex) = (Hash([9; 32]), "09".repeat(32));
+    let claim = KeyEntry::Claim(key, "a".into());
+    let mut table = KeyTable::default();
+    table.apply(&claim);
+    golden(&table, &format!("0101{hex}0161"));
+    golden(&Command::Key(claim), &format!("010800{hex}0161"));
+    golden(&Command::Key(KeyEntry::Settle(key, "b".into())), &format!("010801{hex}0162"));
+    golden(&Command::Key(KeyEntry::Release(key)), &format!("010802{hex}"));
+}

@@ -7,6 +7,7 @@ mod admin_data;
 mod catch_up;
 mod cluster_settings;
 mod compared;
+pub(crate) mod control;
 mod execution;
 mod full;
 mod join_gate;
@@ -34,6 +35,7 @@ use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
+use control::ControlPort;
 use newcomer::Newcomer;
 use ports::Servers;
 use resources::{Resources, Running, rotation};
@@ -43,6 +45,7 @@ use tokio::sync::Notify;
 use tracing::{error, info};
 
 use crate::admin::answer::{AdminService, Timeouts};
+use crate::admin::routing::Control;
 use crate::app::Intake;
 use crate::clock::SystemClock;
 use crate::config::Config;
@@ -183,7 +186,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.metrics.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
-    let socket = bind_admin(&config, &mut outside.registry)?;
+    let admin_metrics = admin::Metrics::default();
+    let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;
+    let (denials, now) = (journal.clone().recipient(), outside.now.clone());
+    let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
     let node = wiring.start();
@@ -202,13 +208,15 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let links = admin::Links {
         queue: has_engine.then(|| admin_data::queue(&config, &store, &node, admit)),
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
+        control: Some(Arc::new(Control::new(node.control.clone(), store.reader(), admin_metrics.forced))),
         ..admin_links(&node, board, journal, stop_requested.clone())
     };
     let about = outside.about();
     let pool = about.pool.clone().map(|gauges| (gauges, about.block_time));
     let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
-    let mut servers = Servers::new();
-    servers.add(|closed| socket.serve(desk, closed));
+    let (desk, mut servers) = (Arc::new(desk), Servers::new());
+    desk.serve_members();
+    servers.add(|closed| socket.serve(desk.clone(), closed));
     let posts_to_engine = config.posts_to_engine();
     let intake = intake(&node, posts_to_engine, &condition);
     let running = Running {
@@ -228,6 +236,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         engine_metrics,
     };
     let reports = outside.serve(ports, running, &mut servers);
+    if let Some(port) = control_port {
+        port.serve(desk, &mut servers);
+    }
 
     let ended = signals.wait_for_stop(alarmed, &stop_requested, refused).await;
     let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
@@ -257,8 +268,11 @@ async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, H
     Ok(begins.map(|finished| (finished.height, finished.hash)))
 }
 
-fn bind_admin(config: &Config, registry: &mut metrics::Builder) -> Result<admin::Admin, ExitError> {
-    let metrics = admin::Metrics::default();
+fn bind_admin(
+    config: &Config,
+    metrics: admin::Metrics,
+    registry: &mut metrics::Builder,
+) -> Result<admin::Admin, ExitError> {
     metrics.register(registry.registry());
     let socket = admin::Config::new(config.files.admin_socket());
     admin::Admin::bind(socket, metrics).map_err(|error| match error.source.kind() {
@@ -298,6 +312,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         snapshot: node.state.snapshot.clone(),
         queue: None,
         checkpoints: None,
+        control: None,
         journal: Some(journal.recipient()),
     }
 }

@@ -96,6 +96,7 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
 /// Checks this node's TLS certificate at startup, so that a bad certificate is reported before other members
 /// refuse it.
 fn check_certificates(config: &Config) -> Result<(), ExitError> {
+    crate::run::control::load(config)?;
     let Some(cluster) = &config.raft.cluster else { return Ok(()) };
     if let Security::Tls(files) = config.raft.tls.choose(cluster.addresses())? {
         let world = World::new(Arc::new(SystemClock(failpoints::clock_offset())), 0);

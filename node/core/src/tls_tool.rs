@@ -1,4 +1,4 @@
-//! `baton tls`: creates a certificate authority (CA) for a cluster, and a certificate for each node.
+//! `baton tls`: creates a certificate authority (CA) for a cluster, and certificates for its nodes and operators.
 //!
 //! This is for operators who have no CA of their own. The CA's key stays in the directory where it was
 //! created. A node gets the CA certificate, its own certificate and its own key.
@@ -9,11 +9,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files::{self, FileError, Overwrite};
+use baton_messages::types::Hash;
 use clap::Subcommand;
 use zeroize::Zeroizing;
 
 use crate::cluster::certificates::read_certificate;
-pub use crate::cluster::issuing::{Pair, Validity, make_authority, make_node};
+pub use crate::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{note, print};
 
@@ -39,13 +40,36 @@ pub enum TlsCommand {
         /// The directory for ca.pem, node.pem and node.key.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// Another name or an IP address of the node's host; may be repeated. Members verify only the node's name.
+        /// Another name or an IP address of the node's host; may be repeated. Clients of the control API verify it; members verify only the node's name.
         #[arg(long, value_name = "HOST")]
         address: Vec<String>,
         /// Days until it expires; not later than the authority.
         #[arg(long, value_name = "N", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
+    /// Create a certificate and a key for a client of the control API.
+    Client {
+        /// The name of a person or program, to which `control.access` assigns a role.
+        #[arg(value_parser = client_name)]
+        name: String,
+        /// The directory of the authority.
+        #[arg(long, value_name = "DIR")]
+        ca: PathBuf,
+        /// The directory for ca.pem, client.pem and client.key.
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+        /// Days until it expires; not later than the authority.
+        #[arg(long, value_name = "N", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..=36_500))]
+        days: u32,
+    },
+}
+
+fn client_name(name: &str) -> Result<String, &'static str> {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-_.@".contains(letter);
+    match (1..=64).contains(&name.len()) && name.chars().all(is_allowed) {
+        true => Ok(name.to_owned()),
+        false => Err("use 1 to 64 letters, digits, '-', '_', '.' and '@'"),
+    }
 }
 
 /// Maximum size of an input file, in bytes.
@@ -101,6 +125,7 @@ pub fn run(command: &TlsCommand) -> Result<(), ExitError> {
         TlsCommand::Node { name, ca, out, address, days } => {
             node(name, ca, out, address, Validity::days(now, *days), now)
         }
+        TlsCommand::Client { name, ca, out, days } => client(name, ca, out, Validity::days(now, *days), now),
     }
 }
 
@@ -129,11 +154,7 @@ fn node(
             return Err(TlsToolError::Name(name.clone()).into());
         }
     }
-    let (authority, ends) = read_authority(ca)?;
-    if ends <= now {
-        return Err(TlsToolError::RunOut(ca.to_owned()).into());
-    }
-    let validity = Validity { to: validity.to.min(ends), ..validity };
+    let (authority, validity) = valid_authority(ca, validity, now)?;
     let (cert, key, root) = (out.join("node.pem"), out.join("node.key"), out.join("ca.pem"));
     let made = make_node(&authority, name, addresses, validity).map_err(TlsToolError::from)?;
     write(&made, &cert, &key, &[(&root, &authority.cert)])?;
@@ -153,6 +174,33 @@ fn node(
     let _ = writeln!(text, "raft:\n  node_id: {name}\n  tls:\n    ca: config/tls/ca.pem");
     let _ = writeln!(text, "    cert: config/tls/node.pem\n    key: config/tls/node.key");
     print(&text)
+}
+
+fn client(name: &str, ca: &Path, out: &Path, validity: Validity, now: u64) -> Result<(), ExitError> {
+    let (authority, validity) = valid_authority(ca, validity, now)?;
+    let made = make_client(&authority, name, validity).map_err(TlsToolError::from)?;
+    let der = x509_parser::pem::parse_x509_pem(made.cert.as_bytes()).map_err(ExitError::other)?.1.contents;
+    write(
+        &made,
+        &out.join("client.pem"),
+        &out.join("client.key"),
+        &[(&out.join("ca.pem"), &authority.cert)],
+    )?;
+    let (out, days, fingerprint) =
+        (out.display(), validity.to.saturating_sub(now) / (24 * 3600), Hash::of(&der));
+    print(&format!(
+        "created ca.pem, client.pem and client.key in {out} for {name}, valid for {days} days\nfingerprint {fingerprint}\n\
+         next: add a line like `operator {name}` to config/control-access on every member, and use --remote-tls {out}\n"
+    ))
+}
+
+/// Reads the CA in `directory`, and shortens `validity` so that it ends with the CA's.
+fn valid_authority(directory: &Path, validity: Validity, now: u64) -> Result<(Pair, Validity), TlsToolError> {
+    let (authority, ends) = read_authority(directory)?;
+    if ends <= now {
+        return Err(TlsToolError::RunOut(directory.to_owned()));
+    }
+    Ok((authority, Validity { to: validity.to.min(ends), ..validity }))
 }
 
 /// Returns whether `name` is a valid DNS name for a certificate. At least one letter is required, which

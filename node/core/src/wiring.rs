@@ -32,6 +32,7 @@ use baton_messages::app_calls::AppCalls;
 use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume,
 };
+use baton_messages::control::ControlPorts;
 use baton_messages::engine::Prune;
 use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
@@ -251,6 +252,8 @@ pub struct Node {
     pub hand_off: Recipient<HandOff>,
     /// Carries requests between the app's servers on different members.
     pub app_calls: AppCalls,
+    /// Forwards operators' commands, and binds them to a term or an idempotency key.
+    pub control: ControlPorts,
     /// Reposts blobs that the DA layer has lost.
     pub repost: Recipient<Repost>,
     /// Stops production until it is resumed.

@@ -13,6 +13,7 @@ use crate::cli::da::DaCommand;
 use crate::cli::force::ForceArgs;
 use crate::cli::net_info::NetInfoArgs;
 pub use crate::cli::place::NodeArgs;
+use crate::cli::profile::ProfileArgs;
 use crate::cli::queue::QueueArgs;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
@@ -66,7 +67,7 @@ pub enum Command {
     /// Show the peers of a running node.
     NetInfo(Box<NetInfoArgs>),
     /// Print the hash of the genesis files and settings that new nodes take from a running node.
-    Profile(Box<NodeArgs>),
+    Profile(Box<ProfileArgs>),
     /// Post transactions to DA, so that the sequencer must include them.
     Force(Box<ForceArgs>),
     /// Show the cluster of a running node, and change its membership.
@@ -91,7 +92,7 @@ pub enum Command {
     Backup(BackupArgs),
     /// List, export, import and drop accepted transactions that wait for a block.
     Queue(QueueArgs),
-    /// Create certificates for a cluster: an authority, and one for each node.
+    /// Create certificates for a cluster: an authority, and one for each node and operator.
     Tls(TlsArgs),
     /// Roll the engine of a stopped node back; the next start replays the blocks.
     Rollback(Box<RollbackArgs>),

@@ -7,7 +7,8 @@ use baton_messages::types::{RECORD_NAME, is_record_address};
 use clap::{Args, Subcommand};
 
 use crate::admin::history::{Histories, last_copy};
-use crate::admin::protocol::{Answer, Change, Command};
+use crate::admin::protocol::{Answer, Change, Command, Prepared};
+use crate::admin::queue::Hex;
 use crate::admin::show;
 use crate::admin::status::differences;
 use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
@@ -25,18 +26,26 @@ pub struct HandOffArgs {
     #[arg(long, value_name = "NODE")]
     pub to: Option<String>,
 
+    /// Check the hand-off without changing anything, and print a ticket for it.
+    #[arg(long)]
+    pub dry_run: bool,
+
+    /// Carry out the hand-off that a dry run has checked in the last 60 s.
+    #[arg(long, value_name = "TICKET", value_parser = ticket, conflicts_with_all = ["to", "dry_run"])]
+    pub ticket: Option<Hex>,
+
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
 }
 
+fn ticket(text: &str) -> Result<Hex, hex::FromHexError> {
+    text.trim().to_owned().try_into()
+}
+
 /// Arguments of `pause`.
 #[derive(Clone, Debug, Args)]
 pub struct PauseArgs {
-    /// The reason, shown in status, log and audit events.
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub reason: String,
-
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
@@ -192,7 +201,19 @@ impl ClusterCommand {
 ///
 /// Returns an error if the hand-off is rejected or fails, or if the node is unreachable.
 pub async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
-    match ask(&args.node, Command::HandOff { to: args.to }).await? {
+    let command = match args.ticket {
+        Some(ticket) => Command::CompleteHandOff { ticket },
+        None if args.dry_run => Command::PrepareHandOff { to: args.to },
+        None => Command::HandOff { to: args.to },
+    };
+    match ask(&args.node, command).await? {
+        Answer::HandOffPrepared(Prepared { ticket, to, leader, term, head }) => {
+            note(&format!(
+                "dry run: {to} can take over from {leader}, in term {term} at block {}; the ticket:",
+                head.height
+            ));
+            print(&format!("{}\n", String::from(ticket)))
+        }
         Answer::HandedOff { to, term } => print(&format!("{to} leads in term {term}\n")),
         other => Err(unexpected_reply(&other)),
     }
@@ -205,6 +226,8 @@ pub async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
 /// Returns an error if the cluster needs this node to continue, or if the node is unreachable.
 pub async fn stop(args: StopArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::Stop { force: args.force }).await? {
+        // Only the admin socket shows when the process has ended.
+        Answer::Stopping if args.node.client()?.is_some() => print("stopping\n"),
         Answer::Stopping => print("stopped\n"),
         other => Err(unexpected_reply(&other)),
     }
@@ -216,7 +239,7 @@ pub async fn stop(args: StopArgs) -> Result<(), ExitError> {
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the pause was committed.
 pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
-    match ask(&args.node, Command::Pause { reason: args.reason }).await? {
+    match ask(&args.node, Command::Pause { reason: args.node.reason.clone() }).await? {
         Answer::Paused => print("paused; `baton resume` on any member resumes block production\n"),
         other => Err(unexpected_reply(&other)),
     }
@@ -253,6 +276,7 @@ pub struct LogLevelArgs {
 ///
 /// Returns an error if the level is invalid or the node is unreachable.
 pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
+    args.node.require_one_node()?;
     match ask(&args.node, Command::LogLevel { to: args.to }).await? {
         Answer::LogLevel { now } => print(&format!("{now}\n")),
         other => Err(unexpected_reply(&other)),

@@ -15,7 +15,7 @@ use crate::namespaces::configured;
 /// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DaCommand {
-    /// Post blocks again that DA no longer holds. Run it on the leader.
+    /// Post blocks again that DA no longer holds. Run it on the leader, or with --forward.
     Repost {
         /// The first and the last height.
         #[arg(value_name = "FROM..TO", value_parser = heights)]

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
+use crate::cli::remote::RemoteArgs;
 use crate::config::table;
 use crate::config::value::reachable;
 use crate::exit::ExitError;
@@ -37,6 +38,10 @@ pub struct NetInfoArgs {
     /// The home and settings of the node, for `rpc.address`.
     #[command(flatten)]
     pub node: NodeArgs,
+
+    /// The control API of a running node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// Timeout for each RPC call.
@@ -61,10 +66,8 @@ struct ShownPeer<'a> {
 ///
 /// Returns an error if the node does not respond or has p2p disabled.
 pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
-    let address = StoppedNode::of(&args.node)?.settings.value(table::RPC_ADDRESS);
-    let base = format!("http://{}", reachable(&address));
-    let info: GetNetInfoResponse = call(&base, "GetNetInfo").await?;
-    let peers: GetPeerInfoResponse = call(&base, "GetPeerInfo").await?;
+    let info: GetNetInfoResponse = call(&args, "GetNetInfo").await?;
+    let peers: GetPeerInfoResponse = call(&args, "GetPeerInfo").await?;
     let info = info.net_info.unwrap_or_default();
     print(&match args.output {
         Output::Text => text(&info, &peers.peers),
@@ -72,11 +75,20 @@ pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
     })
 }
 
-async fn call<A: DeserializeOwned>(base: &str, method: &str) -> Result<A, ExitError> {
+async fn call<A: DeserializeOwned>(args: &NetInfoArgs, method: &str) -> Result<A, ExitError> {
+    let path = format!("/evnode.v1.P2PService/{method}");
+    if let Some(remote) = args.remote.client(args.node.home.as_deref())? {
+        remote.require_one_url()?;
+        let body = remote.fetch(&path, Some(&serde_json::json!({}))).await?;
+        return serde_json::from_slice(&body)
+            .map_err(|error| ExitError::other(format!("unexpected reply: {error}")));
+    }
+    let address = StoppedNode::of(&args.node)?.settings.value(table::RPC_ADDRESS);
+    let base = format!("http://{}", reachable(&address));
     let failed = |reason: String| ExitError::retry_later(format!("{base}: {reason}"));
     let client =
         reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
-    let url = format!("{base}/evnode.v1.P2PService/{method}");
+    let url = format!("{base}{path}");
     let sent = client.post(url).json(&serde_json::json!({})).send().await;
     let answer = sent.map_err(|error| failed(format!("{error}; is the node running?")))?;
     if !answer.status().is_success() {

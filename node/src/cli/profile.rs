@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use baton_core::profile::Profile;
 use baton_messages::types::Hash;
+use clap::Args;
 
 use crate::cli::place::{NodeArgs, StoppedNode};
+use crate::cli::remote::RemoteArgs;
 use crate::config::table;
 use crate::config::value::reachable;
 use crate::exit::ExitError;
@@ -14,12 +16,38 @@ use crate::logging::{note, print};
 /// Timeout of the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Arguments of `profile`.
+#[derive(Clone, Debug, Args)]
+pub struct ProfileArgs {
+    /// The home and settings of the node, for `rpc.address`.
+    #[command(flatten)]
+    pub node: NodeArgs,
+
+    /// The control API of a running node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
 /// Prints the profile's hash to stdout, and its settings to stderr.
 ///
 /// # Errors
 ///
 /// Returns an error if the node does not respond or publishes no profile.
-pub async fn run(args: &NodeArgs) -> Result<(), ExitError> {
+pub async fn run(args: &ProfileArgs) -> Result<(), ExitError> {
+    let text = match args.remote.client(args.node.home.as_deref())? {
+        Some(remote) => String::from_utf8_lossy(&remote.fetch("/profile", None).await?).into_owned(),
+        None => fetch_locally(&args.node).await?,
+    };
+    let profile: Profile = serde_json::from_str(&text)
+        .map_err(|error| ExitError::other(format!("unexpected reply: {error}")))?;
+    profile.settings.iter().for_each(|(name, value)| note(&format!("{name}: {value:?}")));
+    if let Some(file) = profile.file {
+        note(&format!("the engine's genesis: {} bytes, SHA-256 {}", file.bytes, file.sha256));
+    }
+    print(&format!("{}\n", Hash::of(text.as_bytes())))
+}
+
+async fn fetch_locally(args: &NodeArgs) -> Result<String, ExitError> {
     let address = StoppedNode::of(args)?.settings.value(table::RPC_ADDRESS);
     let url = format!("http://{}/profile", reachable(&address));
     let failed = |error| ExitError::retry_later(format!("{url}: {error}; is the node running?"));
@@ -30,11 +58,5 @@ pub async fn run(args: &NodeArgs) -> Result<(), ExitError> {
     if !status.is_success() {
         return Err(ExitError::other(format!("{url}: no profile: {}", text.trim())));
     }
-    let profile: Profile = serde_json::from_str(&text)
-        .map_err(|error| ExitError::other(format!("{url}: unexpected reply: {error}")))?;
-    profile.settings.iter().for_each(|(name, value)| note(&format!("{name}: {value:?}")));
-    if let Some(file) = profile.file {
-        note(&format!("the engine's genesis: {} bytes, SHA-256 {}", file.bytes, file.sha256));
-    }
-    print(&format!("{}\n", Hash::of(text.as_bytes())))
+    Ok(text)
 }

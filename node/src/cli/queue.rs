@@ -19,6 +19,7 @@ use self::source::Source;
 use crate::admin::protocol::{Answer, Command};
 use crate::admin::queue::{Hex, MAX_DROP_TXS, MAX_PAGE_TXS, Outcome, PAGE_BYTES, Page, Position};
 use crate::cli::place::NodeArgs;
+use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::config::text;
 use crate::exit::ExitError;
@@ -41,7 +42,7 @@ pub enum QueueCommand {
     Export(Box<ExportArgs>),
     /// Submit the transactions in a file to a running node, and report the outcome of each.
     Import(ImportArgs),
-    /// Remove transactions from the queue. Run it on the leader.
+    /// Remove transactions from the queue. Run it on the leader, or with --forward.
     Drop(DropArgs),
 }
 
@@ -63,6 +64,9 @@ pub struct ListArgs {
     /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
+    /// The control API of a running node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// Arguments of `queue export`.
@@ -77,6 +81,9 @@ pub struct ExportArgs {
     /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
+    /// The control API of a running node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
 }
 
 /// Arguments of `queue import`.
@@ -105,9 +112,6 @@ pub struct DropArgs {
     /// Drop all transactions of this Ethereum account.
     #[arg(long, value_name = "ADDRESS", value_parser = address, conflicts_with = "hashes")]
     pub sender: Option<String>,
-    /// The reason, for clients and the audit log.
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub reason: String,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
@@ -214,7 +218,7 @@ fn check_sender(sender: Option<&String>, page: &Page) -> Result<(), ExitError> {
 }
 
 async fn list(args: &ListArgs) -> Result<(), ExitError> {
-    let (source, limit) = (Source::of(&args.node).await?, args.limit as usize);
+    let (source, limit) = (Source::of(&args.node, &args.remote).await?, args.limit as usize);
     let (mut rows, mut next) = (vec![], Some(Position(args.from)));
     while let Some(from) = next.filter(|_| rows.len() < limit) {
         let wanted = if args.sender.is_some() { MAX_PAGE_TXS } else { MAX_PAGE_TXS.min(limit - rows.len()) };
@@ -237,7 +241,7 @@ async fn list(args: &ListArgs) -> Result<(), ExitError> {
 }
 
 async fn export(args: &ExportArgs) -> Result<(), ExitError> {
-    let source = Source::of(&args.node).await?;
+    let source = Source::of(&args.node, &args.remote).await?;
     let (mut saved, mut seen, mut next) = (Saved::default(), HashSet::new(), Some(Position(0)));
     while let Some(from) = next {
         let page = source.page(from, MAX_PAGE_TXS).await?;
@@ -348,7 +352,7 @@ async fn drop_txs(args: &DropArgs) -> Result<(), ExitError> {
     let (found, mut reports, mut sent) = (found.into_values().collect::<Vec<_>>(), vec![], Ok(()));
     for rows in found.chunks(MAX_DROP_TXS) {
         let ids = rows.iter().map(|row| Hex(hex::decode(&row.id).expect("an id is hex"))).collect();
-        match outcomes(&args.node, Command::QueueDrop { ids, reason: args.reason.clone() }).await {
+        match outcomes(&args.node, Command::QueueDrop { ids, reason: args.node.reason.clone() }).await {
             Ok(outcomes) => reports.extend(rows.iter().zip(outcomes).map(|(row, outcome)| Report {
                 line: None,
                 requested: None,

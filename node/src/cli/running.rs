@@ -1,12 +1,14 @@
-//! Sends commands to a running node over its admin socket, and maps failures to exit codes.
+//! Sends commands to a running node over its admin socket or its control API, and maps failures to exit codes.
 
 use std::path::PathBuf;
 
+use baton_messages::control::Options;
 use clap::Args;
 
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 use crate::cli::place::home;
+use crate::cli::remote::{Remote, RemoteArgs};
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 
@@ -16,6 +18,59 @@ pub struct RunningNodeArgs {
     /// The home directory of the running node [env: BATON_HOME] [default: ~/.baton].
     #[arg(long, value_name = "DIR")]
     pub home: Option<PathBuf>,
+
+    /// The control API of a running node.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+
+    /// On a follower, send a cluster-wide command to the leader instead of refusing it. --remote always does.
+    #[arg(long)]
+    pub forward: bool,
+
+    /// Change nothing unless this is the current term (see `cluster status`).
+    #[arg(long, value_name = "N")]
+    pub term: Option<u64>,
+
+    /// Make a change at most once: a repetition with this key gets the first result, also after a failover.
+    #[arg(long, value_name = "KEY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub idempotency_key: Option<String>,
+
+    /// The reason for a change, shown in the audit events. --force with --remote requires it.
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    pub reason: String,
+}
+
+impl RunningNodeArgs {
+    /// Returns the arguments for a node at this home or control API.
+    pub(super) fn at(home: Option<PathBuf>, remote: RemoteArgs) -> Self {
+        Self { home, remote, ..Self::default() }
+    }
+
+    /// Returns the client of the control API, or `None` for a local node.
+    pub(super) fn client(&self) -> Result<Option<Remote>, ExitError> {
+        self.remote.client(self.home.as_deref())
+    }
+
+    /// Refuses several URLs, for a query whose answer depends on the node.
+    pub(super) fn require_one_node(&self) -> Result<(), ExitError> {
+        self.client()?.map_or(Ok(()), |remote| remote.require_one_url())
+    }
+
+    /// Returns the options of a command. The queries that precede a change get none.
+    fn options(&self, command: &Command) -> Options {
+        if !command.is_mutating() && !command.is_cluster_wide() {
+            return Options::default();
+        }
+        let mut idempotency_key = self.idempotency_key.clone().unwrap_or_default();
+        // A long drop consists of several commands, and each needs its own key.
+        if let (Command::QueueDrop { ids, .. }, Some(_)) = (command, &self.idempotency_key) {
+            idempotency_key.extend(ids.first().map(|id| format!("/{}", hex::encode(&id.0))));
+        }
+        // These commands have their own field, which nodes of earlier versions understand too.
+        let has_reason = matches!(command, Command::Pause { .. } | Command::QueueDrop { .. });
+        let reason = if has_reason { String::new() } else { self.reason.clone() };
+        Options { forward: self.forward, term: self.term, idempotency_key, reason, ..Options::default() }
+    }
 }
 
 /// Sends a command, and converts a refusal into an error with the matching exit code.
@@ -28,10 +83,14 @@ pub(super) async fn ask(node: &RunningNodeArgs, command: Command) -> Result<Answ
 
 /// Sends a command. Unlike `ask`, returns a refusal as an `Answer` instead of an error.
 pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
+    let options = node.options(&command);
+    if let Some(remote) = node.client()? {
+        return remote.send(&command, &options).await;
+    }
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
     let is_read_only = !command.is_mutating();
-    match client::ask(&root, &socket, command).await {
+    match client::ask_with(&root, &socket, command, options).await {
         Ok(answer) => Ok(answer),
         Err(error) => {
             let code = match &error {
@@ -62,6 +121,9 @@ pub(super) fn refused(refusal: &Refusal) -> ExitError {
         Kind::Busy
         | Kind::NotLeader
         | Kind::Version
+        | Kind::Term
+        | Kind::RateLimited
+        | Kind::Unrecorded
         | Kind::InProgress
         | Kind::Aborted
         | Kind::Unavailable => ExitCode::RetryLater,
@@ -73,7 +135,10 @@ pub(super) fn refused(refusal: &Refusal) -> ExitError {
             address => format!(", {what} {address}"),
         };
         let (cluster, rpc) = (at("cluster address", &leader.address), at("rpc", &leader.rpc));
-        format!(": {} leads in term {}{cluster}{rpc}; run the command there", leader.name, leader.term)
+        format!(
+            ": {} leads in term {}{cluster}{rpc}; run the command there, or add --forward",
+            leader.name, leader.term
+        )
     });
     ExitError::new(code, format!("{}{}", refusal.message, leader_hint.unwrap_or_default()))
 }

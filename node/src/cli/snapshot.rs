@@ -20,6 +20,7 @@ use crate::admin::protocol::{Answer, Command};
 use crate::app;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
+use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::config::table;
 use crate::exit::ExitError;
@@ -47,6 +48,9 @@ pub enum SnapshotCommand {
         /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
+        /// The control API of a running node.
+        #[command(flatten)]
+        remote: RemoteArgs,
     },
     /// List the snapshots of a node.
     List(Box<NodeArgs>),
@@ -103,12 +107,15 @@ fn open(place: &StoppedNode) -> Result<Snapshots, ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node cannot take a snapshot now, or deletes the snapshot before it is complete.
-pub async fn create(no_wait: bool, args: &NodeArgs) -> Result<(), ExitError> {
-    let place = StoppedNode::of(args)?;
-    let running = RunningNodeArgs { home: args.home.clone() };
+pub async fn create(no_wait: bool, args: &NodeArgs, remote: RemoteArgs) -> Result<(), ExitError> {
+    let running = RunningNodeArgs::at(args.home.clone(), remote);
+    let place = running.client()?.is_none().then(|| StoppedNode::of(args)).transpose()?;
     let height = match ask(&running, Command::TakeSnapshot).await? {
         Answer::SnapshotBegun { height } => Height(height),
         other => return Err(unexpected_reply(&other)),
+    };
+    let Some(place) = place else {
+        return print(&format!("the node is writing the snapshot of block {height}\n"));
     };
     let path = place.files.snapshots().join(height.to_string());
     if no_wait {

@@ -47,6 +47,7 @@ pub struct WaitArgs {
 /// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
 /// error immediately if the user is not authorised, or if the node's version does not support the command.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
+    args.node.require_one_node()?;
     let deadline = Instant::now() + args.timeout;
     loop {
         let Some(reason) = obstacle(&args).await? else { break };

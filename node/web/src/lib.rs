@@ -1,6 +1,7 @@
 //! A node's external interfaces: the RPC server, status page, metrics, key-value HTTP API and admin socket.
 
 pub mod admin;
+pub mod control;
 pub mod explorer;
 pub mod kv_http;
 pub mod metrics;

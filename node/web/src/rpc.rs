@@ -6,8 +6,9 @@
 //! return an error and the readiness check reports the cause (P8).
 
 mod about;
-mod connect;
+pub(crate) mod connect;
 mod da;
+pub mod handshake;
 mod health;
 mod index;
 mod page;
@@ -142,6 +143,11 @@ impl Server {
     #[must_use]
     pub fn for_metrics(listener: serve::Listener, metrics: metrics::Metrics, limits: Limits) -> Self {
         Self { listener, router: plain(metrics.router(), limits) }
+    }
+
+    /// Returns the routes, so that another listener can serve them too.
+    pub fn routes(&self) -> Router {
+        self.router.clone()
     }
 
     /// Returns the bound address.

@@ -16,10 +16,12 @@ pub(super) enum Section {
     Settings = 1,
     /// The shared queue.
     Queue = 2,
+    /// The idempotency keys.
+    Keys = 3,
 }
 
 impl Section {
-    const ALL: &[Self] = &[Self::Settings, Self::Queue];
+    const ALL: &[Self] = &[Self::Settings, Self::Queue, Self::Keys];
 }
 
 /// The sections of an encoded head, each with its content.

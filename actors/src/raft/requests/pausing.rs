@@ -69,7 +69,19 @@ pub(crate) async fn record(
     shared: &Arc<ClusterState>,
     reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
+    record_in(shared, None, reason).await
+}
+
+/// Like [`record`], but only in the `expected` term, if there is one.
+pub(crate) async fn record_in(
+    shared: &Arc<ClusterState>,
+    expected: Option<Term>,
+    reason: Option<String>,
+) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
+    if expected.is_some_and(|term| term.0 != view.current_term) {
+        return Err(ChangeError::NotLeader(shared.hint()));
+    }
     let refused = |refusal: Refusal| ChangeError::Refused(refusal.to_string());
     let (term, active) = (Term(view.current_term), shared.reader().command_version());
     // A new cluster activates its version only at the leader's next maintenance run. Do it now instead.

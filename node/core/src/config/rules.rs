@@ -473,12 +473,14 @@ fn check_addresses(config: &Config) -> Result<(), ConfigError> {
         }
         EngineKind::Kv | EngineKind::App(_) => false,
     };
+    let control = config.settings.non_empty(table::CONTROL_ADDRESS).map(bindable);
     let all = [
         (table::RPC_ADDRESS, Some(config.rpc.address.as_str())),
         (table::KV_LISTEN, config.kv.listen.as_deref()),
         (table::ETH_ADDRESS, Some(eth.as_str()).filter(|_| serves_eth)),
         (table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR, metrics),
         (table::RAFT_RAFT_ADDR, cluster),
+        (table::CONTROL_ADDRESS, control.as_deref()),
     ];
     for (index, (key, address)) in all.iter().enumerate() {
         for (other, other_address) in &all[..index] {

@@ -157,6 +157,13 @@ settings! {
     RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`). `consistent` begins when every voter supports it.");
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
+    // control
+    CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off.");
+    CONTROL_ACCESS = own("control.access", Text, "config/control-access").rule(Rule::NotEmpty).doc("File with lines `ROLE NAME…` and `revoked FINGERPRINT`. It is read at every request.");
+    CONTROL_RATE_LIMIT = own("control.rate_limit", Count, "60").rule(Rule::Between(1, 60_000)).doc("Changes per minute that this member accepts from one certificate.");
+    CONTROL_TLS_CA = own("control.tls.ca", Text, "").doc("PEM file with the authorities of client certificates; empty: `raft.tls.ca`. Changed `control.tls` files are reloaded.");
+    CONTROL_TLS_CERT = own("control.tls.cert", Text, "").doc("The listener's certificate, with the host that clients dial; empty: `raft.tls.cert`.");
+    CONTROL_TLS_KEY = own("control.tls.key", Text, "").doc("Private key of `control.tls.cert`; empty: `raft.tls.key`.");
     // kv
     KV_LISTEN = own("kv.listen", Text, "127.0.0.1:9090")
         .rule(Rule::ListenOrOff)

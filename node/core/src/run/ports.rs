@@ -106,6 +106,7 @@ impl Ports {
         let scraped = rpc.metrics.clone();
         let server = rpc::Server::on(self.rpc, rpc);
         info!(address = %server.local_addr(), "serving RPC");
+        servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));
         if let (Some((listener, threads)), Some(kv)) = (self.kv, kv) {
             info!(address = %listener.local_addr(), "serving the key-value app");
@@ -130,7 +131,7 @@ impl Ports {
 ///
 /// The runtime has one thread for every two cores. It is separate from Raft's runtime, so that a flood of
 /// requests cannot delay heartbeats.
-async fn bind_on_own_threads(
+pub(super) async fn bind_on_own_threads(
     name: &str,
     address: &str,
     limits: Limits,
@@ -151,11 +152,13 @@ async fn bind_on_own_threads(
 pub(super) struct Servers {
     closing: watch::Sender<bool>,
     running: Vec<JoinHandle<()>>,
+    /// The routes of the RPC port, once it is served.
+    pub(super) rpc_routes: axum::Router,
 }
 
 impl Servers {
     pub(super) fn new() -> Self {
-        Self { closing: watch::channel(false).0, running: Vec::new() }
+        Self { closing: watch::channel(false).0, running: Vec::new(), rpc_routes: axum::Router::new() }
     }
 
     /// Spawns a server. The server is given a future that completes when it must shut down.

@@ -20,6 +20,7 @@ use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::Timekeeper;
 use baton_messages::app_calls::AppCalls;
+use baton_messages::control::ControlPorts;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::MemberId;
 
@@ -371,6 +372,14 @@ impl Wiring {
                 own: MemberId::of(self.settings.raft.member.storage),
                 send: port(raft),
                 serve: port(raft),
+            },
+            control: ControlPorts {
+                call: port(raft),
+                serve: port(raft),
+                write_key: port(raft),
+                pause: port(raft),
+                plan_hand_off: supervisor.plan_hand_off.clone(),
+                hand_off: supervisor.hand_off_in_term.clone(),
             },
             repost: port(raft),
             cluster: ClusterPorts::of(raft),

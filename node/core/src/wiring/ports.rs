@@ -10,6 +10,7 @@ use baton_messages::cluster::{
     ForwardedTxs, GetCluster, HandOff, Heartbeats, MembersChanged, MembershipDenialChanged, Pause,
     PlanChange, PrepareStop, Resume, StartElection, TransferLeadership,
 };
+use baton_messages::control::{HandOffInTerm, PlanHandOff};
 use baton_messages::da::{DaStateChanged, GetBlobs, GetDaHead, SubmitBlobs};
 use baton_messages::engine::{
     BlockExecuted, EngineHealthChanged, ExecuteBlock, FilterTxs, GetPosition, InitChain, PendingTxs,
@@ -206,6 +207,8 @@ ports! {
         disk: DiskHealthChanged,
         view: GetSupervisorView,
         hand_off: HandOff,
+        plan_hand_off: PlanHandOff,
+        hand_off_in_term: HandOffInTerm,
         prepare_stop: PrepareStop,
         standing: MembershipDenialChanged,
         shutdown: Shutdown,

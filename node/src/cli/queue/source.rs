@@ -8,6 +8,7 @@ use crate::admin::client;
 use crate::admin::protocol::{Answer, Command};
 use crate::admin::queue::{Hex, Page, Position};
 use crate::cli::place::{NodeArgs, StoppedNode};
+use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::config::table;
 use crate::exit::ExitError;
@@ -20,12 +21,18 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) async fn of(args: &NodeArgs) -> Result<Self, ExitError> {
+    pub(super) async fn of(args: &NodeArgs, remote: &RemoteArgs) -> Result<Self, ExitError> {
+        let running = RunningNodeArgs::at(args.home.clone(), remote.clone());
+        if running.client()?.is_some() {
+            // Positions differ between members, so all pages must come from one.
+            running.require_one_node()?;
+            return Ok(Self::Running(running));
+        }
         let place = StoppedNode::of(args)?;
         let probe = Command::QueueList { from: Position(u64::MAX), limit: 1 };
         let answer = client::ask(place.files.root(), &place.files.admin_socket(), probe).await;
         if !matches!(answer, Err(client::Error::NotRunning { .. })) {
-            return Ok(Self::Running(RunningNodeArgs { home: args.home.clone() }));
+            return Ok(Self::Running(running));
         }
         let genesis = place.genesis()?;
         let store = Store::open_read_only(open_options(&place.files, &genesis))?;

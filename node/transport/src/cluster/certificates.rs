@@ -141,9 +141,9 @@ pub(super) struct Loaded {
 }
 
 /// Inode, size and modification time of the three files, used to detect changes.
-pub(super) type Stamps = [Option<(u64, u64, i64, i64)>; 3];
+pub(crate) type Stamps = [Option<(u64, u64, i64, i64)>; 3];
 
-pub(super) fn stamps(files: &Files) -> Stamps {
+pub(crate) fn stamps(files: &Files) -> Stamps {
     let stamp = |path: &Path| {
         let file = std::fs::metadata(path).ok()?;
         Some((file.ino(), file.len(), file.mtime(), file.mtime_nsec()))
@@ -222,7 +222,7 @@ fn configure(
     Ok((client, server))
 }
 
-fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
+pub(crate) fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in read_chain(path)? {
         roots.add(certificate).map_err(|error| TlsError::Content {
@@ -245,7 +245,7 @@ fn tidy(pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
     tidy
 }
 
-fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let content = |reason: String| TlsError::Content { path: path.to_owned(), what: "certificate", reason };
     let pem = tidy(Zeroizing::new(read_public(path, MAX_FILE_BYTES)?));
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
@@ -256,7 +256,7 @@ fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Ok(chain)
 }
 
-fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let pem = tidy(read_private(path, MAX_FILE_BYTES)?);
     PrivateKeyDer::from_pem_slice(&pem).map_err(|error| TlsError::Content {
         path: path.to_owned(),

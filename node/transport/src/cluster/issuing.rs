@@ -80,18 +80,40 @@ pub fn make_node(
     addresses: &[String],
     validity: Validity,
 ) -> Result<Pair, rcgen::Error> {
-    let issuer = Issuer::from_ca_cert_pem(&authority.cert, KeyPair::from_pem(&authority.key)?)?;
-    let key = KeyPair::generate()?;
     let mut names = vec![name.to_owned()];
     names.extend(addresses.iter().filter(|address| *address != name).cloned());
     let mut params = CertificateParams::new(names)?;
+    // Every member acts as both TLS server and TLS client.
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    issue(authority, name, params, validity)
+}
+
+/// Generates a certificate for a client of the control API, signed by `authority`, and its key.
+///
+/// The certificate has no DNS name and is not valid for a server, so its holder cannot pose as a member.
+///
+/// # Errors
+///
+/// Returns an error if `authority` cannot be parsed, or if signing fails.
+pub fn make_client(authority: &Pair, name: &str, validity: Validity) -> Result<Pair, rcgen::Error> {
+    let mut params = CertificateParams::default();
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    issue(authority, name, params, validity)
+}
+
+fn issue(
+    authority: &Pair,
+    name: &str,
+    mut params: CertificateParams,
+    validity: Validity,
+) -> Result<Pair, rcgen::Error> {
+    let issuer = Issuer::from_ca_cert_pem(&authority.cert, KeyPair::from_pem(&authority.key)?)?;
+    let key = KeyPair::generate()?;
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // Every member acts as both TLS server and TLS client.
-    params.extended_key_usages =
-        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     validity.set(&mut params);
     let cert = params.signed_by(&key, &issuer)?.pem();
     Ok(Pair { cert, key: Zeroizing::new(key.serialize_pem()) })

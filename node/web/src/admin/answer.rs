@@ -1,4 +1,4 @@
-//! Executes admin commands by forwarding them to the responsible actor, and writes the audit events.
+//! Executes admin commands by forwarding them to the responsible actor.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use baton_messages::status::{GetNodeStatus, NodeChanged};
 use baton_messages::timing::{DURATIONS, MeasureTiming, OVERTIME, TimingError};
 use baton_messages::types::{Height, LogIndex};
 use tokio::sync::Notify;
-use tracing::{debug, info, warn};
 
 use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
 use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
+use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
 use crate::logging;
 use crate::pool::PoolGauges;
 
 /// Maximum length of a reason, name or address, in bytes.
-const MAX_TEXT_BYTES: usize = 256;
+pub(super) const MAX_TEXT_BYTES: usize = 256;
 
 /// Maximum number of names in one command.
 const MAX_NAMES: usize = 16;
@@ -74,6 +74,8 @@ pub struct Links {
     pub checkpoints: Option<Checkpoints>,
     /// The journal, which writes the audit events.
     pub journal: Option<Recipient<CommandAudited>>,
+    /// Forwards commands, and serves preconditions, tickets and idempotency keys.
+    pub control: Option<Arc<Control>>,
 }
 
 /// Timeouts for the actors' replies.
@@ -95,15 +97,6 @@ impl Default for Timeouts {
     }
 }
 
-/// The credentials of the connected client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// The client's user ID.
-    pub uid: u32,
-    /// The client's process ID, if the operating system reports it.
-    pub pid: Option<i32>,
-}
-
 /// Executes admin commands.
 #[derive(Clone, Debug)]
 pub struct AdminService {
@@ -120,46 +113,8 @@ pub struct AdminService {
 pub use self::AdminService as Desk;
 
 impl AdminService {
-    /// Executes a command.
-    ///
-    /// A mutating command is audited twice. The first event records the request, in case the node crashes
-    /// during execution. The second event records the outcome.
-    pub async fn answer(&self, command: Command, peer: Peer) -> Answer {
-        let (words, mutating) = (command.words(), command.is_mutating());
-        if mutating {
-            self.audit(&words, peer, OUTCOME_REQUESTED).await;
-        }
-        let answer = match check_limits(&command) {
-            Ok(()) => self.execute(command).await.unwrap_or_else(Answer::Refused),
-            Err(refusal) => Answer::Refused(refusal),
-        };
-        if mutating {
-            // Invalidate the cached status before replying, so that the client's next query sees the change.
-            self.links.changed.do_send(NodeChanged);
-            self.audit(&words, peer, &answer.words()).await;
-        }
-        answer
-    }
-
-    /// Audits a connection attempt by an unauthorised user.
-    pub async fn turned_away(&self, peer: Peer, why: &str) {
-        self.audit("connect", peer, &format!("refused: {why}")).await;
-    }
-
-    async fn audit(&self, command: &str, peer: Peer, outcome: &str) {
-        let Peer { uid, pid } = peer;
-        match outcome {
-            OUTCOME_REQUESTED => debug!(command, uid, pid, "an operator's command"),
-            outcome => info!(uid, pid, "operator command: {command}: {outcome}"),
-        }
-        let line = CommandAudited { command: command.to_owned(), uid, pid, outcome: outcome.to_owned() };
-        let Some(journal) = &self.links.journal else { return };
-        if let Err(error) = journal.send(line).timeout(self.patience.look).await {
-            warn!(command, %error, "cannot write an operator command to the audit events");
-        }
-    }
-
-    async fn execute(&self, command: Command) -> Result<Answer, Refusal> {
+    /// Executes an authorised command on this member.
+    pub(super) async fn execute(&self, command: Command) -> Result<Answer, Refusal> {
         let Links {
             node_status, settings, plan, hand_off, pause, resume, prepare_stop, change, repost, ..
         } = &self.links;
@@ -198,12 +153,11 @@ impl AdminService {
                 let handed = ask("the supervisor", hand_off, message, long).await??;
                 Ok(Answer::HandedOff { to: handed.to, term: handed.term.0 })
             }
+            Command::PrepareHandOff { to } => self.prepare_hand_off(to).await,
+            Command::CompleteHandOff { ticket } => self.complete_hand_off(&ticket).await,
+            Command::Start { on } => self.start_in(self.leadership().await?.term, on).await,
             Command::Pause { reason } => {
-                let reason = match reason.is_empty() {
-                    true => BY_OPERATOR.to_owned(),
-                    false => reason,
-                };
-                ask("raft", pause, Pause { reason }, long).await??;
+                ask("raft", pause, Pause { reason: or_default_reason(reason) }, long).await??;
                 Ok(Answer::Paused)
             }
             Command::Resume => {
@@ -260,6 +214,10 @@ impl AdminService {
     }
 }
 
+pub(super) fn or_default_reason(reason: String) -> String {
+    if reason.is_empty() { BY_OPERATOR.to_owned() } else { reason }
+}
+
 fn no_engine() -> Refusal {
     Refusal::new(Kind::Refused, "this node has no engine: run the command on another member")
 }
@@ -283,7 +241,7 @@ where
 
 /// Checks the number and length of a command's strings. They are limited because they are written to audit
 /// events and to the Raft log.
-fn check_limits(command: &Command) -> Result<(), Refusal> {
+pub(super) fn check_limits(command: &Command) -> Result<(), Refusal> {
     let texts: Vec<&String> = match command {
         Command::Status
         | Command::Settings
@@ -294,7 +252,11 @@ fn check_limits(command: &Command) -> Result<(), Refusal> {
         | Command::Stop { .. }
         | Command::Repost { .. }
         | Command::TakeSnapshot => vec![],
-        Command::HandOff { to } | Command::LogLevel { to } => to.iter().collect(),
+        Command::CompleteHandOff { .. } => vec![],
+        Command::Start { on } => vec![on],
+        Command::HandOff { to } | Command::PrepareHandOff { to } | Command::LogLevel { to } => {
+            to.iter().collect()
+        }
         Command::Checkpoint | Command::QueueList { .. } | Command::QueueImport { .. } => vec![],
         Command::Pause { reason } | Command::QueueDrop { reason, .. } => vec![reason],
         Command::AdoptSettings { name, .. } => vec![name],

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use baton_messages::control::Options;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
@@ -65,17 +66,32 @@ pub enum Error {
 /// Returns an error if the node is unreachable, does not respond in time, or uses a different protocol
 /// version.
 pub async fn ask(home: &Path, path: &Path, command: Command) -> Result<Answer, Error> {
+    ask_with(home, path, command, Options::default()).await
+}
+
+/// Like [`ask`], with options.
+///
+/// # Errors
+///
+/// Returns the same errors as [`ask`].
+pub async fn ask_with(home: &Path, path: &Path, command: Command, options: Options) -> Result<Answer, Error> {
     let short = ShortPath::to(path).map_err(|error| unreachable(home, path, error))?;
     let stream = UnixStream::connect(short.path()).await.map_err(|error| unreachable(home, path, error))?;
-    let within = match command {
-        Command::Status | Command::Settings | Command::CanStop => QUERY_TIMEOUT,
-        _ => COMMAND_TIMEOUT,
-    };
-    match timeout(within, exchange(stream, command)).await {
+    let within = reply_timeout(&command);
+    match timeout(within, exchange(stream, command, options)).await {
         Ok(Ok(response)) if response.v == VERSION => Ok(response.answer),
         Ok(Ok(response)) => Err(Error::OtherVersion(response.v)),
         Ok(Err(error)) => Err(Error::Broken(error)),
         Err(_) => Err(Error::TimedOut(within)),
+    }
+}
+
+/// Returns how long a client waits for the response to a command.
+#[must_use]
+pub const fn reply_timeout(command: &Command) -> Duration {
+    match command {
+        Command::Status | Command::Settings | Command::CanStop => QUERY_TIMEOUT,
+        _ => COMMAND_TIMEOUT,
     }
 }
 
@@ -86,12 +102,12 @@ fn unreachable(home: &Path, path: &Path, source: io::Error) -> Error {
     }
 }
 
-async fn exchange(mut stream: UnixStream, command: Command) -> io::Result<Response> {
+async fn exchange(mut stream: UnixStream, command: Command, options: Options) -> io::Result<Response> {
     let limit = match command {
         Command::QueueList { .. } => MAX_TXS_LINE_BYTES as u64,
         _ => MAX_RESPONSE_BYTES,
     };
-    let mut line = serde_json::to_vec(&Request { v: VERSION, command })?;
+    let mut line = serde_json::to_vec(&Request { v: VERSION, command, options })?;
     line.push(b'\n');
     stream.write_all(&line).await?;
     let mut answer = vec![];

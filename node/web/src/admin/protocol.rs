@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use baton_messages::cluster::{
     ChangeError, HandOffError, LeaderHint, MemberChange, MemberSettings, PlannedChange, StopRefused,
 };
+use baton_messages::control::Options;
 use baton_messages::timing::{MemberTiming, TimingError};
+use baton_messages::types::Tip;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
@@ -29,6 +31,9 @@ pub struct Request {
     /// The protocol version.
     pub v: u32,
     pub command: Command,
+    /// Omitted if empty, because earlier versions refuse the field.
+    #[serde(default, skip_serializing_if = "Options::is_empty")]
+    pub options: Options,
 }
 
 /// An operator command.
@@ -60,6 +65,15 @@ pub enum Command {
         /// The target's name. `None` selects the best candidate.
         to: Option<String>,
     },
+    /// Check a hand-off, and return a ticket for it. Changes nothing.
+    PrepareHandOff {
+        /// The target's name. `None` selects the best candidate.
+        to: Option<String>,
+    },
+    /// Carry out a prepared hand-off.
+    CompleteHandOff { ticket: Hex },
+    /// Resume block production if it is paused. Otherwise transfer leadership to the member `on`.
+    Start { on: String },
     /// Pause block production. The pause persists across leader changes.
     Pause { reason: String },
     /// Resume block production.
@@ -175,7 +189,8 @@ impl Command {
             Self::Status | Self::Settings | Self::History | Self::CanStop | Self::LogLevel { to: None } => {
                 false
             }
-            Self::QueueList { .. } | Self::Timing { .. } => false,
+            Self::QueueList { .. } | Self::Timing { .. } | Self::PrepareHandOff { .. } => false,
+            Self::CompleteHandOff { .. } | Self::Start { .. } => true,
             Self::Checkpoint | Self::QueueImport { .. } | Self::QueueDrop { .. } => true,
             Self::Change { dry_run, .. } => !*dry_run,
             Self::LogLevel { to: Some(_) }
@@ -202,6 +217,9 @@ impl Command {
             Self::LogLevel { to: Some(to) } => format!("log level {to}"),
             Self::HandOff { to: None } => "handoff".to_owned(),
             Self::HandOff { to: Some(to) } => format!("handoff to {to}"),
+            Self::PrepareHandOff { .. } => "prepare a handoff".to_owned(),
+            Self::CompleteHandOff { .. } => "handoff with a ticket".to_owned(),
+            Self::Start { on } => format!("start on {on}"),
             Self::Pause { reason } if reason.is_empty() => "pause".to_owned(),
             Self::Pause { reason } => format!("pause: {reason}"),
             Self::Resume => "resume".to_owned(),
@@ -267,6 +285,8 @@ pub enum Answer {
         /// The new term.
         term: u64,
     },
+    /// A hand-off would be accepted now. Nothing was changed.
+    HandOffPrepared(Prepared),
     /// Block production is paused.
     Paused,
     /// Block production has resumed.
@@ -318,7 +338,7 @@ impl Answer {
             Self::Status(_) | Self::Settings(_) | Self::History(_) | Self::Timing(_) => "answered".to_owned(),
             Self::CanStop => "it can stop".to_owned(),
             Self::LogLevel { now } => format!("logs {now}"),
-            Self::WouldChange(_) => "not refused".to_owned(),
+            Self::WouldChange(_) | Self::HandOffPrepared(_) => "not refused".to_owned(),
             Self::HandedOff { to, term } => format!("handed over to {to} in term {term}"),
             Self::Paused => "paused".to_owned(),
             Self::Resumed => "resumed".to_owned(),
@@ -332,6 +352,35 @@ impl Answer {
             Self::SettingsAdopted { revision } => format!("recorded: revision {revision}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }
+    }
+}
+
+/// A checked hand-off.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prepared {
+    /// The argument of [`Command::CompleteHandOff`].
+    pub ticket: Hex,
+    /// The target's name.
+    pub to: String,
+    /// The name of the current leader.
+    pub leader: String,
+    /// The term in which the ticket is valid.
+    pub term: u64,
+    pub head: Head,
+}
+
+/// The highest committed block.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Head {
+    pub height: u64,
+    pub hash: Hex,
+    /// The block's time, in seconds since the Unix epoch.
+    pub time: u64,
+}
+
+impl From<Tip> for Head {
+    fn from(tip: Tip) -> Self {
+        Self { height: tip.height.0, hash: Hex(tip.hash.0.to_vec()), time: tip.time.0 / 1_000_000_000 }
     }
 }
 
@@ -371,6 +420,12 @@ pub enum Kind {
     Unconfirmed,
     /// An actor did not reply or cannot serve the request.
     Unavailable,
+    /// The current term differs from the expected one.
+    Term,
+    /// The certificate has sent too many commands.
+    RateLimited,
+    /// A remote command cannot be written to the audit events. Nothing was changed.
+    Unrecorded,
 }
 
 impl Refusal {
@@ -439,7 +494,9 @@ mod tests {
 
     #[test]
     fn lines_look_as_documented() {
-        let command = |command| serde_json::to_string(&Request { v: VERSION, command }).unwrap();
+        let command = |command| {
+            serde_json::to_string(&Request { v: VERSION, command, options: Options::default() }).unwrap()
+        };
         assert_eq!(command(Command::Status), r#"{"v":1,"command":"status"}"#);
         let to = Some("node2".to_owned());
         assert_eq!(command(Command::HandOff { to }), r#"{"v":1,"command":{"hand_off":{"to":"node2"}}}"#);

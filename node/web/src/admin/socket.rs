@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_messages::control::Principal;
 use prometheus_client::metrics::counter::Counter;
 use rustix::fs::{Mode, OFlags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -16,7 +17,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::admin::answer::{AdminService, Peer};
+use crate::admin::answer::AdminService;
+use crate::admin::call::Call;
 use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
 
@@ -53,6 +55,8 @@ baton_actors::metrics! {
             pub done: Counter => "commands", "Operator commands carried out";
             /// Counts both rejected and failed commands.
             pub refused: Counter => "refused", "Operator commands refused";
+            /// A forced stop is also counted by the other members.
+            pub forced: Counter => "forced", "Commands with force, on the admin socket or the control API";
             pub turned_away: Counter => "turned_away",
                 "Refused connections to the admin socket: another user, or too many connections";
         }
@@ -92,8 +96,8 @@ impl Admin {
     }
 
     /// Serves requests until `closed` completes, then removes the socket file.
-    pub async fn serve(self, desk: AdminService, closed: impl Future<Output = ()>) {
-        let (desk, metrics) = (Arc::new(desk), self.metrics);
+    pub async fn serve(self, desk: impl Into<Arc<AdminService>>, closed: impl Future<Output = ()>) {
+        let (desk, metrics) = (desk.into(), self.metrics);
         let config = Arc::new(self.config);
         let slots = Arc::new(Semaphore::new(config.connections));
         tokio::pin!(closed);
@@ -139,11 +143,12 @@ async fn handle_connection(
     metrics: &Metrics,
 ) -> io::Result<()> {
     let credentials = stream.peer_cred()?;
-    let peer = Peer { uid: credentials.uid(), pid: credentials.pid() };
-    if !config.users.contains(&peer.uid) {
+    let uid = credentials.uid();
+    let principal = Principal::Local { uid, pid: credentials.pid() };
+    if !config.users.contains(&uid) {
         metrics.turned_away.inc();
-        let why = format!("user {} is not allowed to control this node", peer.uid);
-        desk.turned_away(peer, &why).await;
+        let why = format!("user {uid} is not allowed to control this node");
+        desk.turned_away(principal, &why).await;
         reply_and_close(stream, Answer::Refused(Refusal::new(Kind::Forbidden, why))).await;
         return Ok(());
     }
@@ -162,7 +167,9 @@ async fn handle_connection(
             Ok(Err(error)) => return Err(error),
         };
         let answer = match read(&line) {
-            Ok(request) => desk.answer(request.command, peer).await,
+            Ok(Request { command, options, .. }) => {
+                desk.answer(Call { command, options, principal: principal.clone(), via: None }).await
+            }
             Err(refusal) => Answer::Refused(refusal),
         };
         match &answer {
@@ -174,6 +181,7 @@ async fn handle_connection(
             | Answer::CanStop
             | Answer::Queue(_)
             | Answer::LogLevel { .. }
+            | Answer::HandOffPrepared(_)
             | Answer::WouldChange(_) => 0,
             Answer::HandedOff { .. }
             | Answer::Paused

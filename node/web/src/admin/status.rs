@@ -137,7 +137,7 @@ impl From<&LeaderHint> for Leader {
 }
 
 /// Age in milliseconds after which a member's last report is stale. It spans many heartbeat intervals.
-pub(super) const SILENT_MS: u64 = MIN_SILENCE.as_secs() * 1_000;
+pub(crate) const SILENT_MS: u64 = MIN_SILENCE.as_secs() * 1_000;
 
 /// The known state of one member, shown as one row of the member table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

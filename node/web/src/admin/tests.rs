@@ -12,6 +12,7 @@ use baton_messages::cluster::{
     LeaderHint, MemberChange, MemberSettings, Pause, PlanChange, PlannedChange, PrepareStop, Repost, Resume,
     StopRefused,
 };
+use baton_messages::control::{AccessRole, Options, Principal};
 use baton_messages::settings::AdoptSettings;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
 use baton_messages::types::{Height, LogIndex, Role, Term};
@@ -22,6 +23,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::LocalSet;
 
 use super::answer::{AdminService, BY_OPERATOR, Links, OUTCOME_REQUESTED, Timeouts};
+use super::call::Call;
 use super::protocol::{Answer, Change, Command, Kind, MAX_LINE_BYTES, Refusal};
 use super::status::tests::node_status;
 use super::{Admin, Config, Metrics, client};
@@ -36,6 +38,7 @@ struct FakeActors {
     hand_off: Result<HandedOff, HandOffError>,
     change: Result<LogIndex, ChangeError>,
     stop: Result<(), StopRefused>,
+    can_record: bool,
 }
 
 impl FakeActors {
@@ -143,10 +146,13 @@ impl Handler<AdoptSettings> for FakeActors {
 }
 
 impl Handler<CommandAudited> for FakeActors {
-    type Result = ();
+    type Result = bool;
 
-    fn handle(&mut self, message: CommandAudited, _: &mut Context<Self>) {
-        self.log_message(format!("record: {} by {}: {}", message.command, message.uid, message.outcome));
+    fn handle(&mut self, message: CommandAudited, _: &mut Context<Self>) -> bool {
+        if let Principal::Local { uid, .. } = message.principal {
+            self.log_message(format!("record: {} by {uid}: {}", message.command, message.outcome));
+        }
+        self.can_record
     }
 }
 
@@ -154,6 +160,7 @@ impl Handler<CommandAudited> for FakeActors {
 struct TestSocket {
     directory: TempDir,
     path: PathBuf,
+    desk: AdminService,
     received: MessageLog,
     stop: Arc<Notify>,
     close: Option<oneshot::Sender<()>>,
@@ -167,6 +174,7 @@ fn parts() -> FakeActors {
         hand_off: Ok(HandedOff { to: "n2".to_owned(), term: Term(4) }),
         change: Ok(LogIndex(9)),
         stop: Err(StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 }),
+        can_record: true,
     }
 }
 
@@ -198,14 +206,15 @@ impl TestSocket {
             queue: None,
             checkpoints: None,
             journal: Some(address.recipient()),
+            control: None,
         };
         let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default(), pool: None };
         let (close, closed) = oneshot::channel();
         let admin = Admin::bind(config, Metrics::default()).unwrap();
-        let served = tokio::spawn(admin.serve(desk, async {
+        let served = tokio::spawn(admin.serve(desk.clone(), async {
             let _ = closed.await;
         }));
-        Self { directory, path, received, stop, close: Some(close), served }
+        Self { directory, path, desk, received, stop, close: Some(close), served }
     }
 
     async fn ask(&self, command: Command) -> Answer {
@@ -442,4 +451,21 @@ fn slow_clients_time_out_and_excess_connections_are_refused() {
         tokio::time::sleep(Duration::from_millis(400)).await;
         assert!(matches!(socket.ask(Command::Status).await, Answer::Status(_)), "places are given back");
     });
+}
+
+#[tokio::test]
+async fn an_unrecorded_command_runs_only_on_the_socket() {
+    let test = async {
+        let socket = TestSocket::of(FakeActors { can_record: false, ..parts() }, |_| {});
+        let (certificate, fingerprint, address) = Default::default();
+        let principal = Principal::Remote { certificate, fingerprint, role: AccessRole::Admin, address };
+        let remote =
+            |command| Call { command, options: Options::default(), principal: principal.clone(), via: None };
+        let answer = socket.desk.answer(remote(Command::HandOff { to: None })).await;
+        assert!(matches!(answer, Answer::Refused(Refusal { kind: Kind::Unrecorded, .. })), "{answer:?}");
+        assert!(socket.received.lock().unwrap().is_empty());
+        assert!(matches!(socket.desk.answer(remote(Command::Status)).await, Answer::Status(_)));
+        assert!(matches!(socket.ask(Command::HandOff { to: None }).await, Answer::HandedOff { .. }));
+    };
+    LocalSet::new().run_until(test).await;
 }

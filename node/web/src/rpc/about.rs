@@ -117,13 +117,18 @@ fn leader(leadership: &Leadership) -> Value {
     })
 }
 
-/// Serialises an audit event without its user ID, process ID and remote address.
+/// Serialises an audit event without the fields that identify a user or a client.
 ///
 /// These fields are private, and the RPC port has no authentication.
 fn event(line: &Line) -> Value {
     let mut event = serde_json::to_value(&line.event).unwrap_or_default();
     if let Some(fields) = event.as_object_mut() {
-        ["uid", "pid", "address"].iter().for_each(|private| drop(fields.remove(*private)));
+        let private = ["uid", "pid", "address", "certificate", "fingerprint", "role", "requester"];
+        private.iter().for_each(|private| drop(fields.remove(*private)));
+        if matches!(&line.event, baton_actors::journal::Event::HandshakeRefused { cause, .. } if cause == crate::control::DENIAL_CAUSE)
+        {
+            fields.insert("name".to_owned(), json!(""));
+        }
         fields.insert("time".to_owned(), json!(line.time.0));
     }
     event
@@ -155,17 +160,25 @@ fn posted(posted: &Posted) -> Value {
 mod tests {
     use baton_actors::journal::Event;
 
+    use baton_messages::control::{AccessRole, Principal};
+
     use super::*;
 
     #[test]
     fn an_event_does_not_name_who_gave_a_command() {
-        let command = Event::Command {
-            command: "pause".to_owned(),
-            uid: 1000,
-            pid: Some(7),
-            outcome: "done".to_owned(),
-        };
-        let shown = event(&Line { time: Timestamp(5), event: command });
-        assert_eq!(shown, json!({ "event": "command", "command": "pause", "outcome": "done", "time": 5 }));
+        let (certificate, fingerprint, address) = ("alice".to_owned(), "ab".to_owned(), "h:1".to_owned());
+        let remote = Principal::Remote { certificate, fingerprint, role: AccessRole::Admin, address };
+        for principal in [Principal::Local { uid: 1000, pid: Some(7) }, remote] {
+            let (command, requester, outcome) = ("pause".to_owned(), "bob".to_owned(), "done".to_owned());
+            let line = Line {
+                time: Timestamp(5),
+                event: Event::Command { command, principal, via: None, requester, outcome },
+            };
+            assert_eq!(
+                event(&line),
+                json!({ "event": "command", "command": "pause", "outcome": "done", "time": 5 })
+            );
+            assert_eq!(serde_json::from_value::<Line>(json!(line)).unwrap(), line);
+        }
     }
 }

@@ -6,9 +6,7 @@
 use std::sync::Arc;
 
 use baton_messages::reads::Stage;
-use connectrpc::dispatcher::{
-    RequestStream, StreamingResult, UnaryResult, unimplemented_streaming, unimplemented_unary,
-};
+use connectrpc::dispatcher::{UnaryResult, unimplemented_unary};
 use connectrpc::{
     CodecFormat, ConnectError, Dispatcher, EncodedBody, EncodedResponse, MethodDescriptor, Payload,
     RequestContext, Response,
@@ -163,6 +161,42 @@ impl Services {
     }
 }
 
+/// Implements the streaming methods of a `Dispatcher` that serves only unary calls.
+macro_rules! no_streaming {
+    () => {
+        fn call_server_streaming(
+            &self,
+            path: &str,
+            _: RequestContext,
+            _: Bytes,
+            _: CodecFormat,
+        ) -> connectrpc::dispatcher::StreamingResult {
+            connectrpc::dispatcher::unimplemented_streaming(path)
+        }
+
+        fn call_client_streaming(
+            &self,
+            path: &str,
+            _: RequestContext,
+            _: connectrpc::dispatcher::RequestStream,
+            _: CodecFormat,
+        ) -> connectrpc::dispatcher::UnaryResult {
+            connectrpc::dispatcher::unimplemented_unary(path)
+        }
+
+        fn call_bidi_streaming(
+            &self,
+            path: &str,
+            _: RequestContext,
+            _: connectrpc::dispatcher::RequestStream,
+            _: CodecFormat,
+        ) -> connectrpc::dispatcher::StreamingResult {
+            connectrpc::dispatcher::unimplemented_streaming(path)
+        }
+    };
+}
+pub(crate) use no_streaming;
+
 impl Dispatcher for Services {
     fn lookup(&self, path: &str) -> Option<MethodDescriptor> {
         named(path).map(|_| MethodDescriptor::unary(false))
@@ -190,38 +224,10 @@ impl Dispatcher for Services {
         })
     }
 
-    fn call_server_streaming(
-        &self,
-        path: &str,
-        _: RequestContext,
-        _: Bytes,
-        _: CodecFormat,
-    ) -> StreamingResult {
-        unimplemented_streaming(path)
-    }
-
-    fn call_client_streaming(
-        &self,
-        path: &str,
-        _: RequestContext,
-        _: RequestStream,
-        _: CodecFormat,
-    ) -> UnaryResult {
-        unimplemented_unary(path)
-    }
-
-    fn call_bidi_streaming(
-        &self,
-        path: &str,
-        _: RequestContext,
-        _: RequestStream,
-        _: CodecFormat,
-    ) -> StreamingResult {
-        unimplemented_streaming(path)
-    }
+    no_streaming!();
 }
 
-fn decode<Q: Message + Default + DeserializeOwned>(
+pub(crate) fn decode<Q: Message + Default + DeserializeOwned>(
     body: &[u8],
     format: CodecFormat,
 ) -> Result<Q, ConnectError> {
@@ -238,7 +244,7 @@ fn decode<Q: Message + Default + DeserializeOwned>(
     decoded.map_err(|reason| ConnectError::invalid_argument(format!("unmarshal message: {reason}")))
 }
 
-fn encode<A: Message + Serialize>(answer: &A, format: CodecFormat) -> Result<Bytes, ConnectError> {
+pub(crate) fn encode<A: Message + Serialize>(answer: &A, format: CodecFormat) -> Result<Bytes, ConnectError> {
     match format {
         CodecFormat::Json => match serde_json::to_vec(answer) {
             Ok(json) => Ok(json.into()),

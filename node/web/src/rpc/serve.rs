@@ -30,6 +30,7 @@ use tokio::time::Instant;
 use tower::ServiceExt;
 use tracing::{debug, error, warn};
 
+use super::handshake::{Handshake, Stream};
 use super::slots::{Slot, Slots};
 use crate::body::{Budget, Unsent};
 
@@ -166,6 +167,7 @@ struct ConnectionContext {
     answers: Budget,
     limits: Limits,
     half_close: bool,
+    handshake: Option<Handshake>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -177,6 +179,7 @@ pub struct Listener {
     limits: Limits,
     metrics: Metrics,
     half_close: bool,
+    handshake: Option<Handshake>,
     /// Number of connections that are kept for peers with few connections.
     reserved: usize,
 }
@@ -194,7 +197,15 @@ impl Listener {
         };
         let listener = listen(address).await.map_err(refused)?;
         let bound = listener.local_addr().map_err(refused)?;
-        Ok(Self { listener, address: bound, limits, metrics, half_close: false, reserved: 0 })
+        Ok(Self {
+            listener,
+            address: bound,
+            limits,
+            metrics,
+            half_close: false,
+            handshake: None,
+            reserved: 0,
+        })
     }
 
     /// Answers HTTP/1 requests even after the client has closed its sending side.
@@ -204,6 +215,13 @@ impl Listener {
     #[must_use]
     pub const fn with_half_close(mut self) -> Self {
         self.half_close = true;
+        self
+    }
+
+    /// Authenticates each connection first. Its requests then carry the client's certificate as an extension.
+    #[must_use]
+    pub fn with_handshake(mut self, handshake: Handshake) -> Self {
+        self.handshake = Some(handshake);
         self
     }
 
@@ -242,11 +260,11 @@ impl Listener {
     ///
     /// Each request carries the address of its peer as a `ConnectInfo<SocketAddr>`.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        let Self { listener, limits, metrics, half_close, reserved, .. } = self;
+        let Self { listener, limits, metrics, half_close, handshake, reserved, .. } = self;
         let slots = Slots::new(limits.connections, reserved, metrics.open.clone());
         let (stop, stopping) = watch::channel(false);
         let answers = Budget::new(limits.answers);
-        let context = ConnectionContext { router, answers, limits, half_close, stopping };
+        let context = ConnectionContext { router, answers, limits, half_close, handshake, stopping };
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
@@ -326,15 +344,27 @@ fn refuse(stream: TcpStream) {
 
 /// Serves one connection until the client closes it, it times out, or the server shuts down.
 async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: ConnectionContext, _slot: Slot) {
-    let ConnectionContext { router, answers, limits, half_close, mut stopping } = context;
+    let ConnectionContext { router, answers, limits, half_close, handshake, mut stopping } = context;
     // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
         debug!(%error, "cannot switch off delays on a connection");
     }
+    let (stream, certificate): (Box<dyn Stream>, _) = match handshake {
+        None => (Box::new(stream), None),
+        Some(Handshake(handshake)) => {
+            match tokio::time::timeout(limits.first_request, handshake(stream)).await {
+                Ok(Some((stream, certificate))) => (stream, Some(certificate)),
+                Ok(None) | Err(_) => return,
+            }
+        }
+    };
     let idle_timer = Arc::new(IdleTimer::new(limits));
     let unsent = Unsent::new(answers);
     let service = service_fn(|mut request: hyper::Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
+        if let Some(certificate) = &certificate {
+            request.extensions_mut().insert(certificate.clone());
+        }
         let busy = idle_timer.begin();
         let answer = router.clone().oneshot(request.map(Body::new));
         let unsent = unsent.clone();

@@ -1,0 +1,88 @@
+//! Binds and serves the control API.
+
+use std::sync::Arc;
+
+use actix::Recipient;
+use baton_actors::journal::Now;
+use baton_messages::cluster::HandshakeRefused;
+use baton_transport::control::ServerTls;
+use baton_web::control::access_file::AccessList;
+use baton_web::control::{self, Metrics};
+use tokio::runtime::Handle;
+use tracing::{debug, info};
+
+use super::ports::{Servers, bind_on_own_threads};
+use crate::admin::answer::AdminService;
+use crate::config::Config;
+use crate::config::control::Control;
+use crate::exit::ExitError;
+use crate::metrics;
+use crate::rpc::handshake::{Handshake, Stream};
+use crate::rpc::serve::Listener;
+
+/// Reads the control API's files. Returns `None` if it is off.
+///
+/// # Errors
+///
+/// Returns a configuration error if a setting, a certificate or the access file is invalid.
+pub(crate) fn load(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
+    let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
+    AccessList::load(&settings.access).map_err(ExitError::config)?;
+    let tls = ServerTls::open(settings.tls.clone())?;
+    Ok(Some((settings, tls)))
+}
+
+/// The bound listener of the control API.
+pub(super) struct ControlPort {
+    config: control::Config,
+    listener: Listener,
+    /// A runtime of its own, so that handshakes cannot delay Raft's heartbeats.
+    threads: Handle,
+    metrics: Metrics,
+    now: Now,
+}
+
+impl ControlPort {
+    /// Registers the metrics, and binds `control.address` if it is set.
+    pub(super) async fn bind(
+        config: &Config,
+        registry: &mut metrics::Builder,
+        refusals: Recipient<HandshakeRefused>,
+        now: Now,
+    ) -> Result<Option<Self>, ExitError> {
+        let metrics = Metrics::default();
+        metrics.register(registry.registry());
+        let Some((Control { address, access, rate_limit, .. }, tls)) = load(config)? else { return Ok(None) };
+        let (listener, threads) =
+            bind_on_own_threads("control", &address, control::limits(), metrics.connections.clone()).await?;
+        let listener = listener.with_fair_shares().with_handshake(handshake(Arc::new(tls), metrics.clone()));
+        let config = control::Config { access, rate_limit, version: crate::version(), refusals };
+        Ok(Some(Self { config, listener, threads, metrics, now }))
+    }
+
+    /// Starts to serve commands, and the routes of the RPC port.
+    pub(super) fn serve(self, service: Arc<AdminService>, servers: &mut Servers) {
+        let Self { config, listener, threads, metrics, now } = self;
+        info!(address = %listener.local_addr(), "serving the control API");
+        let router = control::router(config, service, now, metrics, servers.rpc_routes.clone());
+        let _on_its_threads = threads.enter();
+        servers.add(|closed| listener.serve(router, closed));
+    }
+}
+
+fn handshake(tls: Arc<ServerTls>, metrics: Metrics) -> Handshake {
+    Handshake(Arc::new(move |stream| {
+        let (tls, refused) = (tls.clone(), metrics.handshakes_refused.clone());
+        Box::pin(async move {
+            let peer = stream.peer_addr().ok();
+            match tls.accept(stream).await {
+                Ok((stream, certificate)) => Some((Box::new(stream) as Box<dyn Stream>, certificate)),
+                Err(error) => {
+                    debug!(?peer, %error, "refused a connection to the control API");
+                    refused.inc();
+                    None
+                }
+            }
+        })
+    }))
+}

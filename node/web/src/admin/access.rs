@@ -1,0 +1,133 @@
+//! The rules that classify commands: the required role, the use of `force`, and where a command runs.
+
+use baton_messages::control::{AccessRole, Options, Principal};
+
+use crate::admin::protocol::{Command, Kind, Refusal};
+
+impl Command {
+    /// Returns whether the command overrides a safety check.
+    #[must_use]
+    pub const fn is_forced(&self) -> bool {
+        matches!(
+            self,
+            Self::Stop { force: true }
+                | Self::Change { force: true, .. }
+                | Self::AdoptSettings { force: true, .. }
+        )
+    }
+
+    /// Returns whether the command concerns the whole cluster, so that the leader runs it.
+    #[must_use]
+    pub const fn is_cluster_wide(&self) -> bool {
+        matches!(
+            self,
+            Self::HandOff { .. }
+                | Self::PrepareHandOff { .. }
+                | Self::CompleteHandOff { .. }
+                | Self::Start { .. }
+                | Self::Pause { .. }
+                | Self::Resume
+                | Self::Repost { .. }
+                | Self::QueueDrop { .. }
+                | Self::Change { .. }
+                | Self::AdoptSettings { .. }
+        )
+    }
+}
+
+/// Returns the lowest role that may run a command. A mutating command that is not listed requires `admin`.
+#[must_use]
+pub const fn required_role(command: &Command, options: &Options) -> AccessRole {
+    match command {
+        _ if command.is_forced() || options.force => AccessRole::BreakGlass,
+        Command::HandOff { .. }
+        | Command::PrepareHandOff { .. }
+        | Command::CompleteHandOff { .. }
+        | Command::Start { .. }
+        | Command::Pause { .. }
+        | Command::Resume
+        | Command::LogLevel { to: Some(_) }
+        | Command::TakeSnapshot
+        | Command::QueueList { .. } => AccessRole::Operator,
+        // Even a dry run can make the leader dial an address of the caller's choice.
+        Command::Change { .. } => AccessRole::Admin,
+        _ if command.is_mutating() => AccessRole::Admin,
+        _ => AccessRole::Viewer,
+    }
+}
+
+/// Checks that a principal may run a command.
+///
+/// # Errors
+///
+/// Returns a refusal if the role is too low, or if a remote caller forces a command without a reason.
+pub fn authorise(principal: &Principal, command: &Command, options: &Options) -> Result<(), Refusal> {
+    let (has, needs) = (principal.role(), required_role(command, options));
+    if has < needs {
+        let message =
+            format!("{principal} has the role {}, but this command requires {}", has.name(), needs.name());
+        return Err(Refusal::new(Kind::Forbidden, message));
+    }
+    if needs == AccessRole::BreakGlass && principal.is_remote() && options.reason.trim().is_empty() {
+        return Err(Refusal::new(
+            Kind::BadRequest,
+            "force requires a reason: add --reason, or the field `reason`",
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::protocol::Change;
+
+    fn remove(force: bool, dry_run: bool) -> Command {
+        Command::Change { change: Change::Remove { name: "b".to_owned() }, version: None, force, dry_run }
+    }
+
+    #[test]
+    fn each_command_requires_its_role() {
+        use AccessRole::{Admin, BreakGlass, Operator, Viewer};
+        for (command, role) in [
+            (Command::Status, Viewer),
+            (Command::CanStop, Viewer),
+            (Command::LogLevel { to: None }, Viewer),
+            (Command::LogLevel { to: Some("debug".to_owned()) }, Operator),
+            (Command::PrepareHandOff { to: None }, Operator),
+            (Command::Resume, Operator),
+            (Command::QueueList { from: Default::default(), limit: 1 }, Operator),
+            (Command::Checkpoint, Admin),
+            (Command::Stop { force: false }, Admin),
+            (remove(false, true), Admin),
+            (remove(false, false), Admin),
+            (remove(true, false), BreakGlass),
+            (Command::Stop { force: true }, BreakGlass),
+            (Command::AdoptSettings { name: "b".to_owned(), force: true }, BreakGlass),
+        ] {
+            assert_eq!(required_role(&command, &Options::default()), role, "{command:?}");
+        }
+        assert_eq!(
+            required_role(&Command::Resume, &Options { force: true, ..Options::default() }),
+            BreakGlass
+        );
+    }
+
+    #[test]
+    fn only_a_remote_caller_needs_a_reason_for_force() {
+        let remote = |role| {
+            let (certificate, fingerprint, address) = Default::default();
+            Principal::Remote { certificate, fingerprint, role, address }
+        };
+        for (principal, reason, refusal) in [
+            (Principal::Local { uid: 1, pid: None }, "", None),
+            (remote(AccessRole::Admin), "fire", Some(Kind::Forbidden)),
+            (remote(AccessRole::BreakGlass), " ", Some(Kind::BadRequest)),
+            (remote(AccessRole::BreakGlass), "fire", None),
+        ] {
+            let options = Options { reason: reason.to_owned(), ..Options::default() };
+            let checked = authorise(&principal, &remove(true, false), &options);
+            assert_eq!(checked.err().map(|refusal| refusal.kind), refusal, "{principal:?}");
+        }
+    }
+}

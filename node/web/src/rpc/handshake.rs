@@ -1,0 +1,26 @@
+//! The step that authenticates a connection before a listener serves it.
+
+use std::sync::Arc;
+
+use baton_messages::control::ClientCertificate;
+use futures::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+/// A connection that carries HTTP.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// An encrypted connection, and the certificate of its client.
+pub type Authenticated = (Box<dyn Stream>, ClientCertificate);
+
+/// Authenticates a new connection. The result is `None` if the client is refused.
+#[derive(Clone)]
+pub struct Handshake(pub Arc<dyn Fn(TcpStream) -> BoxFuture<'static, Option<Authenticated>> + Send + Sync>);
+
+impl std::fmt::Debug for Handshake {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Handshake").finish_non_exhaustive()
+    }
+}
