@@ -31,6 +31,20 @@ tests:
             exp_annotations:
               summary: "b: a ready transaction has waited 540 s for a block"
               description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
+  - name: one forced command pages for a quarter of an hour
+    interval: 1m
+    input_series:
+      - { series: 'evnode_admin_forced_total{chain_id="c", instance="a"}', values: 0x4 1x25 }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: BatonForcedCommand }
+      - eval_time: 6m
+        alertname: BatonForcedCommand
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: a, severity: page }
+            exp_annotations:
+              summary: "a: an operator used force"
+              description: "audit-events.jsonl names the certificate or user, the command and the reason."
+      - { eval_time: 25m, alertname: BatonForcedCommand }
   - name: other rules alert at once, and page when they stop the member
     interval: 1m
     input_series:

@@ -80,6 +80,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has other settings than the cluster"
           description: "`baton cluster status` shows the values. Expected during a rolling change."
+      - alert: BatonForcedCommand
+        expr: increase(evnode_admin_forced_total[15m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: an operator used force"
+          description: "audit-events.jsonl names the certificate or user, the command and the reason."
       - alert: BatonRulesDiffer
         expr: evnode_failover_rules_differ == 1
         labels: { severity: ticket }

@@ -10,7 +10,7 @@ failed=()
 check() { step "$@" || failed+=("$1"); }
 
 scripts_check() {
-    local files=(scripts/*.sh .ci/run contrib/install.sh tests/hosts/*) file
+    local files=(scripts/*.sh .ci/run contrib/*.sh tests/hosts/*) file
     for file in "${files[@]}"; do bash -n "$file" || return 1; done
     if command -v shellcheck >/dev/null; then
         shellcheck -x "${files[@]}"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
-# record geth abuse elections disks lease production upgrade.
+# record geth abuse blue-green elections disks lease production upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -22,6 +22,7 @@ BATON_SEEDS=${SEEDS:-200} night seeds run simulated --skip histories:: --skip tr
 night record scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib -- --ignored --nocapture record::search::
 night mutations scripts/sim.sh mutations
 BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 night kills run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::
+night blue-green run processes control::blue_green:: --ignored
 night elections run processes elections:: --ignored --test-threads 1
 BATON_BIN=${CARGO_TARGET_DIR:-target}/ci/baton night memory scripts/soak.sh
 night wallets scripts/clients.sh --devnet

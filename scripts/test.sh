@@ -63,7 +63,7 @@ has_capability() {
         network-namespaces) unshare --net --mount sh -c 'ip link add v0 type veth peer name v1 && ip link add b0 type bridge && mount -t tmpfs none /mnt' 2>/dev/null ;;
         mount) unshare --mount mount -t tmpfs none /mnt 2>/dev/null || unshare --user --map-root-user --mount mount -t tmpfs none /mnt 2>/dev/null ;;
         go) command -v go >/dev/null ;;
-        chromium | promtool | systemd-analyze) command -v "$1" >/dev/null ;;
+        chromium | curl | grpcurl | promtool | systemd-analyze) command -v "$1" >/dev/null ;;
         haproxy) command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] ;;
         ev-node) [ -x "${BATON_EVNODE:-}" ] ;;
         ev-node-evm) [ -x "${BATON_EVNODE_EVM:-}" ] ;;

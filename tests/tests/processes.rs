@@ -8,6 +8,7 @@ mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
 mod consistent_reads;
+mod control;
 mod da_outage;
 mod damaged;
 mod devnet;

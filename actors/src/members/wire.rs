@@ -131,6 +131,8 @@ pub enum Request {
         /// The duration of the measurement.
         millis: u64,
     },
+    /// An operator's command for the receiver's admin service. Sent only to members that support command version 4.
+    Control(Bytes),
 }
 
 impl Request {
@@ -161,6 +163,7 @@ impl Request {
             Self::ReadIndex => "read_index",
             Self::ClusterSettings => "cluster_settings",
             Self::Timing { .. } => "timing",
+            Self::Control(_) => "control",
         }
     }
 }
@@ -226,6 +229,8 @@ pub enum Answer {
     },
     /// Reply to `Request::Timing`.
     Timing(Result<Measurement, TimingError>),
+    /// The response of the admin service.
+    Control(Bytes),
 }
 
 /// A node's description of itself.
@@ -498,6 +503,8 @@ mod tests {
         golden(&Answer::Chunk(None), "010e00");
         golden(&Request::ClusterSettings, "0115");
         golden(&Answer::ClusterSettings(None), "011400");
+        golden(&Request::Control("a".into()), "01180161");
+        golden(&Answer::Control("a".into()), "01170161");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 

@@ -6,9 +6,8 @@
 mod archive;
 pub(crate) mod celestia;
 pub mod cluster;
-pub(crate) mod file;
 pub mod control;
-mod file;
+pub(crate) mod file;
 pub mod flags;
 pub mod key;
 pub mod old;

@@ -149,6 +149,7 @@ impl AdminService {
                 },
             },
         };
+        baton_base::failpoints::pass("admin.before_settle");
         let closing = match &result {
             Ok(answer) => KeyEntry::Settle(key, record(State::Done(answer.clone()))),
             Err(Refusal { kind: Kind::Unconfirmed | Kind::Unavailable, .. }) => return result,

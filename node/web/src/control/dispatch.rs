@@ -179,6 +179,23 @@ mod tests {
     }
 
     #[test]
+    fn the_field_numbers_are_those_of_the_last_draft() {
+        use baton_messages::wire::control::evnode::{CompleteHandoffRequest, StopSequencerRequest};
+        let (reason, requester) = ("r".to_owned(), "q".to_owned());
+        let stop = StopSequencerRequest {
+            lease_token: "l".into(),
+            force: true,
+            reason,
+            requester,
+            ..Default::default()
+        };
+        assert_eq!(stop.encode_to_vec(), b"\x0a\x01l\x10\x01\x1a\x01r\x22\x01q");
+        let (requester, idempotency_key) = ("q".to_owned(), "k".to_owned());
+        let complete = CompleteHandoffRequest { handoff_ticket: "t".into(), requester, idempotency_key };
+        assert_eq!(complete.encode_to_vec(), b"\x0a\x01t\x12\x01q\x1a\x01k");
+    }
+
+    #[test]
     fn snake_case_is_converted_and_camel_case_is_kept() {
         for name in ["from_unsafe_head", "fromUnsafeHead"] {
             assert_eq!(camel_case(name), "fromUnsafeHead");

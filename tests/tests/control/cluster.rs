@@ -1,0 +1,108 @@
+//! Forwarding, tickets, preconditions and idempotency keys in a cluster of three.
+
+use serde_json::json;
+
+use super::*;
+
+impl Site {
+    /// Waits until every running member follows `leader`, and the leader would hand off to each. Returns the term.
+    async fn settled_on(&self, leader: usize) -> String {
+        let (viewer, operator) = (self.client("viewer"), self.client("operator"));
+        for number in (0..3).filter(|number| self.members.is_up(*number)) {
+            let is_ready = || async {
+                let prepare = json!({"target_id": self.members.name(number)});
+                self.members.status(number).await.is_some()
+                    && self.call(&viewer, number, (EVNODE, "Status"), json!({})).await["leaderHint"]
+                        == self.members.name(leader)
+                    && self.call(&operator, leader, (EVNODE, "PrepareHandoff"), prepare).await["code"]
+                        .is_null()
+            };
+            self.members.until("a member that could take over", is_ready).await;
+        }
+        let status = self.call(&viewer, leader, (EVNODE, "Status"), json!({})).await;
+        status["term"]["term"].as_str().expect("a term").to_owned()
+    }
+
+    /// Starts the cluster with `env` on member 0, and makes that member the leader.
+    async fn led_by_the_first(env: &[(&str, String)]) -> Self {
+        let mut site = Self::local(3, &[]).await;
+        for number in 0..3 {
+            site.members.start(number, if number == 0 { env } else { &[] });
+        }
+        site.members.leader().await;
+        let hand_off =
+            || async { site.members.command(1, &["handoff", "--to", "n0", "--forward"]).await.0 == Some(0) };
+        site.members.until("a hand-off to the first member", hand_off).await;
+        site
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ticket_works_once_and_a_term_admits_one_command() {
+    let site = Site::led_by_the_first(&[]).await;
+    let (operator, term) = (site.client("operator"), site.settled_on(0).await);
+    expect(site.members.command(1, &["handoff"]).await, 75, "the leader is n0");
+    expect(site.remote("admin", &[1], &["cluster", "demote", "n2", "--version", "999"]).await, 75, "not 999");
+
+    let prepare = (EVNODE, "PrepareHandoff");
+    assert_eq!(
+        site.call(&operator, 2, prepare, json!({"targetId": "n9"})).await["code"],
+        "failed_precondition"
+    );
+    let prepared = site.call(&operator, 2, prepare, json!({"targetId": "n1"})).await;
+    let stale = site.call(&operator, 2, prepare, json!({"targetId": "n2"})).await;
+    assert_eq!(prepared["term"], json!({"term": term, "leaderId": "n0"}));
+    assert_eq!(prepared["unsafe"]["blockHash"].as_str().map(str::len), Some(44), "{prepared}");
+    assert_eq!(site.settled_on(0).await, term, "preparing changes nothing");
+
+    let complete = |number, prepared: &Value, key: &str| {
+        let request = json!({"handoffTicket": prepared["handoffTicket"], "idempotencyKey": key});
+        site.call(&operator, number, (EVNODE, "CompleteHandoff"), request)
+    };
+    let completed = complete(2, &prepared, "first").await;
+    assert_eq!(completed["term"]["leaderId"], "n1", "{completed}");
+    let forwarded = site.events(0, "command").pop().unwrap();
+    assert_eq!([&forwarded["certificate"], &forwarded["via"]], ["operator", "n2"]);
+
+    // Back on the issuer, neither ticket works, but the key still gives the first result.
+    site.settled_on(1).await;
+    assert_eq!(
+        site.call(&operator, 0, (EVNODE, "StartSequencer"), json!({})).await["term"]["leaderId"],
+        "n0"
+    );
+    let term = site.settled_on(0).await;
+    assert_eq!(complete(1, &prepared, "first").await["term"], completed["term"]);
+    assert_eq!(complete(1, &prepared, "second").await["code"], "failed_precondition");
+    assert_eq!(complete(1, &stale, "").await["code"], "failed_precondition");
+    assert_eq!(complete(1, &stale, "first").await["code"], "invalid_argument");
+    assert_eq!(site.settled_on(0).await, term);
+
+    let hand_off = |to: usize| {
+        site.call(&operator, to, (ADMIN, "HandOff"), json!({"to": format!("n{to}"), "term": term}))
+    };
+    let (one, two) = tokio::join!(hand_off(1), hand_off(2));
+    let (winner, loser) = if one["to"] == "n1" { (1, &two) } else { (2, &one) };
+    assert!(loser["code"].is_string() && (winner == 1 || two["to"] == "n2"), "{one} {two}");
+    site.settled_on(winner).await;
+    expect(site.remote("operator", &[0, 1, 2], &["pause", "--term", &term]).await, 75, "the term is");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_survives_a_leader_that_dies_in_the_middle() {
+    // The leader dies after the pause is committed, before it records the result and replies.
+    let mut site = Site::led_by_the_first(&[("BATON_KILL_AT", "admin.before_settle:1".to_owned())]).await;
+    site.settled_on(0).await;
+    let pause = ["pause", "--reason", "once", "--idempotency-key", "k"];
+    expect(site.remote("operator", &[1, 0, 2], &pause).await, 0, "paused");
+    assert_eq!(site.members.ended(0, PATIENCE).await, None, "a signal ended it");
+
+    expect(site.remote("admin", &[0, 1, 2], &["resume"]).await, 0, "resumed");
+    expect(site.remote("operator", &[0, 2], &pause).await, 0, "paused");
+    let height = site.members.height().await;
+    site.members.reach_everywhere(height + 3).await;
+
+    expect(site.remote("break-glass", &[1], &["stop", "--force", "--reason", "drill"]).await, 0, "stopping");
+    site.members
+        .until("the alert on the other member", || async { site.forced_commands(2).await == "1" })
+        .await;
+}
