@@ -29,8 +29,8 @@ async fn only_a_valid_listed_client_certificate_has_access() {
 
     // Each change of the file applies to a connection that is already open.
     fs::write(site.path("ca.pem"), &site.authority.cert).unwrap();
-    fs::copy(site.path("n0").join("client.key"), site.path("ca.key")).unwrap();
     fs::write(site.path("ca.key"), &*site.authority.key).unwrap();
+    fs::set_permissions(site.path("ca.key"), fs::Permissions::from_mode(0o600)).unwrap();
     let (ca, out) = (show(site.directory.path()), show(&site.path("alice")));
     let (_, created) =
         output(Command::new(baton()).args(["tls", "client", "alice", "--ca", &ca, "--out", &out])).await;

@@ -9,14 +9,14 @@ use super::*;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../contrib/blue-green.sh");
 
-/// `BATON_BLOCK_MS` sets the block time. `BATON_OLD` names another program with the control API for the blue members.
+/// `BATON_SLOT_MS` sets the block time. `BATON_OLD` names another program with the control API for the blue members.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures block times: scripts/nightly.sh runs it"]
 async fn a_remote_blue_green_upgrade_misses_no_slot() {
     if Apart::of("control::blue_green::a_remote_blue_green_upgrade_misses_no_slot") == Apart::Done {
         return;
     }
-    let block_ms: u64 = std::env::var("BATON_BLOCK_MS").map_or(500, |text| text.parse().expect("a number"));
+    let block_ms: u64 = std::env::var("BATON_SLOT_MS").map_or(500, |text| text.parse().expect("a number"));
     let (hosts, block_time) =
         (Arc::new(Namespaces::new(7)), format!("--evnode.node.block_time={block_ms}ms"));
     let flags = [&CALM_FLAGS[..], &[&block_time, "--evnode.da.block_time=1s"]].concat();
@@ -25,8 +25,8 @@ async fn a_remote_blue_green_upgrade_misses_no_slot() {
     let mut site = Site::new(wish, Namespaces::address).await;
     site.members.start_all().await;
     let load = Load::over(&site.members.kv_urls(), &site.members.oracle, 6, Duration::from_millis(10));
-    site.members.reach(site.members.height().await + 3).await;
-    let (first, acknowledged) = (site.members.height().await, load.acknowledged());
+    site.members.reach_everywhere(3).await;
+    let (first, acknowledged) = (site.height(0).await, load.acknowledged());
 
     for green in 3..6 {
         site.members.set_program(green, None);
@@ -44,8 +44,8 @@ async fn a_remote_blue_green_upgrade_misses_no_slot() {
     for blue in 0..3 {
         assert_eq!(site.members.ended(blue, PATIENCE).await, Some(0));
     }
-    let last = site.members.height().await + 3;
-    site.members.reach(last).await;
+    let last = site.height(3).await + 3;
+    site.members.reach_everywhere(last).await;
     let during = load.acknowledged() - acknowledged;
     load.stop().await;
 

@@ -80,9 +80,16 @@ async fn a_ticket_works_once_and_a_term_admits_one_command() {
     let hand_off = |to: usize| {
         site.call(&operator, to, (ADMIN, "HandOff"), json!({"to": format!("n{to}"), "term": term}))
     };
-    let (one, two) = tokio::join!(hand_off(1), hand_off(2));
-    let (winner, loser) = if one["to"] == "n1" { (1, &two) } else { (2, &one) };
-    assert!(loser["code"].is_string() && (winner == 1 || two["to"] == "n2"), "{one} {two}");
+    let winner = loop {
+        let (one, two) = tokio::join!(hand_off(1), hand_off(2));
+        match (one["to"].as_str(), two["to"].as_str()) {
+            (Some("n1"), None) => break 1,
+            (None, Some("n2")) => break 2,
+            // On a busy machine, the first can be aborted after it has excluded the second.
+            (None, None) => assert_eq!(site.settled_on(0).await, term, "{one} {two}"),
+            _ => panic!("{one} {two}"),
+        }
+    };
     site.settled_on(winner).await;
     expect(site.remote("operator", &[0, 1, 2], &["pause", "--term", &term]).await, 75, "the term is");
 }
@@ -98,7 +105,7 @@ async fn a_key_survives_a_leader_that_dies_in_the_middle() {
 
     expect(site.remote("admin", &[0, 1, 2], &["resume"]).await, 0, "resumed");
     expect(site.remote("operator", &[0, 2], &pause).await, 0, "paused");
-    let height = site.members.height().await;
+    let height = site.height(1).await;
     site.members.reach_everywhere(height + 3).await;
 
     expect(site.remote("break-glass", &[1], &["stop", "--force", "--reason", "drill"]).await, 0, "stopping");

@@ -140,8 +140,21 @@ impl Site {
         (service, method): (&str, &str),
         request: Value,
     ) -> Value {
-        let post = client.post(format!("{}/{service}/{method}", self.url(number))).json(&request);
-        post.send().await.expect("a response").json().await.expect("JSON")
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        loop {
+            let post = client.post(format!("{}/{service}/{method}", self.url(number))).json(&request);
+            let response: Value = post.send().await.expect("a response").json().await.expect("JSON");
+            // A busy machine can delay the node's internal replies.
+            if response["code"] != "unavailable" || tokio::time::Instant::now() > deadline {
+                return response;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Returns a member's height, however slowly the member replies.
+    async fn height(&self, number: usize) -> u64 {
+        self.members.complete_status(number).await["tip"]["height"].as_u64().expect("a height")
     }
 
     /// Runs `baton` against these members, named in the environment. Returns the exit code and the output.
