@@ -162,7 +162,8 @@ impl AdminService {
         let Ok(NodeStatus { cluster: Some(view), .. }) = self.node_status().await else { return };
         let CommandAudited { command, principal, .. } = event;
         let request = Forwarded::ForcedStop { command, principal, member: self.node.clone() };
-        let others = view.members.iter().filter(|other| other.member.name != self.node);
+        let others =
+            view.members.iter().filter(|other| other.member.name != self.node && !other.member.is_record());
         let within = Duration::from_secs(1);
         let notices = others.map(|other| self.ask_member::<()>(other.id, &request, within));
         let _ = tokio::time::timeout(within, futures::future::join_all(notices)).await;
