@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::timing::{MeasureTiming, Measurement, Outcome, Probe, TimingError};
-use sim::{Cluster, ClusterPlan, Weather, cluster_run, name};
+use sim::{Cluster, ClusterPlan, FakeVoteStore, Weather, cluster_run, name};
 
 use super::running_cluster;
 
@@ -14,7 +14,7 @@ fn measure(cluster: &mut Cluster, at: usize, duration: Duration) -> Result<Vec<O
     let result = cluster
         .ask(at, move |node| async move { node.ports().timing.send(MeasureTiming { duration }).await });
     let members = result.expect("the node runs").expect("raft answers")?;
-    assert!(members.iter().enumerate().all(|(index, member)| member.name == name(index) && member.voter));
+    assert!(members.iter().take(cluster.len()).enumerate().all(|(index, member)| member.name == name(index)));
     Ok(members.into_iter().map(|member| member.outcome).collect())
 }
 
@@ -87,5 +87,20 @@ fn measurements_are_bounded_in_number_and_duration() {
         assert_eq!(measure(&mut cluster, 1, SECOND), Err(TimingError::InProgress));
         cluster.until("the first result", |_| first.borrow().is_some());
         assert!(measure(&mut cluster, 1, SECOND).is_ok());
+    });
+}
+
+#[test]
+fn a_vote_record_is_listed_but_not_measured() {
+    cluster_run(5, |seed| {
+        let plan = ClusterPlan { vote_store: Some(FakeVoteStore::default()), ..ClusterPlan::default() };
+        let mut cluster = Cluster::start_with(2, seed, plan);
+        cluster.reach_everywhere(5);
+        cluster.until("the record", |cluster| {
+            (0..2).all(|at| cluster.reader(at).membership().nodes().count() == 3)
+        });
+        let outcomes = measure(&mut cluster, 0, SECOND).unwrap();
+        assert_eq!(outcomes[2], Outcome::Record);
+        assert!(outcomes[..2].iter().all(|outcome| measured(outcome).round_trips.len() == 1), "{outcomes:?}");
     });
 }

@@ -44,8 +44,7 @@ impl Handler<MeasureTiming> for Raft {
 async fn collect(shared: &ClusterState, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
     let (view, _permit) = begin(shared, duration)?;
     let (view, membership) = (&view, view.membership_config.membership());
-    let machines = membership.nodes().filter(|(_, member)| !member.is_record());
-    let pending = machines.map(|(id, member)| async move {
+    let pending = membership.nodes().map(|(id, member)| async move {
         let outcome = match *id == shared.id() {
             true => Outcome::Measured(measure(shared, view, duration).await),
             false => request(shared, *id, member, duration).await,
@@ -77,6 +76,9 @@ fn begin(
 
 /// Asks another member to measure, if its version and the cluster's allow that.
 async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration: Duration) -> Outcome {
+    if member.is_record() {
+        return Outcome::Record;
+    }
     if shared.conditions().get(&id).is_some_and(|(report, _)| report.command_version < SHARED_VERSION) {
         return Outcome::EarlierVersion;
     }
