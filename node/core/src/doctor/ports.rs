@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 
 use super::finding::Finding;
 use crate::app;
+use crate::config::text::bindable;
 use crate::config::{Config, table};
 use crate::profile::Role;
 
@@ -46,6 +47,7 @@ fn addresses(config: &Config) -> Vec<(&'static str, String)> {
     let own = [
         (table::RAFT_RAFT_ADDR, config.raft.cluster.as_ref().map(|cluster| cluster.listen.clone())),
         (table::RPC_ADDRESS, Some(config.rpc.address.clone())),
+        (table::CONTROL_ADDRESS, config.settings.non_empty(table::CONTROL_ADDRESS).map(bindable)),
         (table::KV_LISTEN, config.kv.listen.clone()),
         (table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR, config.metrics.as_ref().map(|it| it.address.clone())),
         (table::P2P_LISTEN_ADDRESS, tcp_address(&config.p2p.listen_address)),
