@@ -32,7 +32,7 @@ use crate::cli::snapshot::SnapshotCommand;
 use crate::config::{Env, Flags, Settings, text};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{self, note, print};
-use crate::{backup, dev_da, devnet, doctor, import, init, load, plan, recover, run, store_tool, tls_tool};
+use crate::{backup, dev_da, devnet, doctor, import, init, load, recover, run, store_tool, tls_tool};
 
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
@@ -133,8 +133,6 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             args.node = with_home(args.node);
             run_client(force::run(*args))
         }
-        // The plan asks the DA node on a runtime of its own.
-        Command::Cluster(ClusterArgs { command: ClusterCommand::Plan(args) }) => plan::run(&args),
         Command::Cluster(args) => run_client(cluster::cluster(args.command.with_home(before))),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {
             node.home = node.home.or(before);

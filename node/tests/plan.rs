@@ -170,6 +170,20 @@ fn a_host_overrides_the_included_file_and_the_plan() {
 }
 
 #[test]
+fn operators_get_certificates_and_lose_their_roles() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}operators: {{ ann: admin, bob: viewer }}"));
+    let access = || fs::read_to_string(site.path("out/hosts/w/home/config/control-access")).unwrap();
+    assert!(access().ends_with("\nadmin ann\nviewer bob\n"), "{}", access());
+    let script = ". out/operators/bob/env && test -s \"$BATON_REMOTE_TLS/client.key\" && echo $BATON_REMOTE";
+    assert_eq!(site.run("sh", &["-c", script]).unwrap(), "https://10.0.0.1:7332,https://10.0.0.2:7332\n");
+
+    let (certificate, lost) = (site.files("out/operators/ann"), "ab".repeat(32));
+    site.plan(&format!("{HEAD}{HOSTS}operators: {{ ann: operator }}\nrevoked: [{lost}]")).unwrap();
+    assert!(access().ends_with(&format!(".\noperator ann\nrevoked {lost}\n")), "{}", access());
+    assert!(site.files("out/operators/ann") == certificate);
+}
+
+#[test]
 fn unknown_keys_and_contradictions_are_refused_by_name() {
     let site = Site::new();
     let added: &[(&str, &[&str])] = &[
@@ -182,6 +196,9 @@ fn unknown_keys_and_contradictions_are_refused_by_name() {
         ("engine: cobol", &["engine.kind"]),
         ("balancer: { listen: 'a\"b:1' }", &["balancer.listen"]),
         ("balancer: { addresses: [near] }", &["balancer", "addresses"]),
+        ("operators: { eve: root }", &["operators", "eve", "break-glass"]),
+        ("operators: { ../eve: admin }", &["operators", "\"../eve\""]),
+        ("revoked: [abc]", &["revoked", "fingerprint"]),
         ("include: none.yaml", &["none.yaml does not exist"]),
         ("  c: { address: 10.0.0.4, rol: full }", &["hosts.c", "unknown field `rol`"]),
         ("  c: { address: 10.0.0.4, role: king }", &["hosts.c", "king", "witness"]),

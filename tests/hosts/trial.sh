@@ -35,7 +35,7 @@ finish() {
     # The members use the proposed times, and the delay is in effect.
     ssh root@node6 baton config show --home /var/lib/baton | grep -E "raft.election_timeout_max.* \"?$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)"
     awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }' timing.yaml
-    on_leader cluster status --json >before.json
+    baton cluster status --json >before.json
     load "${SECONDS_OF_LOAD}s" >load.json
-    on_leader cluster status --json >after.json
+    baton cluster status --json >after.json
 }

@@ -6,6 +6,7 @@
 //! chain/           genesis files, sequencer key and passphrase; created once
 //! ca/              the certificate authority; created once
 //! hosts/NAME/      home, systemd unit and install.sh
+//! operators/NAME/  a client certificate for the control API
 //! haproxy.cfg, prometheus.yml, alerts.yml
 //! ```
 //!
@@ -17,6 +18,7 @@ mod chain;
 mod file;
 mod hosts;
 mod nodes;
+mod operators;
 mod services;
 
 use std::fmt::Write;
@@ -62,9 +64,10 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     files::create_directory(&out).map_err(ExitError::other)?;
     let _lock = lock(&out)?;
     nodes.iter().try_for_each(hosts::check_role)?;
-    certificates::check(&out, &nodes)?;
+    certificates::check(&out, &nodes, &plan.operators)?;
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)?;
-    certificates::provide(&out, &nodes)?;
+    certificates::provide(&out, &nodes, &plan.operators)?;
+    plan.operators.write_environments(&out, &nodes)?;
     let mut peer_ids = PeerIds::new();
     for node in &nodes {
         peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
@@ -73,7 +76,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     let mut summary = String::new();
     for node in &nodes {
         node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
-        let change = hosts::write(node, &chain)?;
+        let change = hosts::write(node, &chain, &plan.operators.access_file())?;
         let _ = writeln!(
             summary,
             "{change:<9}  {}  {}  {}",

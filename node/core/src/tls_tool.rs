@@ -195,7 +195,11 @@ fn client(name: &str, ca: &Path, out: &Path, validity: Validity, now: u64) -> Re
 }
 
 /// Reads the CA in `directory`, and shortens `validity` so that it ends with the CA's.
-fn valid_authority(directory: &Path, validity: Validity, now: u64) -> Result<(Pair, Validity), TlsToolError> {
+pub(crate) fn valid_authority(
+    directory: &Path,
+    validity: Validity,
+    now: u64,
+) -> Result<(Pair, Validity), TlsToolError> {
     let (authority, ends) = read_authority(directory)?;
     if ends <= now {
         return Err(TlsToolError::RunOut(directory.to_owned()));
@@ -217,7 +221,7 @@ pub(crate) fn is_host_name(name: &str) -> bool {
 }
 
 /// Reads the CA in `directory`, and returns it with its expiry time in Unix seconds.
-pub(crate) fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
+fn read_authority(directory: &Path) -> Result<(Pair, u64), TlsToolError> {
     let none = |reason: String| TlsToolError::Authority { path: directory.to_owned(), reason };
     let read = |result: Result<Vec<u8>, FileError>| match result {
         Ok(bytes) => String::from_utf8(bytes).map_err(|error| none(error.to_string())),

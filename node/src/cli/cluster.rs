@@ -292,7 +292,11 @@ pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
 pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
         ClusterCommand::Status { json, node } => return status(&node, json).await,
-        ClusterCommand::Plan(args) => return plan::run(&args),
+        // The plan asks the DA node on a runtime of its own, which cannot run on this thread.
+        #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
+        ClusterCommand::Plan(args) => {
+            return tokio::task::spawn_blocking(move || plan::run(&args)).await.map_err(ExitError::other)?;
+        }
         ClusterCommand::Wait(args) => return wait(args).await,
         ClusterCommand::Timing(args) => return timing::run(args).await,
         ClusterCommand::AdoptSettings { name, force, node } => {

@@ -10,14 +10,16 @@ use x509_parser::prelude::GeneralName;
 
 use super::file::Role;
 use super::nodes::Node;
+use super::operators::Operators;
 use crate::exit::ExitError;
-use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_node};
+use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_client, make_node};
 
 /// The directory of a node's certificates, in its home.
 pub(super) const TLS_DIRECTORY: &str = "config/tls";
 
 const AUTHORITY_DAYS: u32 = 3650;
-const CERTIFICATE_DAYS: u32 = 365;
+const NODE_DAYS: u32 = 365;
+const CLIENT_DAYS: u32 = 90;
 
 /// Maximum size of a certificate file, in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -29,7 +31,7 @@ fn voters<'a>(nodes: &'a [Node<'a>]) -> impl Iterator<Item = (&'a Node<'a>, Path
 }
 
 /// Checks that the existing certificates fit the plan, and that the missing ones can be issued.
-pub(super) fn check(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
+pub(super) fn check(out: &Path, nodes: &[Node<'_>], operators: &Operators) -> Result<(), ExitError> {
     let authority = out.join("ca");
     for (node, directory) in voters(nodes).filter(|(_, directory)| directory.exists()) {
         if !authority.exists() {
@@ -48,22 +50,29 @@ pub(super) fn check(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
             )));
         }
     }
-    if authority.exists() && voters(nodes).any(|(_, directory)| !directory.exists()) {
-        signing(&authority)?;
+    let clients = operators.directories(out).map(|(_, directory)| directory);
+    let mut directories = voters(nodes).map(|(_, directory)| directory).chain(clients);
+    if authority.exists() && directories.any(|directory| !directory.exists()) {
+        signing(&authority, NODE_DAYS)?;
     }
     Ok(())
 }
 
-/// Creates the authority and the voters' certificates, unless they exist.
-pub(super) fn provide(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
+/// Creates the authority and the certificates of voters and operators, unless they exist.
+pub(super) fn provide(out: &Path, nodes: &[Node<'_>], operators: &Operators) -> Result<(), ExitError> {
     let authority = out.join("ca");
     create(&authority, |directory| {
         let pair = make_authority(Validity::days(now(), AUTHORITY_DAYS))?;
         tls_tool::write(&pair, &directory.join("ca.pem"), &directory.join("ca.key"), &[])
     })?;
     for (node, directory) in voters(nodes) {
-        issue(&authority, &directory, "node", |signer, validity| {
+        issue(&authority, &directory, ("node", NODE_DAYS), |signer, validity| {
             make_node(signer, &node.host.name, std::slice::from_ref(&node.host.address), validity)
+        })?;
+    }
+    for (name, directory) in operators.directories(out) {
+        issue(&authority, &directory, ("client", CLIENT_DAYS), |signer, validity| {
+            make_client(signer, name, validity)
         })?;
     }
     Ok(())
@@ -73,11 +82,11 @@ pub(super) fn provide(out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
 fn issue(
     authority: &Path,
     directory: &Path,
-    stem: &str,
+    (stem, days): (&str, u32),
     make: impl FnOnce(&Pair, Validity) -> Result<Pair, rcgen::Error>,
 ) -> Result<(), ExitError> {
     create(directory, |directory| {
-        let (signer, validity) = signing(authority)?;
+        let (signer, validity) = signing(authority, days)?;
         let file = |extension| directory.join(stem).with_extension(extension);
         let root = directory.join("ca.pem");
         tls_tool::write(&make(&signer, validity)?, &file("pem"), &file("key"), &[(&root, &signer.cert)])
@@ -85,13 +94,8 @@ fn issue(
 }
 
 /// Reads the authority, and returns it with the validity of a new certificate.
-fn signing(authority: &Path) -> Result<(Pair, Validity), TlsToolError> {
-    let (pair, ends) = tls_tool::read_authority(authority)?;
-    let validity = Validity::days(now(), CERTIFICATE_DAYS);
-    match ends > now() {
-        true => Ok((pair, Validity { to: validity.to.min(ends), ..validity })),
-        false => Err(TlsToolError::RunOut(authority.to_owned())),
-    }
+fn signing(authority: &Path, days: u32) -> Result<(Pair, Validity), TlsToolError> {
+    tls_tool::valid_authority(authority, Validity::days(now(), days), now())
 }
 
 /// Fills `directory` unless it exists. It gets its name once it is complete.

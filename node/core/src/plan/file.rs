@@ -1,4 +1,4 @@
-//! Reads a plan: the keys `chain`, `hosts`, `balancer` and `include`, and any settings of `evnode.yaml`.
+//! Reads a plan: the keys `chain`, `hosts`, `balancer`, `operators`, `revoked` and `include`, and any settings of `evnode.yaml`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value as Yaml};
 
+use super::operators::Operators;
 use crate::config::cluster::{is_dialled, is_loopback, is_name};
 use crate::config::file::{File, read_yaml};
 use crate::config::{ConfigError, Settings, Source, table};
@@ -19,7 +20,8 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
-const DERIVED: [&str; 16] = [
+const DERIVED: [&str; 17] = [
+    table::CONTROL_ACCESS.name,
     table::DB_PATH.name,
     table::NODE_AGGREGATOR.name,
     table::NODE_LIGHT.name,
@@ -45,6 +47,7 @@ pub(super) struct Plan {
     /// The hosts, in the order of the file. At least one is a member.
     pub(super) hosts: Vec<Host>,
     pub(super) balancer: Balancer,
+    pub(super) operators: Operators,
     /// The settings of all hosts.
     pub(super) settings: Settings,
 }
@@ -134,6 +137,7 @@ impl Plan {
         let mut take = |key: &str| top.shift_remove(key).filter(|value| !value.is_null());
         let (chain, hosts) = (take("chain"), take("hosts"));
         let (balancer, include) = (take("balancer"), take("include"));
+        let (operators, revoked) = (take("operators"), take("revoked"));
         if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
             *engine = Yaml::Mapping([("kind".into(), engine.clone())].into_iter().collect());
         }
@@ -159,7 +163,11 @@ impl Plan {
         let hosts =
             hosts.into_iter().map(|(name, entry)| host(file, name, entry)).collect::<Result<_, _>>()?;
         let balancer = balancer.map(|yaml| typed(file, "balancer", yaml)).transpose()?.unwrap_or_default();
-        let plan = Self { chain, hosts, balancer, settings };
+        let operators = operators.map(|yaml| typed(file, "operators", yaml)).transpose()?;
+        let revoked = revoked.map(|yaml| typed(file, "revoked", yaml)).transpose()?.unwrap_or_default();
+        let operators = Operators::new(operators, revoked)
+            .map_err(|(key, rule)| refused(&file.source(key), key, &rule))?;
+        let plan = Self { chain, hosts, balancer, operators, settings };
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
         Ok(plan)
@@ -311,8 +319,8 @@ fn settings(file: File<'_>, yaml: &Yaml) -> Result<Settings, ExitError> {
     let mut settings = Settings::defaults();
     settings.add_part(&file, yaml).map_err(|error| match error {
         ConfigError::UnknownKey { key, from } => ExitError::config(format!(
-            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, include, and the settings that `baton \
-             config reference` lists",
+            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, operators, revoked, include, and the \
+             settings that `baton config reference` lists",
             file.prefix
         )),
         error => error.into(),

@@ -39,7 +39,7 @@ pub(super) fn check_role(node: &Node<'_>) -> Result<(), ExitError> {
 }
 
 /// Writes all files of a host but its own keys and certificates.
-pub(super) fn write(node: &Node<'_>, chain: &ChainFiles) -> Result<Change, ExitError> {
+pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> Result<Change, ExitError> {
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
     let settings = |settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
@@ -57,6 +57,12 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles) -> Result<Change, ExitE
             (home.signer(), &chain.signer[..]),
             (directory.join("passphrase"), &chain.passphrase[..]),
         ]);
+    }
+    if role != Role::Full {
+        files.push((
+            home.root().join(node.config.settings.value(table::CONTROL_ACCESS)),
+            access_file.as_bytes(),
+        ));
     }
     files.extend(new_chain.iter().map(|text| (directory.join("new-chain.yaml"), text.as_bytes())));
     let mut change = Change::Unchanged;

@@ -16,6 +16,7 @@ use crate::exit::ExitError;
 
 const RAFT_PORT: u16 = 5001;
 const RPC_PORT: u16 = 7331;
+const CONTROL_PORT: u16 = 7332;
 const P2P_PORT: u16 = 7676;
 const APP_PORT: u16 = 9090;
 pub(super) const ETH_PORT: u16 = 8545;
@@ -72,7 +73,13 @@ fn check_addresses(all: &[Draft<'_>]) -> Result<(), ExitError> {
     if let Some(Draft { host, .. }) = all.iter().find(|one| one.is_voter() && one.raft_address().is_empty()) {
         return Err(host.refused("has a raft.raft_addr that the other members cannot reach"));
     }
-    for key in [table::RAFT_ADVERTISE, table::RPC_ADDRESS, table::ETH_ADDRESS, table::KV_LISTEN] {
+    for key in [
+        table::RAFT_ADVERTISE,
+        table::RPC_ADDRESS,
+        table::CONTROL_ADDRESS,
+        table::ETH_ADDRESS,
+        table::KV_LISTEN,
+    ] {
         let mut owners = BTreeMap::new();
         for (host, address) in all.iter().filter_map(|one| Some((one.host, one.dial(key)?))) {
             if let Some(other) = owners.insert(address.clone(), &host.name) {
@@ -100,7 +107,8 @@ impl<'a> Draft<'a> {
     /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
     fn of(plan: &Plan, host: &'a Host) -> Result<Self, ConfigError> {
         let mut draft = Self { host, settings: Settings::defaults() };
-        let applies = |name: &str| draft.is_voter() || !name.starts_with("raft.");
+        let applies =
+            |name: &str| draft.is_voter() || !(name.starts_with("raft.") || name.starts_with("control."));
         let shared: Vec<_> = plan.settings.iter().filter(|setting| applies(setting.key.name)).collect();
         for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
             draft.settings.put(setting.clone());
@@ -125,6 +133,7 @@ impl<'a> Draft<'a> {
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
             draft.or_set(table::RAFT_RAFT_ADDR, &listen(RAFT_PORT))?;
             draft.or_set(table::RAFT_ADVERTISE, &draft.dial(table::RAFT_RAFT_ADDR).unwrap_or_default())?;
+            draft.or_set(table::CONTROL_ADDRESS, &listen(CONTROL_PORT))?;
             draft.or_set(table::RAFT_TLS_CA, &format!("{TLS_DIRECTORY}/ca.pem"))?;
             draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
             draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
