@@ -60,7 +60,8 @@ enum Request {
     },
 }
 
-type Outcome = Result<Option<Stored>, VoteStoreError>;
+/// A cell that receives the outcome of a request.
+type OutcomeCell = Arc<Mutex<Option<Result<Option<Stored>, VoteStoreError>>>>;
 
 #[derive(Debug, Default)]
 struct State {
@@ -70,7 +71,7 @@ struct State {
     /// The fault of each member's connection. The key `None` applies to all other members.
     faults: BTreeMap<Option<usize>, RecordFault>,
     /// Requests on their way, by the time of their effect and their number. The sender waits for the outcome.
-    pending: BTreeMap<(Instant, u64), (Request, Arc<Mutex<Option<Outcome>>>)>,
+    pending: BTreeMap<(Instant, u64), (Request, OutcomeCell)>,
     requests: u64,
     /// The newest position that the record has ever held.
     highest: Option<LogIdRecord>,
@@ -180,18 +181,14 @@ struct Client {
     store: FakeVoteStore,
     member: usize,
     disk: Disk,
-    /// Each running call holds a clone.
-    calling: Arc<Arc<()>>,
+    /// The running call holds this lock.
+    calling: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Client {
     fn send(&self, request: Request) -> Reply<Option<Stored>> {
-        let calling = Arc::clone(&*self.calling);
-        assert!(
-            Arc::strong_count(&calling) == 2,
-            "P1: n{} has two calls to the store in flight",
-            self.member
-        );
+        let calling = self.calling.clone().try_lock_owned();
+        assert!(calling.is_ok(), "P1: n{} has two calls to the store in flight", self.member);
         let (mut state, now) = (locked(&self.store.0), Instant::now());
         let fault = state.faults.get(&Some(self.member)).or(state.faults.get(&None)).copied();
         let is_write = matches!(request, Request::Write { .. });
