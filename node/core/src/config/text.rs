@@ -96,7 +96,7 @@ pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> P
 }
 
 /// Expands Go's shorthand for all interfaces, such as `:7331`, to `0.0.0.0:7331`.
-pub(super) fn bindable(address: String) -> String {
+pub(crate) fn bindable(address: String) -> String {
     if address.starts_with(':') { format!("0.0.0.0{address}") } else { address }
 }
 
