@@ -1,5 +1,8 @@
 //! Forwarding, tickets, preconditions and idempotency keys in a cluster of three.
 
+use std::panic::{AssertUnwindSafe, resume_unwind};
+
+use futures::FutureExt;
 use serde_json::json;
 
 use super::*;
@@ -10,6 +13,7 @@ impl Site {
         let (viewer, operator) = (self.client("viewer"), self.client("operator"));
         for number in (0..3).filter(|number| self.members.is_up(*number)) {
             let is_ready = || async {
+                assert!(!self.was_disturbed(), "a stalled machine changed the leader");
                 let prepare = json!({"target_id": self.members.name(number)});
                 self.members.status(number).await.is_some()
                     && self.call(&viewer, number, (EVNODE, "Status"), json!({})).await["leaderHint"]
@@ -23,23 +27,47 @@ impl Site {
         status["term"]["term"].as_str().expect("a term").to_owned()
     }
 
-    /// Starts the cluster with `env` on member 0, and makes that member the leader.
-    async fn led_by_the_first(env: &[(&str, String)]) -> Self {
-        let mut site = Self::local(3, &[]).await;
+    /// Returns whether the machine stalled so long that the cluster changed its leader by itself.
+    fn was_disturbed(&self) -> bool {
+        let has_resigned = |number| {
+            let log = fs::read_to_string(self.members.log(number)).unwrap_or_default();
+            log.lines().any(|line| line.contains("handing leadership over") && line.contains("reasons="))
+        };
+        // Only the first member's events count, because the others also record its planned death.
+        let is_unplanned = |event: &Value| event["cause"] == "silent" || event["cause"] == "lost";
+        (0..3).any(has_resigned) || self.events(0, "leadership").iter().any(is_unplanned)
+    }
+}
+
+/// Runs a scenario on a cluster whose first member leads and has `env`.
+///
+/// A scenario names the leader at each step. If it fails after an unplanned change of leader, it is repeated.
+async fn on_a_cluster(env: &[(&str, String)], scenario: impl AsyncFn(&mut Site)) {
+    for attempts_left in (0..4).rev() {
+        let mut site = Site::local(3, &[]).await;
         for number in 0..3 {
             site.members.start(number, if number == 0 { env } else { &[] });
         }
         site.members.leader().await;
+        site.members.reach_everywhere(1).await;
         let hand_off =
             || async { site.members.command(1, &["handoff", "--to", "n0", "--forward"]).await.0 == Some(0) };
         site.members.until("a hand-off to the first member", hand_off).await;
-        site
+        match AssertUnwindSafe(scenario(&mut site)).catch_unwind().await {
+            Ok(()) => return,
+            Err(_) if attempts_left > 0 && site.was_disturbed() => {}
+            Err(panic) => resume_unwind(panic),
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ticket_works_once_and_a_term_admits_one_command() {
-    let site = Site::led_by_the_first(&[]).await;
+    on_a_cluster(&[], hand_off_with_tickets_and_terms).await;
+}
+
+async fn hand_off_with_tickets_and_terms(site: &mut Site) {
+    let site = &*site;
     let (operator, term) = (site.client("operator"), site.settled_on(0).await);
     expect(site.members.command(1, &["handoff"]).await, 75, "the leader is n0");
     expect(site.remote("admin", &[1], &["cluster", "demote", "n2", "--version", "999"]).await, 75, "not 999");
@@ -61,7 +89,7 @@ async fn a_ticket_works_once_and_a_term_admits_one_command() {
     };
     let completed = complete(2, &prepared, "first").await;
     assert_eq!(completed["term"]["leaderId"], "n1", "{completed}");
-    let forwarded = site.events(0, "command").pop().unwrap();
+    let forwarded = site.events(0, "command").pop().expect("an event");
     assert_eq!([&forwarded["certificate"], &forwarded["via"]], ["operator", "n2"]);
 
     // Back on the issuer, neither ticket works, but the key still gives the first result.
@@ -97,7 +125,10 @@ async fn a_ticket_works_once_and_a_term_admits_one_command() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_survives_a_leader_that_dies_in_the_middle() {
     // The leader dies after the pause is committed, before it records the result and replies.
-    let mut site = Site::led_by_the_first(&[("BATON_KILL_AT", "admin.before_settle:1".to_owned())]).await;
+    on_a_cluster(&[("BATON_KILL_AT", "admin.before_settle:1".to_owned())], pause_with_a_key).await;
+}
+
+async fn pause_with_a_key(site: &mut Site) {
     site.settled_on(0).await;
     let pause = ["pause", "--reason", "once", "--idempotency-key", "k"];
     expect(site.remote("operator", &[1, 0, 2], &pause).await, 0, "paused");
