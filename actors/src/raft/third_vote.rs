@@ -65,6 +65,9 @@ pub(super) struct RecordKeeper {
     /// The reason why this node's last attempt to add the record failed.
     failure: Option<String>,
     failure_log: LogThrottle,
+    use_log: LogThrottle,
+    /// Whether the beginning of the current use of the record was logged.
+    is_use_logged: bool,
     saving: Turn,
     /// The counter in this node's store.
     saved: u64,
@@ -80,6 +83,8 @@ impl RecordKeeper {
             adding: Turn::Due,
             failure: None,
             failure_log: LogThrottle::default(),
+            use_log: LogThrottle::default(),
+            is_use_logged: false,
             saving: Turn::Due,
             saved: 0,
         }
@@ -129,10 +134,14 @@ impl Raft {
             None => Need::default(),
         };
         match (link.is_asked(), need.is_asked) {
-            (false, true) => {
-                info!(term = need.term, "the other machine is silent or behind: using the vote record")
+            // An overloaded machine falls behind and catches up several times per second.
+            (false, true) if self.record.use_log.should_log("behind") => {
+                self.record.is_use_logged = true;
+                info!(term = need.term, "the other machine is silent or behind: using the vote record");
             }
-            (true, false) if need.term > 0 => info!(term = need.term, "the other machine has caught up"),
+            (true, false) if std::mem::take(&mut self.record.is_use_logged) && need.term > 0 => {
+                info!(term = need.term, "the other machine has caught up");
+            }
             _ => {}
         }
         link.set_need(need);
