@@ -337,8 +337,11 @@ impl Peers {
         }
         let (voters, quorum) = (self.voters.len(), self.quorum());
         let is_available = |report: &&Condition| {
-            let (_, last) = position.last_log;
+            let (term, last) = position.last_log;
+            // A deposed leader that still ran would have reported the end of its grant.
+            let is_lost_leader = report.producing && report.term < term;
             !report.closing
+                && !is_lost_leader
                 && !report.silent
                 && !hangs(report)
                 && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
@@ -632,7 +635,9 @@ pub(super) mod tests {
         peers.on_status(fit(3, 30), at(0));
         assert_eq!(spare(&peers, 10), Err(missing.clone()), "three lags");
         peers.on_status(Condition { closing: true, ..fit(3, 100) }, at(0));
-        assert_eq!(spare(&peers, 10), Err(missing), "three is shutting down");
+        assert_eq!(spare(&peers, 10), Err(missing.clone()), "three is shutting down");
+        peers.on_status(Condition { producing: true, term: Term(0), ..fit(3, 100) }, at(0));
+        assert_eq!(spare(&peers, 10), Err(missing), "three has not reported since it lost the lead");
         peers.on_status(unfit(3, 100, "engine: away"), at(0));
         assert_eq!(spare(&peers, 10), Ok(()), "three votes and two produces");
         peers.on_status(unfit(2, 100, "engine: away"), at(0));

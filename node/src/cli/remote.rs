@@ -187,7 +187,10 @@ impl Remote {
                     Err(failure) => failure.into_refusal(command.is_mutating()),
                 };
                 match refusal.kind {
-                    Kind::NotLeader | Kind::Busy | Kind::Unrecorded => refusals.push(refusal),
+                    // Each member has its own access file.
+                    Kind::NotLeader | Kind::Busy | Kind::Unrecorded | Kind::Forbidden => {
+                        refusals.push(refusal)
+                    }
                     Kind::Unavailable if !command.is_mutating() => refusals.push(refusal),
                     Kind::Unconfirmed | Kind::Unavailable | Kind::InProgress if is_keyed => {
                         open = Some(refusal)

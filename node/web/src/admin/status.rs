@@ -383,7 +383,10 @@ fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
         role: role.to_owned(),
         voter: view.voter,
         witness: view.member.witness,
-        producing: !paused && condition.is_some_and(|condition| condition.producing),
+        // The last report of a dead leader still claims it.
+        producing: !paused
+            && leader.is_none_or(|leader| leader == view.id)
+            && condition.is_some_and(|condition| condition.producing),
         eligible: condition.map(|condition| reasons(condition).is_empty() && !condition.witness),
         reasons: condition.map(reasons).unwrap_or_default(),
         notes: condition.map(|condition| split(&condition.reasons).1).unwrap_or_default(),
