@@ -67,7 +67,7 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     check_target(&config.files)?;
     let signing = config.node.aggregator.then(|| signing(args, &config, &contents)).transpose()?;
     if signing.is_some() {
-        check_others(args, &contents)?;
+        check_others(args, &config, &contents)?;
     }
     let files = &config.files;
     mark(&root.join(UNFINISHED), &targets(files))?;
@@ -181,14 +181,12 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
 }
 
 /// Requires that no member of the old cluster runs. A paused cluster would look like a lost one to the restored node.
-fn check_others(args: &RestoreArgs, contents: &Contents) -> Result<(), ExitError> {
+fn check_others(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<(), ExitError> {
     let membership = contents.store.reader().membership();
     let members = membership.membership().nodes().map(|(_, member)| member.clone());
     let members: Vec<Member> = members.filter(|member| !member.address.is_empty()).collect();
-    // The backup's own settings have the addresses at which its node reached the members.
-    let (config, _) =
-        Config::load_file(&args.backup.join(SETTINGS), &args.backup, &Flags::default(), &Env::default())?;
-    if let Some(Member { name, address, .. }) = this_thread()?.block_on(first_reachable(&config, &members)) {
+    // The backup's `raft.dial` is not used: a proxy accepts connections even when its member is gone.
+    if let Some(Member { name, address, .. }) = this_thread()?.block_on(first_reachable(config, &members)) {
         return Err(ExitError::config(format!(
             "nothing was changed: member {name} still replies at {address}. While a majority runs, let a new member join \
              instead. If only a minority is left, use `baton recover` there"
