@@ -87,7 +87,7 @@ async fn etcd_compares_and_sets_the_one_permitted_key() {
     hanging.set(Weather { mute: true, ..Weather::default() });
     let url =
         store.url().replace("etcd://", &format!("etcd://127.0.0.1:{},{},", free_ports(1), hanging.address()));
-    assert_eq!(read(&settings.open(&url).expect("the URL is valid")).await, read(&client).await);
+    assert_eq!(settings.open(&url).expect("the URL is valid").read().await, Ok(read(&client).await));
 
     is_refused(at(&store.url(), "other-ca.pem"), "is not trusted").await;
     is_refused(at(&format!("{}-2", store.url()), "ca.pem"), "permission denied").await;

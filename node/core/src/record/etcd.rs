@@ -30,6 +30,8 @@ impl Etcd {
 
     /// Sends a write whose condition never holds. etcd checks the permissions to read and write first.
     pub(super) async fn probe(&self) -> Result<(), VoteStoreError> {
+        // Unlike a write, a read moves past an endpoint that hangs.
+        self.clone().get().await?;
         match self.put_if(vec![Compare::created_at(&self.key, -1)], "").await {
             Ok(_) | Err(VoteStoreError::Conflict) => Ok(()),
             Err(error) => Err(error),

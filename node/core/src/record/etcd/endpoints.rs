@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::client::Grpc;
@@ -58,7 +58,8 @@ impl Endpoints {
         Self { addresses, tls, current: Mutex::default() }
     }
 
-    /// Calls the method at `path`. Tries each endpoint at most once, all within one timeout.
+    /// Calls the method at `path`. Tries each endpoint at most once, and each with the whole timeout, so that one
+    /// that hangs does not use up the others' time.
     pub(super) async fn call<Q, A>(
         &self,
         path: &'static str,
@@ -69,7 +70,7 @@ impl Endpoints {
         Q: Message + Clone + 'static,
         A: Message + Default + 'static,
     {
-        let (deadline, mut untried) = (Instant::now() + CALL_TIMEOUT, self.addresses.len());
+        let mut untried = self.addresses.len();
         loop {
             let Current { moves, channel } = self.current().clone();
             let address = &self.addresses[moves % self.addresses.len()];
@@ -83,7 +84,7 @@ impl Endpoints {
                 was_sent = true;
                 unary(channel, path, request.clone()).await.map_err(|status| of_status(address, &status))
             };
-            let error = match timeout_at(deadline, attempt).await {
+            let error = match timeout(CALL_TIMEOUT, attempt).await {
                 Ok(Ok(reply)) => return Ok(reply),
                 Ok(Err(error)) => error,
                 Err(_) => failure::timed_out(address),
@@ -91,7 +92,7 @@ impl Endpoints {
             // The next connection also reads the certificates again.
             self.update(moves, Current { moves: moves + 1, channel: None });
             untried -= 1;
-            if untried == 0 || Instant::now() >= deadline || (was_sent && repeat == Repeat::IfUnsent) {
+            if untried == 0 || (was_sent && repeat == Repeat::IfUnsent) {
                 return Err(error);
             }
         }
