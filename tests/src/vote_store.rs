@@ -34,6 +34,8 @@ pub enum RecordFault {
     Late(u64),
     /// Writes take effect, but get no reply.
     LosesReplies,
+    /// Writes are denied.
+    ReadOnly,
 }
 
 /// The fields of a record that the fake checks.
@@ -96,7 +98,12 @@ impl State {
 
     fn write(&mut self, value: String) -> Stored {
         let new = fields(&value).expect("a member writes a record");
-        let old = self.object.as_ref().and_then(|object| fields(&object.value));
+        // A member tests its permission by writing the record back unchanged.
+        let old = self
+            .object
+            .as_ref()
+            .filter(|object| object.value != value)
+            .and_then(|object| fields(&object.value));
         if let Some(old) = old.filter(|old| old.claim == new.claim && !new.restored && new.counter > 0) {
             let is_next =
                 new.counter == old.counter + 1 && new.vote.term >= old.vote.term && new.last >= old.last;
@@ -192,6 +199,9 @@ impl Client {
         let (mut state, now) = (locked(&self.store.0), Instant::now());
         let fault = state.faults.get(&Some(self.member)).or(state.faults.get(&None)).copied();
         let is_write = matches!(request, Request::Write { .. });
+        if is_write && fault == Some(RecordFault::ReadOnly) {
+            return Box::pin(std::future::ready(Err(VoteStoreError::Denied("read only".to_owned()))));
+        }
         let (effect, reply, is_answered) = match fault {
             Some(RecordFault::Away) => (None, LATENCY, false),
             Some(RecordFault::Slow(ms)) => {
@@ -199,7 +209,7 @@ impl Client {
             }
             Some(RecordFault::Late(ms)) if is_write => (Some(Duration::from_millis(ms)), LATENCY, false),
             Some(RecordFault::LosesReplies) if is_write => (Some(LATENCY / 2), CLIENT_TIMEOUT, false),
-            Some(RecordFault::Late(_) | RecordFault::LosesReplies) | None => {
+            Some(RecordFault::Late(_) | RecordFault::LosesReplies | RecordFault::ReadOnly) | None => {
                 (Some(LATENCY / 2), LATENCY, true)
             }
         };

@@ -278,3 +278,17 @@ fn the_record_is_added_once_nothing_prevents_it() {
         cluster.come_to_rest();
     });
 }
+
+#[test]
+fn a_record_that_cannot_be_written_stays_unusable() {
+    with_record(2, |cluster, store, leader| {
+        store.set_fault(None, Some(RecordFault::ReadOnly));
+        cluster.until("a denied checkpoint", |cluster| cluster.metrics(leader).raft.record_usable.get() == 0);
+        for _ in 0..30 {
+            assert!(trouble(cluster, leader).contains("denies access"));
+            cluster.pass(SECOND / 2);
+        }
+        store.heal();
+        wait_for_spare(cluster);
+    });
+}

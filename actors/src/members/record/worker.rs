@@ -112,6 +112,15 @@ impl Session {
         }
         Err(VoteStoreError::Conflict.into())
     }
+
+    /// Writes the record back unchanged, to test the permission. A conflict shows the permission too.
+    async fn rewrite(&mut self) -> Result<(), Trouble> {
+        let Some((stored, _)) = self.known.take() else { return Ok(()) };
+        match call(self.store.replace(&stored, stored.value.clone())).await {
+            Ok(_) | Err(VoteStoreError::Conflict) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
 }
 
 /// The task that owns a member's connection to the store.
@@ -121,11 +130,13 @@ pub(crate) struct Worker {
     metrics: Metrics,
     session: Option<Session>,
     throttle: LogThrottle,
+    /// Whether the store has denied access and no write has succeeded since. A read proves nothing then.
+    is_denied: bool,
 }
 
 impl Worker {
     pub(crate) fn new(link: Arc<RecordLink>, access: ThirdVote, metrics: Metrics) -> Self {
-        Self { link, access, metrics, session: None, throttle: LogThrottle::default() }
+        Self { link, access, metrics, session: None, throttle: LogThrottle::default(), is_denied: false }
     }
 
     /// Serves the queue. The reads of a batch share one request, so that they do not delay commits.
@@ -162,9 +173,18 @@ impl Worker {
                     known: None,
                 },
             };
-            self.session.insert(session).apply(&self.link, change, &self.metrics).await
+            let session = self.session.insert(session);
+            let state = session.apply(&self.link, change, &self.metrics).await?;
+            if self.is_denied {
+                session.rewrite().await?;
+            }
+            Ok(state)
         };
         let outcome = outcome.await;
+        self.is_denied = match &outcome {
+            Ok(_) => false,
+            Err(trouble) => self.is_denied || matches!(trouble, Trouble::Store(VoteStoreError::Denied(_))),
+        };
         if self.link.serves(Some(&member)) {
             self.note(&member.address, began, &outcome);
         }
