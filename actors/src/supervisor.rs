@@ -616,6 +616,7 @@ impl Supervisor {
             rpc: self.config.rpc.clone(),
             intake: self.config.intake.clone(),
             space: self.space,
+            has_ended: false,
         }
     }
 

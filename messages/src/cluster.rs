@@ -58,6 +58,9 @@ pub struct Condition {
     /// The member's free disk space. It is sent beside this struct, whose encoding is fixed.
     #[serde(skip)]
     pub space: DiskSpace,
+    /// Whether the member's process has ended since this report. The receiving node sets it.
+    #[serde(skip)]
+    pub has_ended: bool,
 }
 
 /// Whether a node has room for more blocks.

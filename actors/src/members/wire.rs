@@ -408,6 +408,7 @@ mod tests {
             rpc: "h:1".into(),
             intake: "h:2".into(),
             space: DiskSpace::Enough,
+            has_ended: false,
         };
         let nines = "09".repeat(32);
         let expected =

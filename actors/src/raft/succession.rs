@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
+use baton_messages::cluster::{Condition, ConditionReceived};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
 use baton_storage::raft_types::{Membership, TypeConfig};
@@ -88,6 +89,9 @@ impl Handler<MemberGone> for Raft {
     type Result = ();
 
     fn handle(&mut self, MemberGone(gone): MemberGone, ctx: &mut Context<Self>) {
+        let condition = Condition { member: gone, has_ended: true, ..Condition::default() };
+        // If the mailbox is full, the member's last report ages out instead.
+        let _ = self.links.told.try_send(ConditionReceived { condition, leads: false });
         let (Some(raft), Some(view)) = (self.raft.clone(), self.shared.view()) else { return };
         let (own, leader) = (self.shared.id(), view.current_leader);
         let membership = view.membership_config.membership();

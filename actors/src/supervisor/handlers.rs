@@ -276,6 +276,9 @@ impl Handler<ConditionReceived> for Supervisor {
 
     fn handle(&mut self, message: ConditionReceived, ctx: &mut Context<Self>) {
         let ConditionReceived { condition, leads } = message;
+        if condition.has_ended {
+            return self.peers.on_end(condition.member);
+        }
         let now = self.now();
         if self.leader == Some(condition.member) {
             if leads && !condition.silent {

@@ -145,6 +145,13 @@ impl Peers {
         self.reports.insert(id, StatusReport { condition, at: now, granted_in });
     }
 
+    /// Records that a member's process has ended. Its next report replaces that.
+    pub fn on_end(&mut self, member: MemberId) {
+        if let Some(report) = self.reports.get_mut(&member) {
+            report.condition.has_ended = true;
+        }
+    }
+
     #[doc(hidden)]
     pub fn told(&mut self, condition: Condition, now: Moment) {
         self.on_status(condition, now);
@@ -341,6 +348,7 @@ impl Peers {
             // A deposed leader that still ran would have reported the end of its grant.
             let is_lost_leader = report.producing && report.term < term;
             !report.closing
+                && !report.has_ended
                 && !is_lost_leader
                 && !report.silent
                 && !hangs(report)
@@ -637,7 +645,10 @@ pub(super) mod tests {
         peers.on_status(Condition { closing: true, ..fit(3, 100) }, at(0));
         assert_eq!(spare(&peers, 10), Err(missing.clone()), "three is shutting down");
         peers.on_status(Condition { producing: true, term: Term(0), ..fit(3, 100) }, at(0));
-        assert_eq!(spare(&peers, 10), Err(missing), "three has not reported since it lost the lead");
+        assert_eq!(spare(&peers, 10), Err(missing.clone()), "three has not reported since it lost the lead");
+        peers.on_status(fit(3, 100), at(0));
+        peers.on_end(MemberId(3));
+        assert_eq!(spare(&peers, 10), Err(missing), "the process of three has ended");
         peers.on_status(unfit(3, 100, "engine: away"), at(0));
         assert_eq!(spare(&peers, 10), Ok(()), "three votes and two produces");
         peers.on_status(unfit(2, 100, "engine: away"), at(0));
