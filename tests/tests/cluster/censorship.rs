@@ -13,8 +13,8 @@ use baton_storage::memory::{EffectOutcome, Keep};
 use bytes::Bytes;
 use sim::{Cut, FollowPlan, FollowingNode, Machine, Node, Plan, Power, check_follows, listed_seeds, sim_run};
 
-/// DA blocks per epoch.
-const EPOCH: u64 = 4;
+/// DA blocks per epoch. The simulated DA layer makes a block per submission, which is several per poll of the inbox.
+const EPOCH: u64 = 10;
 
 fn machine(seed: u64) -> Machine {
     let mut machine = Machine::new(seed);
