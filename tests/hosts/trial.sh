@@ -13,6 +13,7 @@ load() { baton load --eth http://10.0.0.10:8545 --rate 20 --connections 4 --json
 balance() { rpc eth_getBalance "\"$OWNER\", \"latest\""; }
 scrapes_six() { curl -fs 'http://10.0.0.10:9090/api/v1/query?query=count(evnode_node_tip_height)' | grep -q '"6"]'; }
 full_node_has() { [ "$(URL=http://10.0.0.9:8545 balance)" = "$1" ]; }
+election_timeout() { ssh root@node6 baton config show --home /var/lib/baton "$@" | grep -Eo 'raft.election_timeout_max[^0-9]*[0-9][0-9a-z.]*' | tr -d ' '; }
 processes() { for host in node{1..5}; do ssh "root@$host" cat /run/units/baton/pid; done; }
 
 section() {
@@ -33,7 +34,9 @@ section() {
 
 finish() {
     # The members use the proposed times, and the delay is in effect.
-    ssh root@node6 baton config show --home /var/lib/baton | grep -E "raft.election_timeout_max.* \"?$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)"
+    local proposed
+    proposed=$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)
+    [ "$(election_timeout)" = "$(election_timeout "--raft.election_timeout_max=${proposed:?}")" ]
     awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }' timing.yaml
     baton cluster status --json >before.json
     load "${SECONDS_OF_LOAD}s" >load.json

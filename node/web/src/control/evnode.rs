@@ -102,11 +102,16 @@ async fn sequencer_status(exchange: Exchange) -> Reply {
     let (node, view) = observe(&exchange).await?;
     let term = leadership(&view);
     let has_grant = node.supervisor.as_ref().is_some_and(|supervisor| supervisor.grant.is_some());
+    let leads = term.leader_id == view.node;
     exchange.reply(&StatusResponse {
         sequencer_active: has_grant && view.paused.is_none() && view.pause.is_none(),
         build_version: exchange.api.config.version.clone(),
         leader_hint: term.leader_id.clone(),
-        last_err: problem(&node, &view).or(view.pause).or(view.da.trouble).unwrap_or_default(),
+        // A follower's reason for not producing is no error.
+        last_err: problem(&node, &view)
+            .or(view.pause.filter(|_| leads))
+            .or(view.da.trouble)
+            .unwrap_or_default(),
         term: Some(term),
     })
 }
