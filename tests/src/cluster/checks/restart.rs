@@ -6,11 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use baton_messages::command::Command;
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::memory::{Disk, Keep};
+use baton_storage::raft_types::Payload;
 use baton_storage::{FIRST_SHARED, Head, LogIdRecord, Reader, Store};
 use bytes::Bytes;
 use futures::FutureExt;
+use openraft::RaftLogReader;
 
 use crate::cluster::host::Host;
 use crate::cluster::observe::is_durable;
@@ -154,6 +157,18 @@ impl Restarted<'_> {
         gaps.iter().map(|(first, _)| first.previous()).min().unwrap_or(tip)
     }
 
+    /// Returns whether an entry that is not applied yet adds the transaction to the shared queue. After a power loss,
+    /// a member applies its last entries again only once it knows that they are committed.
+    fn will_add(&self, hash: Hash) -> bool {
+        let from = self.store.reader().applied().map_or(0, |(index, _)| index.0 + 1);
+        let entries = self.store.log().try_get_log_entries(from..).now_or_never();
+        let entries = entries.expect("a store in memory does not wait").expect("the copy is not damaged");
+        entries.iter().any(|entry| match &entry.payload {
+            Payload::Normal(Command::Queue(entry)) => entry.added.iter().any(|tx| tx.hash() == hash),
+            _ => false,
+        })
+    }
+
     /// Checks that the queue still has every transaction that is accepted but not yet committed. Also checks
     /// that no queued transaction could enter the chain a second time.
     fn check_queue(&self, txs: &TxIndex, running: &Store) {
@@ -177,7 +192,7 @@ impl Restarted<'_> {
         hashes.extend(shared.map(|(_, tx)| tx.hash()));
         self.host.report_drops();
         for hash in self.host.with_machine(|machine| machine.oracle.accepted_by(self.host.index())) {
-            let is_safe = hashes.contains(&hash) || txs.heights.contains_key(&hash);
+            let is_safe = hashes.contains(&hash) || txs.heights.contains_key(&hash) || self.will_add(hash);
             self.require(is_safe, "P3", || format!("has lost {hash}, which it accepted"));
         }
         let local = |queued: Vec<(u64, Tx)>| {
