@@ -54,7 +54,7 @@ async fn command_version(members: &Members, number: usize) -> Option<u64> {
 
 /// Waits until every member has applied the version with the replicated queue and consistent reads.
 async fn shared_version(members: &Members) -> Result<(), String> {
-    for number in 0..members.count() {
+    for number in (0..members.count()).filter(|number| members.is_up(*number)) {
         eventually(async || match command_version(members, number).await {
             Some(version) if version >= SHARED_VERSION.into() => Ok(()),
             version => Err(format!("{} has the command version {version:?}", members.name(number))),

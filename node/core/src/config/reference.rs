@@ -38,7 +38,7 @@ const TABLES: [&[&str]; 7] = [
     &["engine", "eth", "evm"],
     &["queue", "sequencer", "block", "disk", "snapshot", "audit"],
     &["instrumentation", "log", "signer"],
-    &["raft"],
+    &["raft", "control"],
 ];
 
 const TREATMENTS: &str = "

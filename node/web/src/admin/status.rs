@@ -508,12 +508,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_silent_member_is_not_shown_as_producing() {
+    fn a_silent_or_deposed_member_is_not_shown_as_producing() {
         let mut node = node_status();
-        for (told_ms_ago, producing) in [(20, true), (5_000, false)] {
-            let member = &mut node.cluster.as_mut().unwrap().members[1];
-            member.condition.as_mut().unwrap().producing = true;
-            member.told_ms_ago = Some(told_ms_ago);
+        for (leader, told_ms_ago, producing) in [(2, 20, true), (2, 5_000, false), (1, 20, false)] {
+            node.raft.as_mut().unwrap().leader = Some((MemberId(leader), member(leader)));
+            let view = node.cluster.as_mut().unwrap();
+            view.leader.as_mut().unwrap().id = MemberId(leader);
+            view.members[1].condition.as_mut().unwrap().producing = true;
+            view.members[1].told_ms_ago = Some(told_ms_ago);
             assert_eq!(status("n1", &node).members[1].producing, producing);
         }
     }
