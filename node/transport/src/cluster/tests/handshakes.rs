@@ -15,7 +15,9 @@ async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
         |node: &Node<Host>| Member { name: String::new(), storage: Uuid::nil(), ..node.member.clone() };
     for (from, to) in [(&two, &one), (&one, &two)] {
         let refused = from.call(&called(to), Class::Urgent, b"x").await;
-        let Err(CallError::Refused(reason)) = &refused else { panic!("{cause:?}: {refused:?}") };
+        let Err(CallError::Refused(reason) | CallError::Outlived(reason)) = &refused else {
+            panic!("{cause:?}: {refused:?}")
+        };
         assert!(reason.contains(named), "{cause:?}: {reason}");
         tokio::time::sleep(Duration::from_millis(10)).await;
         // The accepting node is the first to check its peer's identity, so the refusal comes from the
@@ -174,7 +176,7 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     for refused in
         [copy.call(&one.member, Class::Urgent, b"x").await, one.call(&by_address, Class::Urgent, b"x").await]
     {
-        assert!(matches!(&refused, Err(CallError::Refused(reason)) if reason.contains("n2")), "{refused:?}");
+        assert!(matches!(&refused, Err(CallError::Outlived(reason)) if reason.contains("n2")), "{refused:?}");
     }
     // The copy's boot was not recorded, so the real member is still admitted with the same boot counter.
     let original = spec_at_boot(2, 6, 20).start(&wires).await;
