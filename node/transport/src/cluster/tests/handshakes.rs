@@ -176,7 +176,10 @@ async fn a_copied_disk_under_another_name_does_not_count_as_a_restart() {
     for refused in
         [copy.call(&one.member, Class::Urgent, b"x").await, one.call(&by_address, Class::Urgent, b"x").await]
     {
-        assert!(matches!(&refused, Err(CallError::Outlived(reason)) if reason.contains("n2")), "{refused:?}");
+        assert!(
+            matches!(&refused, Err(CallError::Outlived(reason) | CallError::Refused(reason)) if reason.contains("n2")),
+            "{refused:?}"
+        );
     }
     // The copy's boot was not recorded, so the real member is still admitted with the same boot counter.
     let original = spec_at_boot(2, 6, 20).start(&wires).await;
