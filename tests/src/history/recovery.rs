@@ -62,7 +62,7 @@ impl Driver {
         // while the pause's log entry is still in flight.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(ELECTION_GRACE_MS));
-        self.full_rate(block_time);
+        self.full_rate(block_time, history.shape.forced_ms > 0);
         self.broken_connection();
         let drained = self.cluster.reached_heights().0;
         self.wait("L1: DA does not get everything", DRAINED_MS, |drive| {
@@ -252,11 +252,22 @@ impl Driver {
     }
 
     /// Checks that blocks are produced at the full rate (L1).
-    fn full_rate(&mut self, block_time: u64) {
-        let height = self.cluster.reached_heights().0;
-        let wanted = Height(height.0 + BLOCKS);
+    fn full_rate(&mut self, block_time: u64, has_inbox: bool) {
+        let goal = |drive: &Self| Height(drive.cluster.reached_heights().0.0 + BLOCKS);
         // Allow one more block time for the block in flight, and half a block time as a margin.
         let within = block_time * (BLOCKS + 1) + block_time / 2;
+        // An inbox that is still catching up with DA can pause production once more after the first blocks.
+        if has_inbox {
+            let (wanted, until) = (goal(self), self.now_ms() + self.slowed(within));
+            let is_reached = |drive: &Self| drive.cluster.reached_heights().0 >= wanted;
+            self.wait("L1: time stands still", within * 2, |drive| {
+                is_reached(drive) || drive.now_ms() >= until
+            });
+            if is_reached(self) {
+                return;
+            }
+        }
+        let wanted = goal(self);
         self.wait("L1: no blocks at full rate", within, |drive| drive.cluster.reached_heights().0 >= wanted);
     }
 
