@@ -47,7 +47,7 @@ pub enum Call {
         /// The last entry that the successor must have.
         last: Option<LogIdRecord>,
     },
-    /// A part of a large Raft snapshot. The last part installs the snapshot, and the others get [`Answer::Taken`].
+    /// A part of a large Raft snapshot. The last part installs the snapshot, and the others get `Answer::Taken`.
     SnapshotPart {
         /// The leader's vote.
         vote: VoteRecord,
