@@ -111,6 +111,7 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
         mib(last),
         mib(most),
     );
+    assert!(rate > alone / 10.0, "{rate} blocks per second, the engine alone {alone}");
     assert!(most < first + (64 << 20), "memory grows: {} MiB, then {} MiB", mib(first), mib(most));
 }
 
