@@ -367,7 +367,8 @@ impl Checks {
         let grows = tracked.queued.replace(queued).is_some_and(|before| queued > before);
         // A member copies the shared queue's additions at once, but removes a block's transactions only when it has the
         // body.
-        let lacks_bodies = host.node().is_some_and(|node| node.reader().bodies_missing() > 0);
+        let lacks_bodies = host.acknowledges_by_quorum()
+            && host.node().is_some_and(|node| node.reader().bodies_missing() > 0);
         assert!(
             !grows || queued <= limit || lacks_bodies,
             "P9: n{} took a transaction into a queue of {limit}, which holds {queued} now",

@@ -62,7 +62,7 @@ impl Driver {
         // while the pause's log entry is still in flight.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
         self.pass(self.slowed(ELECTION_GRACE_MS));
-        self.full_rate(block_time, history.shape.forced_ms > 0);
+        self.full_rate(block_time);
         self.broken_connection();
         let drained = self.cluster.reached_heights().0;
         self.wait("L1: DA does not get everything", DRAINED_MS, |drive| {
@@ -252,23 +252,28 @@ impl Driver {
     }
 
     /// Checks that blocks are produced at the full rate (L1).
-    fn full_rate(&mut self, block_time: u64, has_inbox: bool) {
+    ///
+    /// Production pauses by design while the leader has not read a due epoch. The measurement then begins again
+    /// after the pause.
+    fn full_rate(&mut self, block_time: u64) {
         let goal = |drive: &Self| Height(drive.cluster.reached_heights().0.0 + BLOCKS);
+        let reads_epoch = |drive: &Self| {
+            drive.cluster.leader().is_some_and(|leader| drive.cluster.metrics(leader).inbox.behind.get() == 1)
+        };
         // Allow one more block time for the block in flight, and half a block time as a margin.
-        let within = block_time * (BLOCKS + 1) + block_time / 2;
-        // An inbox that is still catching up with DA can pause production once more after the first blocks.
-        if has_inbox {
-            let (wanted, until) = (goal(self), self.now_ms() + self.slowed(within));
-            let is_reached = |drive: &Self| drive.cluster.reached_heights().0 >= wanted;
-            self.wait("L1: time stands still", within * 2, |drive| {
-                is_reached(drive) || drive.now_ms() >= until
+        let (what, within) = ("L1: no blocks at full rate", block_time * (BLOCKS + 1) + block_time / 2);
+        let (wanted, until, mut has_paused) = (goal(self), self.now_ms() + self.slowed(within), false);
+        self.wait(what, within, |drive| {
+            has_paused |= reads_epoch(drive);
+            drive.cluster.reached_heights().0 >= wanted || (has_paused && drive.now_ms() >= until)
+        });
+        if self.cluster.reached_heights().0 < wanted {
+            self.wait("L1: the leader does not read a due epoch", FIRST_BLOCK_MS, |drive| {
+                !reads_epoch(drive)
             });
-            if is_reached(self) {
-                return;
-            }
+            let wanted = goal(self);
+            self.wait(what, within, |drive| drive.cluster.reached_heights().0 >= wanted);
         }
-        let wanted = goal(self);
-        self.wait("L1: no blocks at full rate", within, |drive| drive.cluster.reached_heights().0 >= wanted);
     }
 
     /// Checks that a broken connection between the leader and one voter causes no election (L5).
