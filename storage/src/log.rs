@@ -118,16 +118,13 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the last synced entry or the last purged entry, whichever is later.
+    /// Returns the last entry that survives a power loss, in the log or in the applied state.
     pub(crate) fn durable(&self) -> Option<LogId> {
-        // Release the `durable` lock before taking the state lock. `reload` takes the two locks in the
-        // opposite order, so holding both here could deadlock.
-        let last = *lock_durable(&self.durable);
-        last.max(self.lock().purged)
+        *lock_durable(&self.durable)
     }
 
-    /// Returns a callback that records an append's last entry as durable. Call it after the append is synced.
-    /// Appends are synced in order.
+    /// Returns a callback that records the last entry of an append or a purge as durable. Call it after the job
+    /// is synced. Jobs are synced in order.
     pub(crate) fn note_durable(&self) -> impl Fn(Option<LogId>) + Send + use<> {
         let durable = self.durable.clone();
         move |last| *lock_durable(&durable) = last

@@ -147,9 +147,12 @@ impl LogStore {
     }
 
     /// Queues a change without waiting for the write. Later jobs reach the disk after it.
+    ///
+    /// If `covers` is set, the change is synced, and that entry then counts as durable.
     async fn queue(
         &self,
         kind: Kind,
+        covers: Option<LogId>,
         change: impl FnOnce(&mut State, &mut Batch) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let slot = self.inner.jobs.slot().await;
@@ -159,7 +162,13 @@ impl LogStore {
         let mut state = self.inner.log.lock();
         let mut batch = Batch::default();
         change(&mut state, &mut batch).inspect_err(|error| self.inner.jobs.report(error))?;
-        self.inner.jobs.push(Job { kind, batch, sync: false, done: Box::new(|_| {}), slot });
+        let durable = self.inner.log.note_durable();
+        let done = Box::new(move |result: Result<(), StoreError>| {
+            if result.is_ok() && covers.is_some() {
+                durable(covers);
+            }
+        });
+        self.inner.jobs.push(Job { kind, batch, sync: covers.is_some(), done, slot });
         Ok(())
     }
 
@@ -331,11 +340,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             self.inner.log.limit_durable(last);
             Ok(())
         };
-        self.queue(Kind::Other, change).await.map_err(io_error)
+        self.queue(Kind::Other, None, change).await.map_err(io_error)
     }
 
     /// The purge takes effect on return but is not synced. If a crash loses the purge, the entries are purged
     /// again later. The bodies of committed blocks are kept.
+    ///
+    /// A follower can apply and purge an entry before its append is synced, so the purge alone does not make
+    /// the entry durable. A purge that empties the log, as after a snapshot, is followed by no append that
+    /// would record its position. Such a purge is synced in the background and records the position itself.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let change = |state: &mut State, batch: &mut Batch| {
             if state.purged.is_some_and(|purged| purged.index >= log_id.index) {
@@ -348,7 +361,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             state.cut_before(log_id);
             Ok(())
         };
-        self.queue(Kind::Purge, change).await.map_err(io_error)
+        let past_end = self.inner.log.lock().last.is_none_or(|last| last.index <= log_id.index);
+        let is_durable = self.inner.log.durable().is_some_and(|last| last >= log_id);
+        let covers = (past_end && !is_durable).then_some(log_id);
+        self.queue(Kind::Purge, covers, change).await.map_err(io_error)
     }
 }
 
@@ -389,6 +405,13 @@ mod tests {
         batch.put(Family::Log, number_key(1), encode(&record_of(&entry)));
         store.backend().write(batch).unwrap();
         assert_eq!(store.log().holds(log_id(5, 1)), Ok(false));
+    }
+
+    #[tokio::test]
+    async fn a_purge_past_the_end_moves_the_durable_position() {
+        let store = three_entries();
+        store.log().purge(log_id(5, 9)).await.unwrap();
+        assert_eq!(store.reader().durable_log().map(|(term, index)| (term.0, index.0)), Some((5, 9)));
     }
 
     #[test]

@@ -474,3 +474,19 @@ async fn only_what_is_synced_counts_as_durable() {
     assert_eq!(durable(), Some(1));
     slow.disk.set_hook(None);
 }
+
+/// A follower can apply and purge a committed entry while its append still waits for the disk.
+#[tokio::test]
+async fn a_purge_does_not_make_an_entry_durable() {
+    let slow = SlowStore::new();
+    let (mut log, reader) = (slow.store.log(), slow.store.reader());
+    let append = start_append(&mut log, 0, &Arc::new(Mutex::new(vec![]))).await;
+    slow.syncing.recv().unwrap();
+    let appended = log.get_log_state().await.unwrap().last_log_id.unwrap();
+    log.purge(appended).await.unwrap();
+    assert_eq!(reader.durable_log(), None);
+    slow.disk.set_hook(None);
+    slow.release_sync();
+    append.await.unwrap();
+    assert_eq!(reader.durable_log().map(|(_, index)| index.0), Some(0));
+}
