@@ -1,15 +1,27 @@
 #!/usr/bin/env bash
-# Builds the RocksDB library once per crate version and compiler, and stores it in the cache directory.
-# Every profile, target directory and clone then links the same library. Prints the variables to export:
+# Builds the RocksDB library of the `rocksdb` crate once, and stores it in the cache directory for every target
+# directory and clone. Prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh)"
+#     eval "$(scripts/rocksdb.sh [--quick] [TARGET])"
 #
-# This step is optional. If it fails, the script prints no variables and cargo builds the bundled RocksDB.
+# --quick optimises less, for devnets and tests. TARGET is a Rust target triple. CXX, CXXFLAGS and RUSTFLAGS apply as
+# they do in a cargo build, and each combination gets its own library.
+#
+# The sources are the crate's, unchanged. This step only saves time: if it fails, the script prints no variables and
+# cargo builds the library itself.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-give_up() { say "rocksdb: $*; cargo builds its own (some minutes more for each profile)"; exit 0; }
+give_up() { say "rocksdb: $*; cargo builds its own, which takes three times as long"; exit 0; }
+
+# RocksDB's own releases use level 2.
+level=2
+if [ "${1:-}" = --quick ]; then
+    level=1
+    shift
+fi
+triple=${1:-}
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
     # Keep the library that the caller has chosen.
@@ -19,27 +31,27 @@ if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
 fi
 
 version=$(grep -A 1 '^name = "librocksdb-sys"$' "$root/Cargo.lock" | sed -n 's/^version = "\([^+"]*\).*"/\1/p')
-compiler=$("${CXX:-g++}" -dumpversion 2>/dev/null) || give_up "there is no C++ compiler"
 [ -n "$version" ] || give_up "Cargo.lock names no librocksdb-sys"
-place=$cache/rocksdb/rocksdb-sys-$version-gcc$compiler-crc
+dependency=$(grep '^rocksdb = ' "$root/Cargo.toml")
+# shellcheck disable=SC2086  # CXX may hold arguments
+compiler=$(${CXX:-c++} --version 2>/dev/null) || give_up "there is no C++ compiler"
+flags=$(env | grep -E '^((TARGET_)?CXX(FLAGS)?(_[A-Za-z0-9_-]+)?|RUSTFLAGS)=' | sort || true)
+key=$(printf '%s\n' "$dependency" "$compiler" "$flags" | sha256sum | cut -c 1-12)
+place=$cache/rocksdb/$version-${triple:-$(uname -m)}-O$level-$key
 library=$place/librocksdb.a
 
-# Copies the crate and sets up a unity build with 20 source files per unit, similar to unity.cc in RocksDB's
-# Makefile. Headers dominate the compile time and are then parsed 18 times instead of 343, which cuts the
-# build to a third. The set of sources and the compiler flags remain the crate's.
+# Copies the crate and groups its source files into six units, like the unity build of RocksDB's Makefile. Headers
+# dominate the compile time, and are then parsed 6 times instead of 343.
 join_sources() {
     local work=$1 manifest
     manifest=$(cd "$work" && cargo metadata --format-version 1 |
         grep -o '"[^"]*/librocksdb-sys-[^"/]*/Cargo.toml"' | head -n 1 | tr -d '"')
     [ -f "$manifest" ] || return 1
     cp -R "$(dirname "$manifest")" "$work/joined" || return 1
-    # Use the processor's CRC instruction if available. If the pattern is missing, the file stays unchanged.
-    sed -i -e "/^static Function ChosenExtend = Choose_Extend();\$/{r $root/scripts/rocksdb-crc32c.inc" -e 'd}' \
-        "$work/joined/rocksdb/util/crc32c.cc" || return 1
     # Skip build_version.cc, because the crate supplies its own.
     (cd "$work/joined/rocksdb" &&
-        grep -v '^util/build_version.cc$' ../rocksdb_lib_sources.txt | sed 's/.*/#include "&"/' |
-        split -l 20 -d --additional-suffix=.cc - joined_ &&
+        grep -v '^util/build_version.cc$' ../rocksdb_lib_sources.txt | sed 's/.*/#include "&"/' >includes &&
+        split --number l/6 -d --additional-suffix=.cc includes joined_ &&
         printf '%s\n' joined_*.cc >../rocksdb_lib_sources.txt) || return 1
     cat >>"$work/Cargo.toml" <<TOML
 
@@ -59,23 +71,35 @@ name = "rocksdb-once"
 edition = "2021"
 
 [dependencies]
-$(grep '^rocksdb = ' "$root/Cargo.toml")
+$dependency
 
 [workspace]
 
-# The same settings as RocksDB's own releases.
 [profile.release]
-opt-level = 2
+opt-level = $level
 debug = false
 TOML
     cp "$root/Cargo.lock" "$work/Cargo.lock"
-    join_sources "$work" || say "rocksdb: its files cannot be joined, this takes three times as long"
-    (cd "$work" && CARGO_TARGET_DIR=$work/target cargo build --release --package librocksdb-sys) >&2 || return 1
+    join_sources "$work" || return 1
+    (cd "$work" && CARGO_TARGET_DIR=$work/target \
+        cargo build --release --package librocksdb-sys ${triple:+--target "$triple"}) >"$work/log" 2>&1 ||
+        { tail -n 30 "$work/log" >&2 && return 1; }
     local built
-    built=$(find "$work/target/release/build" -path '*/out/librocksdb.a' | head -n 1)
+    built=$(find "$work/target" -path '*/out/librocksdb.a' | head -n 1)
     [ -n "$built" ] || return 1
     # Rename into place, so that an interruption leaves no partial library.
     cp "$built" "$place/.librocksdb.a.$$" && mv "$place/.librocksdb.a.$$" "$library"
+}
+
+# Reports the number of compiled units whenever it changes, until the directory is gone.
+show_progress() {
+    local work=$1 shown=0 compiled
+    while [ -d "$work" ]; do
+        compiled=$(find "$work/target" -name '*joined_*.o' -size +0 2>/dev/null | wc -l || true)
+        if ((compiled > shown)); then say "rocksdb: $compiled of 6 parts"; fi
+        shown=$compiled
+        sleep 1
+    done
 }
 
 if [ ! -s "$library" ]; then
@@ -88,11 +112,12 @@ if [ ! -s "$library" ]; then
         rm -rf "$cache"/rocksdb/.build.*
     fi
     if [ ! -s "$library" ]; then
-        say "rocksdb: building RocksDB once (build times: docs/ci.md), kept in $place"
+        say "rocksdb: building the library once, kept in $place"
         rm -f "$place"/.librocksdb.a.*
         work=$(mktemp -d "$cache/rocksdb/.build.XXXXXX") || give_up "cannot make a directory in $cache"
         trap 'rm -rf "$work"' EXIT
         trap 'exit 130' INT TERM HUP
+        show_progress "$work" >/dev/null 9>&- &
         build "$work" || give_up "it did not build"
     fi
 fi

@@ -21,7 +21,7 @@ export BATON_SKIPS=$work/skips
 log=$work/log
 
 step "tools" scripts/setup.sh
-exports=$(step "RocksDB" scripts/rocksdb.sh)
+exports=$(step "RocksDB" scripts/rocksdb.sh --quick)
 eval "$exports"
 
 # A fixed seed makes property tests repeatable. Set another seed to try other cases.

@@ -26,7 +26,7 @@ sed -i "s|https://…|file://$remote|" "$app/Cargo.toml"
 cp "$root/node/examples/counter.rs" "$app/src/main.rs"
 cp "$root/Cargo.lock" "$app"
 
-exports=$("$root/scripts/rocksdb.sh")
+exports=$("$root/scripts/rocksdb.sh" --quick)
 eval "$exports"
 cd "$app"
 CARGO_TARGET_DIR=$place/target cargo build --quiet --config profile.dev.debug=false >&2 || die "the app of the page does not build"

@@ -20,7 +20,7 @@ use std::ffi::OsString;
 use std::future::Future;
 use std::io;
 
-pub use baton_core::{place, version};
+pub use baton_core::place;
 use baton_core::{start, this_thread};
 use clap::{CommandFactory, Parser};
 use tokio::signal::unix::{SignalKind, signal};
@@ -60,6 +60,13 @@ fn expand_tilde(argument: OsString) -> OsString {
         Some((name, value)) => format!("{name}={}", text::path(value).display()).into(),
         None => argument,
     }
+}
+
+/// Returns the version of this release, followed by the Git commit if the build recorded one.
+#[must_use]
+pub fn version() -> String {
+    let commit = option_env!("BATON_COMMIT").map(|commit| format!(" ({commit})")).unwrap_or_default();
+    format!("{}{commit}", baton_core::version())
 }
 
 /// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors. For

@@ -34,11 +34,10 @@ use baton_web::reports;
 use baton_web::{admin, explorer, kv_http, metrics, rpc, status};
 use exit::ExitError;
 
-/// Returns the program version, followed by the Git commit if the build recorded one.
+/// Returns the version of this release.
 #[must_use]
 pub fn version() -> String {
-    let source = option_env!("BATON_GIT_SHA").map(|sha| format!(" ({sha})")).unwrap_or_default();
-    format!("{}{source}", env!("CARGO_PKG_VERSION"))
+    env!("CARGO_PKG_VERSION").to_owned()
 }
 
 /// Builds a single-threaded runtime, for commands that only make a few network requests.
