@@ -165,6 +165,8 @@ pub struct Site<'a> {
     /// The app's writes go to the same write-ahead log as the blocks, and a block is written before it is
     /// executed. After a crash, the app may therefore be behind the chain, but never ahead of it.
     pub store: Arc<dyn Backend>,
+    /// Read access to the chain and to the cluster's settings record.
+    pub reader: Reader,
     /// Transactions left in the durable queue by the previous run, for apps that show pending transactions.
     pub queued: Vec<Tx>,
 }
@@ -365,7 +367,7 @@ pub fn stopped_engine(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<StoppedEngine, ExitError> {
-    let (kind, store) = (settings.value(table::ENGINE_KIND), store.backend());
+    let (kind, reader, store) = (settings.value(table::ENGINE_KIND), store.reader(), store.backend());
     claim(store.as_ref(), &kind)?;
     match find(&kind) {
         None => {
@@ -376,7 +378,7 @@ pub fn stopped_engine(
                 rules: Rules::default(),
             })
         }
-        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, queued: vec![] }),
+        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, reader, queued: vec![] }),
     }
 }
 

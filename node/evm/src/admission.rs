@@ -7,6 +7,7 @@ use baton_messages::types::Tx;
 use baton_storage::Backend;
 
 use crate::chain::Chain;
+use crate::envelope::Batch;
 use crate::ev_tx::{self, SignedEvTx};
 use crate::execution::{self, EvmHandle};
 use crate::pool::{Ledger, PendingTx, StoreLedger};
@@ -27,7 +28,7 @@ pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
     check_size(raw)?;
     if is_ev_tx(senders, raw) {
         let signed = SignedEvTx::decode(&raw.0)?;
-        return PendingTx::of_ev_tx(Tx(signed.encoded().0), &signed);
+        return read_ev_tx(senders, Tx(signed.encoded().0), signed);
     }
     match raw.0.first() {
         Some(&kind @ UNKNOWN_TYPES_FROM..=0x7f) => Err(Refusal::Type(kind)),
@@ -40,7 +41,7 @@ pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
 pub fn read_all(senders: &Senders, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
     let read = senders.read_all(txs).into_iter().zip(txs);
     read.map(|(sent, raw)| match is_ev_tx(senders, raw) {
-        true => PendingTx::of_ev_tx((*raw).clone(), &SignedEvTx::decode(&raw.0)?),
+        true => read_ev_tx(senders, (*raw).clone(), SignedEvTx::decode(&raw.0)?),
         false => Ok(PendingTx::new((*raw).clone(), sent?)),
     })
     .collect()
@@ -48,14 +49,21 @@ pub fn read_all(senders: &Senders, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal
 
 /// Returns whether `raw` has type `0x76` and the chain has that type.
 fn is_ev_tx(senders: &Senders, raw: &Tx) -> bool {
-    senders.rules() == Rules::EvReth && ev_tx::is_ev_tx(&raw.0)
+    senders.rules() != Rules::Ethereum && ev_tx::is_ev_tx(&raw.0)
+}
+
+/// Verifies both signatures. The decoded transaction is kept only if this node executes it.
+fn read_ev_tx(senders: &Senders, raw: Tx, signed: SignedEvTx) -> Result<PendingTx, Refusal> {
+    let sender = signed.sender()?;
+    let tx = PendingTx::of_batch(raw, Batch::new(signed, sender))?;
+    Ok(if senders.rules() == Rules::Extended { tx } else { PendingTx { decoded: None, ..tx } })
 }
 
 /// Runs the stateless checks for including a transaction in the block after `head`.
 pub(crate) fn check(rules: Rules, chain: &Chain, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
     match (rules, &tx.decoded) {
-        (Rules::Ethereum, Some(sent)) => tx::check(chain, head, sent),
-        (Rules::Ethereum, None) => Err(Refusal::Type(tx.raw.0[0])),
+        (Rules::Ethereum | Rules::Extended, Some(sent)) => tx::check(chain, head, sent),
+        (Rules::Ethereum | Rules::Extended, None) => Err(Refusal::Type(tx.raw.0[0])),
         (Rules::EvReth, Some(sent)) => tx::check_without_code_limit(chain, head, sent),
         (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check(chain, head),
     }

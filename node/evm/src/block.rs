@@ -10,14 +10,13 @@ use std::collections::BTreeMap;
 use alloy_consensus::proofs::{
     calculate_receipt_root, calculate_transaction_root, calculate_withdrawals_root,
 };
-use alloy_consensus::{Header, ReceiptEnvelope, TxEnvelope, Typed2718};
+use alloy_consensus::{Header, Typed2718};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::eip4895::Withdrawal;
 use alloy_eips::eip7685::Requests;
+use alloy_evm::EvmEnv;
 use alloy_evm::block::{BlockExecutionError, BlockExecutor, BlockValidationError, CommitChanges};
-use alloy_evm::eth::receipt_builder::AlloyReceiptBuilder;
-use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthEvmFactory};
-use alloy_evm::{EvmEnv, EvmFactory};
+use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, Bloom, U256};
 use alloy_rlp::Encodable;
@@ -25,12 +24,15 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
 use revm::context::Block;
-use revm::database::State;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
+use revm::database::{BundleAccount, State};
 
 use crate::chain::Chain;
 use crate::database::StateAt;
 use crate::deposit;
+use crate::envelope::Envelope;
+use crate::machine::{Machine, mint};
+use crate::receipt::{Receipt, Receipts};
 use crate::state::AccountChange;
 use crate::tables::{Account, ReceiptRecord};
 use crate::tx::{Refusal, Sent};
@@ -41,7 +43,7 @@ pub struct ExecutionOutput {
     /// One entry per transaction, in order: the reason it was skipped, or `None` if it was executed.
     pub skipped: Vec<Option<Refusal>>,
     /// Receipts of the executed transactions.
-    pub receipts: Vec<ReceiptEnvelope>,
+    pub receipts: Vec<Receipt>,
     /// Changed accounts and storage slots.
     pub changes: BTreeMap<Address, AccountChange>,
     /// Newly deployed code, by hash.
@@ -132,8 +134,8 @@ pub(crate) fn run_with(
     let database = StateAt::now(backend);
     let failure = database.failure();
     let mut state = State::builder().with_database(database).with_bundle_update().build();
-    let evm = EthEvmFactory::default().create_evm(&mut state, env.clone());
-    let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, AlloyReceiptBuilder::default());
+    let evm = Machine::new(chain, &mut state, env.clone());
+    let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, Receipts);
     let failed = |error: &BlockExecutionError| {
         failure.take().unwrap_or_else(|| {
             StoreError::Corrupt(format!("a block's calls of system contracts fail: {error}"))
@@ -164,7 +166,16 @@ pub(crate) fn run_with(
     let (_, result) = executor.finish().map_err(|error| failed(&error))?;
     state.merge_transitions(BundleRetention::PlainState);
     let bundle = state.take_bundle();
-    let (changes, codes) = changes(bundle);
+    let has_lost_list = chain.extensions().is_some()
+        && bundle.state.get(&mint::ADDRESS).is_some_and(BundleAccount::was_destroyed);
+    let (mut changes, codes) = changes(bundle);
+    // Without `strictPrecompiles`, the mint precompile's account can have storage but neither code nor a nonce. It is
+    // then removed with its storage if its balance is burnt (EIP-161).
+    if let Some(change) = changes.get_mut(&mint::ADDRESS).filter(|_| has_lost_list) {
+        for slot in crate::state::slots(backend, mint::ADDRESS)? {
+            change.slots.entry(slot).or_default();
+        }
+    }
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
     Ok(ExecutionOutput { skipped, receipts, changes, codes, gas_used, requests, env, context })
 }
@@ -223,7 +234,7 @@ impl ExecutionOutput {
     /// Returns the receipts in their storage format.
     #[must_use]
     pub fn receipt_records(&self) -> Vec<ReceiptRecord> {
-        let record = |receipt: &ReceiptEnvelope| ReceiptRecord {
+        let record = |receipt: &Receipt| ReceiptRecord {
             kind: receipt.ty(),
             success: receipt.status(),
             cumulative_gas_used: receipt.cumulative_gas_used(),
@@ -234,11 +245,11 @@ impl ExecutionOutput {
 
     /// Builds the Ethereum header, and returns it with the encoded size of the block in bytes.
     #[must_use]
-    pub fn header(&self, chain: &Chain, state_root: B256, txs: &[&TxEnvelope]) -> (Header, u64) {
+    pub fn header(&self, chain: &Chain, state_root: B256, txs: &[&Envelope]) -> (Header, u64) {
         let (block, context) = (&self.env.block_env, &self.context);
         let withdrawals = context.withdrawals.as_deref().unwrap_or_default();
         let mut bloom = Bloom::ZERO;
-        self.receipts.iter().for_each(|receipt| bloom.accrue_bloom(receipt.logs_bloom()));
+        self.receipts.iter().for_each(|receipt| bloom.accrue_bloom(receipt.bloom_ref()));
         let timestamp = block.timestamp.saturating_to();
         let excess = block.blob_excess_gas_and_price.map(|blobs| blobs.excess_blob_gas);
         let header = Header {
@@ -270,7 +281,7 @@ impl ExecutionOutput {
 }
 
 /// Returns the size of the RLP-encoded Ethereum block, in bytes.
-pub(crate) fn encoded_size(header: &Header, txs: &[&TxEnvelope], withdrawals: &[Withdrawal]) -> u64 {
+pub(crate) fn encoded_size(header: &Header, txs: &[&Envelope], withdrawals: &[Withdrawal]) -> u64 {
     let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);
     let txs = list(txs.iter().map(|tx| tx.network_len()).sum());
     let no_uncles = 1;

@@ -2,7 +2,7 @@
 
 use std::borrow::Borrow;
 
-use alloy_consensus::{Header, TxEnvelope};
+use alloy_consensus::Header;
 use alloy_evm::EvmEnv;
 use alloy_primitives::B256;
 use baton_storage::{Backend, Batch, Family, StoreError};
@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::block::{self, Context, ExecutionOutput};
 use crate::chain::Chain;
+use crate::envelope::Envelope;
 use crate::state::State;
 use crate::tables::{self, BlockRecord, Key, PlaceRecord, ReceiptRecord};
 use crate::tx::{Refusal, Sent};
@@ -85,7 +86,7 @@ impl Builder<'_> {
         let included: Vec<usize> = ran.included().collect();
         let sent: Vec<&Sent> =
             included.iter().filter_map(|index| txs[*index].as_ref().ok()).map(Borrow::borrow).collect();
-        let envelopes: Vec<&TxEnvelope> = sent.iter().map(|tx| tx.inner()).collect();
+        let envelopes: Vec<&Envelope> = sent.iter().map(|tx| tx.inner()).collect();
         let (header, size) = ran.header(self.chain, state_root, &envelopes);
         self.store_receipts(ran.number(), &ran.receipt_records());
         Ok(BlockRecord {

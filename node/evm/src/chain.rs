@@ -1,6 +1,8 @@
 //! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
 mod checks;
+mod extended;
+pub mod extensions;
 mod file;
 mod fingerprint;
 mod json;
@@ -11,10 +13,10 @@ mod summary;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::{BlockHeader, Header};
-use alloy_eips::eip1559::BaseFeeParams;
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_eips::eip7840::BlobParams;
 use alloy_eips::eip7892::BlobScheduleBlobParams;
@@ -26,6 +28,7 @@ use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 use bytes::Bytes;
 
+use self::extensions::Extensions;
 pub use self::reading::Reading;
 use crate::state::AccountChange;
 use crate::tables::Account;
@@ -77,6 +80,7 @@ pub struct Chain {
     genesis: Genesis,
     fingerprint: B256,
     blobs: BlobScheduleBlobParams,
+    extensions: Option<Arc<Extensions>>,
 }
 
 impl Chain {
@@ -93,8 +97,9 @@ impl Chain {
     ///
     /// # Errors
     ///
-    /// Returns an error if a field has an unsupported value, such as an unknown fork or an extension.
-    pub fn new(genesis: Genesis) -> Result<Self, GenesisError> {
+    /// Returns an error if a field has an unsupported value, such as an unknown fork or extension.
+    pub fn new(mut genesis: Genesis) -> Result<Self, GenesisError> {
+        let extensions = extended::read(&mut genesis)?;
         let refuse = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
         let config = &genesis.config;
         let begins = |time: Option<u64>| time.is_some_and(|time| time <= genesis.timestamp);
@@ -121,9 +126,6 @@ impl Chain {
         if let Some((field, _)) = later.into_iter().find(|(_, time)| time.is_some()) {
             return refuse(field, "not supported: this version of baton executes forks up to Osaka");
         }
-        if config.extra_fields.contains_key("evolve") {
-            return refuse("config.evolve", "not supported: only ev-reth has these extensions");
-        }
         if genesis.number.is_some_and(|number| number != 0) {
             return refuse("number", "it must be 0, the number of the genesis block");
         }
@@ -137,7 +139,7 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis })
+        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.
@@ -146,15 +148,30 @@ impl Chain {
         self.fingerprint
     }
 
-    /// Returns the hash of the complete fork schedule. All members must agree on it.
+    /// Returns the hash of the complete schedule of forks and extensions. All members must agree on it.
     #[must_use]
     pub fn schedule(&self) -> B256 {
-        self.rules_until(u64::MAX)
+        self.rules_at(u64::MAX, u64::MAX)
+    }
+
+    /// Returns a hash of [`Chain::rules_until`] and of the extensions that apply to block `number`.
+    ///
+    /// The hash detects an edit of the genesis that changes the rules for blocks up to that one.
+    #[must_use]
+    pub fn rules_at(&self, number: u64, time: u64) -> B256 {
+        let active = self.extension_rules().into_iter().filter(|rule| rule.from <= number);
+        active.fold(self.rules_until(time), |hash, rule| {
+            keccak256([&hash[..], rule.to_string().as_bytes()].concat())
+        })
+    }
+
+    /// Returns the hash of the rules with which the block `header` is executed.
+    #[must_use]
+    pub fn rules_of(&self, header: &Header) -> B256 {
+        self.rules_at(header.number, header.timestamp)
     }
 
     /// Returns a hash of the chain id, the deposit contract address and the forks active at `time`.
-    ///
-    /// The hash detects an edit of the genesis that changes the rules for blocks up to `time`.
     #[must_use]
     pub fn rules_until(&self, time: u64) -> B256 {
         let config = &self.genesis.config;
@@ -211,7 +228,7 @@ impl Chain {
         &self.genesis
     }
 
-    /// Returns the address that receives transaction fees.
+    /// Returns the fee recipient that the genesis names. [`Chain::fee_recipient_at`] returns that of a block.
     #[must_use]
     pub const fn fee_recipient(&self) -> Address {
         self.genesis.coinbase
@@ -280,12 +297,6 @@ impl Chain {
         }
     }
 
-    /// Returns the base fee of the block after `parent`.
-    #[must_use]
-    pub fn next_base_fee(parent: &Header) -> u64 {
-        parent.next_block_base_fee(BaseFeeParams::ethereum()).unwrap_or(INITIAL_BASE_FEE)
-    }
-
     /// Returns the EVM environment for the block after `parent`.
     ///
     /// The block attributes are the same as in ev-node. An Ethereum client driven by ev-node therefore builds
@@ -294,7 +305,7 @@ impl Chain {
     pub fn next(&self, parent: &Header, time: u64) -> EvmEnv {
         let attributes = NextEvmEnvAttributes {
             timestamp: time,
-            suggested_fee_recipient: self.fee_recipient(),
+            suggested_fee_recipient: self.fee_recipient_at(parent.number + 1),
             prev_randao: B256::from(U256::from(parent.number + 1)),
             gas_limit: parent.gas_limit,
             slot_number: None,
@@ -306,14 +317,15 @@ impl Chain {
     #[must_use]
     pub fn next_with(&self, parent: &Header, attributes: NextEvmEnvAttributes) -> EvmEnv {
         let blobs = Some(self.blob_params(attributes.timestamp));
-        EvmEnv::for_eth_next_block(parent, attributes, Self::next_base_fee(parent), self, self.id(), blobs)
+        let base_fee = self.next_base_fee(parent);
+        self.extended(EvmEnv::for_eth_next_block(parent, attributes, base_fee, self, self.id(), blobs))
     }
 
     /// Returns the EVM environment of an existing block.
     #[must_use]
     pub fn env_of(&self, header: &Header) -> EvmEnv {
         let blobs = Some(self.blob_params(header.timestamp()));
-        EvmEnv::for_eth_block(header, self, self.id(), blobs)
+        self.extended(EvmEnv::for_eth_block(header, self, self.id(), blobs))
     }
 }
 

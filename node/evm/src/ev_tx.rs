@@ -102,24 +102,42 @@ impl EvTx {
     ///
     /// Returns an error for the first check that fails.
     pub fn check(&self, chain: &Chain, head: &Header) -> Result<(), Refusal> {
-        if self.calls.is_empty() {
-            return Err(Refusal::NoCalls);
-        }
-        if self.calls.iter().skip(1).any(|call| call.to.is_create()) {
-            return Err(Refusal::LateCreation);
-        }
-        let terms = TxEip1559 {
+        self.check_calls()?;
+        let (terms, env) = (self.terms(), chain.next(head, head.timestamp));
+        tx::check_chain_id(chain, &terms)?;
+        tx::check_bounds(&env, head, &terms)?;
+        self.check_gas(env.cfg_env.spec)
+    }
+
+    /// Returns the transaction as one of EIP-1559: its first call, with the value of all calls.
+    #[must_use]
+    pub fn terms(&self) -> TxEip1559 {
+        let Call { to, input, .. } = self.calls.first().cloned().unwrap_or_default();
+        TxEip1559 {
             chain_id: self.chain_id,
             nonce: self.nonce,
             gas_limit: self.gas_limit,
             max_fee_per_gas: self.max_fee_per_gas,
             max_priority_fee_per_gas: self.max_priority_fee_per_gas,
-            ..TxEip1559::default()
-        };
-        let env = chain.next(head, head.timestamp);
-        tx::check_chain_id(chain, &terms)?;
-        tx::check_bounds(&env, head, &terms)?;
-        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(env.cfg_env.spec));
+            to,
+            value: self.value(),
+            access_list: self.access_list.clone(),
+            input,
+        }
+    }
+
+    /// Checks that there is a call, and that no call but the first creates a contract.
+    pub(crate) fn check_calls(&self) -> Result<(), Refusal> {
+        match self.calls.split_first() {
+            None => Err(Refusal::NoCalls),
+            Some((_, later)) if later.iter().any(|call| call.to.is_create()) => Err(Refusal::LateCreation),
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Checks the gas limit against the intrinsic gas and the calldata floor.
+    pub(crate) fn check_gas(&self, spec: SpecId) -> Result<(), Refusal> {
+        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(spec));
         if have < intrinsic {
             return Err(Refusal::IntrinsicGas { have, want: intrinsic });
         }
@@ -131,7 +149,7 @@ impl EvTx {
 
     /// Returns the intrinsic gas and the calldata floor (EIP-7623). Each call counts as a transaction of its
     /// own, and the access list counts once.
-    fn minimum_gas(&self, spec: SpecId) -> (u64, u64) {
+    pub(crate) fn minimum_gas(&self, spec: SpecId) -> (u64, u64) {
         let slots = self.access_list.iter().map(|item| item.storage_keys.len() as u64).sum();
         let mut access = Some((self.access_list.len() as u64, slots));
         self.calls.iter().fold((0, 0), |(intrinsic, floor): (u64, u64), call| {

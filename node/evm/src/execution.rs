@@ -7,6 +7,7 @@
 //!
 //! The leader has already executed a block while building it (`building.rs`), and only stores that result.
 
+mod agreement;
 mod building;
 mod repair;
 
@@ -24,13 +25,12 @@ use baton_messages::engine::{
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
-use baton_storage::{Backend, Batch, Family, StateExport, StoreError};
+use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
 
 use self::building::{Candidate, Sealed};
 pub use self::repair::WrongRules;
 use crate::build::{Builder, store_block};
-use crate::chain::Chain;
 use crate::filter::Filter;
 #[doc(hidden)]
 pub use crate::handle::EvmHandle as Shared;
@@ -80,6 +80,8 @@ pub struct Evm {
     candidate: Option<Candidate>,
     /// The snapshot import in progress.
     pub(crate) importing: Import,
+    /// The source of the cluster's settings record.
+    record: Option<Reader>,
 }
 
 /// The engine's position, its last executed block, and the `State` that applies changes to accounts and
@@ -200,9 +202,11 @@ impl Evm {
     /// Returns an error if the store cannot be read, or belongs to a different engine or genesis.
     pub fn open_for_repair(
         backend: Arc<dyn Backend>,
-        shared: EvmHandle,
+        mut shared: EvmHandle,
         config: Config,
     ) -> Result<Self, OpenError> {
+        // The results of blocks depend on the types that are decoded.
+        shared.senders = shared.senders.with_rules(shared.chain.tx_rules());
         let generation = backend.generation();
         if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
@@ -227,7 +231,17 @@ impl Evm {
             shared.set_head(&at.block.header);
         }
         let importing = Import::default();
-        Ok(Self { backend, config, shared, at, needs_reload: false, generation, candidate: None, importing })
+        Ok(Self {
+            backend,
+            config,
+            shared,
+            at,
+            needs_reload: false,
+            generation,
+            candidate: None,
+            importing,
+            record: None,
+        })
     }
 
     fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
@@ -291,12 +305,13 @@ impl Evm {
         if height.0 != at.head.number + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at.head.number) });
         }
+        self.check_agreement(height.0)?;
         let Sealed { skipped, mut batch, record, state } = self.results_of(block).map_err(failed)?;
         let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
         store_block(&mut batch, &record);
         let (number, root) = (record.header.number, root(record.header.state_root));
         let at = self.at.as_mut().expect("it was read above");
-        let rules = self.shared.chain.rules_until(record.header.timestamp);
+        let rules = self.shared.chain.rules_of(&record.header);
         let mut head = Head { number, rules, ..at.head.clone() };
         let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
         prune_states(self.backend.as_ref(), &mut batch, &mut head, number.saturating_sub(keep))
@@ -319,7 +334,7 @@ impl Evm {
         let mut builder = Builder { chain: &chain, backend, state: &mut state, batch: &mut batch };
         let record = builder.genesis().map_err(failed)?;
         let root = record.header.state_root;
-        let rules = chain.rules_until(record.header.timestamp);
+        let rules = chain.rules_of(&record.header);
         let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
         self.at = Some(LoadedState { head: head.clone(), block: record, state });
         self.needs_reload = true;
@@ -346,8 +361,8 @@ impl Evm {
         let mut head = Head { number: number - 1, ..at.head.clone() };
         // Keep the hash of other rules until the last step, so that an interrupted repair is still detected.
         let chain = &self.shared.chain;
-        if head.number == target || head.rules == chain.rules_until(record.header.timestamp) {
-            head.rules = chain.rules_until(parent.header.timestamp);
+        if head.number == target || head.rules == chain.rules_of(&record.header) {
+            head.rules = chain.rules_of(&parent.header);
         }
         head.finalized = head.finalized.min(head.number);
         batch.delete(Family::KvState, Key::Number(record.hash).bytes());
@@ -435,14 +450,15 @@ impl Execution for Evm {
         let backend = Arc::clone(&self.backend);
         let EvmHandle { chain, senders, pool, .. } = &shared;
         let head = &self.at()?.block.header;
-        let base_fee = Chain::next_base_fee(head);
+        let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
         self.retryable_if_reopened(judged.map_err(failed))
     }
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
-        self.at()?;
+        let number = self.at()?.head.number + 1;
+        self.check_agreement(number)?;
         let statuses = self.build(&request).map_err(failed);
         Ok(Built { statuses: self.retryable_if_reopened(statuses)?, is_executed: true })
     }

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alloy_consensus::Transaction;
-use alloy_eips::eip1559::DEFAULT_ELASTICITY_MULTIPLIER;
 use alloy_primitives::Address;
 use baton_messages::engine::{BuildBlock, FilterStatus};
 use baton_messages::types::Tx;
@@ -112,7 +111,11 @@ impl<'a> Filling<'a> {
         let deadline = Instant::now() + self.request.budget;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
         // transactions could then never run again.
-        let target = if self.filter.base_fee == 0 { limit / DEFAULT_ELASTICITY_MULTIPLIER } else { limit };
+        let elasticity = self.filter.chain.base_fee_params(self.filter.head.number + 1).elasticity_multiplier;
+        let target = match self.filter.base_fee {
+            0 => limit / u64::try_from(elasticity).unwrap_or(u64::MAX),
+            _ => limit,
+        };
         let is_strict = self.filter.pool.config().order == Order::Arrival;
         let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
         for (place, Candidate { index, tx }) in runnable {

@@ -144,6 +144,7 @@ impl Filter<'_> {
         Ok(runnable)
     }
 
+    /// As in ev-node, only Ethereum's types can be forced, whatever extensions the chain has.
     fn forced(&self, raw: &Tx, gas: &mut u64) -> FilterStatus {
         match tx::decode(&raw.0) {
             Ok(tx) if tx.gas_limit() <= self.head.gas_limit => match gas.checked_sub(tx.gas_limit()) {

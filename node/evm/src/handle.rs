@@ -50,8 +50,8 @@ impl EvmHandle {
     #[must_use]
     pub fn new(chain: Arc<Chain>) -> Self {
         Self {
+            senders: Senders::default().with_rules(chain.tx_rules()),
             chain,
-            senders: Senders::default(),
             pool: Pool::default(),
             head: Arc::new(watch::Sender::new(0)),
             clock: Clock::default(),

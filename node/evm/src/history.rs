@@ -9,8 +9,8 @@ pub(crate) mod checks;
 
 use std::sync::Arc;
 
+use alloy_consensus::Header;
 use alloy_consensus::proofs::calculate_transaction_root;
-use alloy_consensus::{Header, TxEnvelope};
 use alloy_primitives::B256;
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use baton_messages::chain::Block;
@@ -24,7 +24,8 @@ use crate::build::store_block;
 use crate::chain::Chain;
 use crate::execution::{self, Evm, FIRST_BLOCK, failed};
 use crate::tables::{self, BlockRecord, Key, ReceiptRecord, damaged};
-use crate::{block, tx};
+use crate::tx::Sent;
+use crate::{block, envelope};
 
 /// Key in `Family::KvMeta` of the lowest block that a node has verified since it imported a snapshot. The key is
 /// removed when the backfill reaches block 1.
@@ -112,7 +113,7 @@ impl EngineHistory for StoredHistory {
             let genesis = if height.0 == 1 { Some(stored(0)?.ok_or_else(no_state)?) } else { None };
             self.check_header(&record.header, old, above.as_ref(), genesis.as_ref())
                 .map_err(|reason| HistoryError::Contradiction { height, reason: reason.to_owned() })?;
-            let complete = complete(record, hash, &old.block).map_err(invalid)?;
+            let complete = complete(&self.chain, record, hash, &old.block).map_err(invalid)?;
             hash = complete.block.header.parent_hash;
             verified.push(tables::encode(&complete));
             above = Some(complete.block.header);
@@ -154,31 +155,31 @@ fn expected_hash(backend: &dyn Backend, number: u64) -> Result<Option<B256>, Sto
 }
 
 /// Verifies the receipts and the executed transactions against the header, and derives the other fields.
-fn complete(record: WireRecord, hash: B256, committed: &Block) -> Result<Verified, String> {
+fn complete(chain: &Chain, record: WireRecord, hash: B256, committed: &Block) -> Result<Verified, String> {
     let WireRecord { header, included, receipts } = record;
     checks::require(included.is_sorted_by(|one, next| one < next), "its transactions are out of order")?;
     let executed = |position: &u64| {
         let raw = committed.txs().get(usize::try_from(*position).ok()?)?;
-        tx::decode(&raw.0).ok()
+        // The shared cache of senders is bypassed, so that old transactions do not evict pending ones.
+        envelope::executed(&raw.0, None).ok()
     };
-    let txs: Option<Vec<TxEnvelope>> = included.iter().map(executed).collect();
-    let txs = txs.ok_or("it lists a transaction that the block does not have")?;
+    let sent: Option<Vec<Sent>> = included.iter().map(executed).collect();
+    let sent = sent.ok_or("it lists a transaction that the block does not have")?;
+    let txs: Vec<_> = sent.iter().map(Sent::inner).collect();
     checks::require(
         calculate_transaction_root(&txs) == header.transactions_root,
         "its transactions do not match the transactions root",
     )?;
     let decoded: Vec<ReceiptRecord> =
         tables::decode("receipts", &receipts).map_err(|_| "its receipts are malformed")?;
-    checks::receipts(&header, txs.len(), decoded)?;
-    // The shared cache of senders is bypassed, so that old transactions do not evict pending ones.
-    let senders: Result<Vec<_>, _> = txs.iter().map(tx::recover).collect();
+    checks::receipts(chain, &header, txs.len(), decoded)?;
     let block = BlockRecord {
         hash,
         chain_hash: B256::from(committed.hash().0),
         included,
         txs: txs.iter().map(|tx| *tx.tx_hash()).collect(),
-        senders: senders.map_err(|refusal| refusal.to_string())?,
-        size: block::encoded_size(&header, &txs.iter().collect::<Vec<_>>(), &[]),
+        senders: sent.iter().map(Sent::signer).collect(),
+        size: block::encoded_size(&header, &txs, &[]),
         header,
     };
     Ok(Verified { block, receipts })

@@ -42,7 +42,7 @@ pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
 use self::relayed::Settle;
 pub use self::sponsors::Sponsorship;
-use crate::ev_tx::SignedEvTx;
+use crate::envelope::Batch;
 use crate::tx::{self, Refusal, Sent};
 
 /// Minimum fee increase for a replacement transaction, in percent.
@@ -112,7 +112,7 @@ pub struct PendingTx {
     /// The payer of the gas, if that is not the sender.
     pub sponsorship: Option<Sponsorship>,
     pub raw: Tx,
-    /// The decoded transaction, unless its type is not one of Ethereum's.
+    /// The decoded transaction, unless it has type `0x76` and an external client executes it.
     pub decoded: Option<Arc<Sent>>,
 }
 
@@ -120,7 +120,7 @@ pub struct PendingTx {
 pub use self::PendingTx as Waiting;
 
 impl PendingTx {
-    /// Describes an Ethereum transaction. `raw` is its encoding.
+    /// Describes a transaction whose sender pays the gas. `raw` is its encoding.
     #[must_use]
     pub fn new(raw: Tx, tx: Sent) -> Self {
         Self {
@@ -138,26 +138,17 @@ impl PendingTx {
         }
     }
 
-    /// Verifies both signatures of a transaction of type `0x76`, and describes it. `raw` is its encoding.
+    /// Describes a transaction of type `0x76`. `raw` is its encoding.
     ///
     /// # Errors
     ///
-    /// Returns an error if a signature is invalid.
-    pub fn of_ev_tx(raw: Tx, signed: &SignedEvTx) -> Result<Self, Refusal> {
-        let (tx, sender) = (&signed.tx, signed.sender()?);
-        let sponsor = signed.sponsor(sender)?.filter(|sponsor| *sponsor != sender);
-        Ok(Self {
-            id: raw.hash(),
-            hash: signed.hash(),
-            sender,
-            nonce: tx.nonce,
-            gas_limit: tx.gas_limit,
-            max_fee: tx.max_fee_per_gas,
-            tip: tx.max_priority_fee_per_gas,
-            cost: if sponsor.is_some() { tx.value() } else { tx.value().saturating_add(tx.gas_cost()) },
-            sponsorship: sponsor.map(|sponsor| Sponsorship { sponsor, cost: tx.gas_cost() }),
-            raw,
-            decoded: None,
+    /// Returns an error if the sponsor's signature is invalid.
+    pub fn of_batch(raw: Tx, batch: Arc<Batch>) -> Result<Self, Refusal> {
+        let (sponsor, value, cost) = (batch.sponsor()?, batch.terms().value, batch.signed().tx.gas_cost());
+        let tx = Self::new(raw, batch.into_sent());
+        Ok(match sponsor.filter(|sponsor| *sponsor != tx.sender) {
+            Some(sponsor) => Self { cost: value, sponsorship: Some(Sponsorship { sponsor, cost }), ..tx },
+            None => tx,
         })
     }
 

@@ -49,6 +49,7 @@ mod respond;
 mod rules;
 mod sandbox;
 pub mod server;
+pub(crate) mod shapes;
 mod simulate;
 mod slots;
 mod socket;

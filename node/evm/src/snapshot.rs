@@ -152,7 +152,7 @@ impl Evm {
         if last.header.number != number || head.oldest != number || head.finalized != number {
             return Err(wrong("its position is not that of its last block"));
         }
-        if head.rules != chain.rules_until(last.header.timestamp) {
+        if head.rules != chain.rules_of(&last.header) {
             return Err(wrong("its chain has another Ethereum genesis"));
         }
         if last.header.state_root != self.importing.state_root {
@@ -248,8 +248,11 @@ impl Import {
                 store_block(batch, &block);
             }
             (Family::KvState, Some(b'r'), 9) => {
-                self.recent
-                    .add_receipts(number().ok_or_else(unknown)?, tables::decode("receipts", &value)?)?;
+                self.recent.add_receipts(
+                    chain,
+                    number().ok_or_else(unknown)?,
+                    tables::decode("receipts", &value)?,
+                )?;
                 batch.put(family, key, value);
             }
             _ => return Err(unknown()),

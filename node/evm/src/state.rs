@@ -49,6 +49,14 @@ pub fn slot(backend: &dyn Backend, address: Address, slot: U256) -> Result<U256,
     tables::read_slot(&bytes.unwrap_or_default())
 }
 
+/// Lists the slots of an account that are not zero.
+pub(crate) fn slots(backend: &dyn Backend, address: Address) -> Result<Vec<U256>, StoreError> {
+    let [first, last] = [U256::ZERO, U256::MAX].map(|slot| Key::Slot(address, slot).bytes());
+    let range = (Bound::Included(&first[..]), Bound::Included(&last[..]));
+    let stored = backend.scan(Family::KvState, range, Direction::Forward, usize::MAX)?;
+    Ok(stored.iter().map(|(key, _)| U256::from_be_slice(&key[key.len() - U256::BYTES..])).collect())
+}
+
 /// Reads code by its hash. Returns `None` if the hash is unknown.
 ///
 /// # Errors

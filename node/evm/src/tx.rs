@@ -8,19 +8,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use alloy_consensus::transaction::{Recovered, Transaction};
 use alloy_consensus::{Header, TxEnvelope, Typed2718};
 use alloy_eips::eip2718::{Decodable2718, Eip2718Error, Encodable2718};
-use alloy_evm::{EvmEnv, ToTxEnv};
+use alloy_evm::EvmEnv;
 use alloy_primitives::{Address, B256, Signature, TxKind, U256, keccak256};
 use baton_messages::types::Tx;
-use revm::context::TxEnv;
 use revm::context::result::InvalidTransaction;
 use revm::handler::validation::validate_initial_tx_gas;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, SECP256K1};
 
 use crate::chain::Chain;
+use crate::envelope::Envelope;
+use crate::ev_tx;
+use crate::machine::Runnable;
 
 /// A transaction with its recovered sender.
-pub type Sent = Recovered<TxEnvelope>;
+pub type Sent = Recovered<Envelope>;
 
 /// Maximum size of a transaction submitted by a user.
 pub const MAX_TX_BYTES: usize = 128 * 1024;
@@ -175,6 +177,9 @@ pub enum Refusal {
         /// Maximum cost of this transaction's gas.
         cost: U256,
     },
+    /// The transaction creates a contract, but its sender is not on the chain's list of deployers.
+    #[error("contract deployment not allowed: address {0} is not on the chain's deploy allow-list")]
+    Deployer(Address),
     /// Any other validation error reported by the EVM.
     #[error("{0}")]
     Other(String),
@@ -187,7 +192,7 @@ impl Refusal {
     }
 }
 
-/// Decodes a transaction from its EIP-2718 encoding.
+/// Decodes a transaction of one of Ethereum's types from its EIP-2718 encoding.
 ///
 /// # Errors
 ///
@@ -220,6 +225,8 @@ pub enum Rules {
     Ethereum,
     /// Ethereum's rules, plus type `0x76`, and with a limit of init code that only the client knows.
     EvReth,
+    /// The embedded EVM with `config.evolve`, which executes type `0x76` itself.
+    Extended,
 }
 
 /// Cache of recovered senders, shared by block execution, `FilterTxs` and the JSON-RPC server.
@@ -284,7 +291,7 @@ impl Senders {
     pub fn read(&self, raw: &[u8]) -> Result<Sent, Refusal> {
         let tx = decode(raw)?;
         let sender = self.of(&tx)?;
-        Ok(Recovered::new_unchecked(tx, sender))
+        Ok(Recovered::new_unchecked(Envelope::Ethereum(tx), sender))
     }
 
     /// Calls `read` on each transaction, in parallel, and returns the results in input order.
@@ -322,7 +329,7 @@ pub(crate) fn signer(signature: &Signature, hash: B256) -> Option<Address> {
 
 /// Returns the maximum cost of a transaction to its sender, or `None` on overflow.
 #[must_use]
-pub fn cost(tx: &TxEnvelope) -> Option<U256> {
+pub fn cost(tx: &Envelope) -> Option<U256> {
     U256::from(tx.max_fee_per_gas()).checked_mul(U256::from(tx.gas_limit()))?.checked_add(tx.value())
 }
 
@@ -351,7 +358,16 @@ pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Resu
 
 fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(), Refusal> {
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
+    let (number, batch) = (head.number + 1, tx.batch());
+    let extensions = chain.extensions_at(number);
+    if let Some(batch) = batch {
+        extensions.ok_or(Refusal::Type(ev_tx::TYPE))?;
+        batch.signed().tx.check_calls()?;
+    }
     check_chain_id(chain, tx.inner())?;
+    if tx.is_create() && extensions.is_some_and(|extensions| !extensions.may_deploy(tx.signer(), number)) {
+        return Err(Refusal::Deployer(tx.signer()));
+    }
     if tx.is_eip7702() {
         if !spec.is_enabled_in(revm::primitives::hardfork::SpecId::PRAGUE) {
             return Err(Refusal::Type(tx.ty()));
@@ -365,8 +381,10 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
         return Err(Refusal::InitCode { size: tx.input().len(), limit });
     }
     check_bounds(env, head, tx.inner())?;
-    let as_run: TxEnv = tx.to_tx_env();
-    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
+    if let Some(batch) = batch {
+        return batch.signed().tx.check_gas(spec);
+    }
+    match validate_initial_tx_gas(&Runnable::of(tx).env, spec, false, false, cap, None) {
         Ok(_) => Ok(()),
         Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
             Err(Refusal::IntrinsicGas { have, want })

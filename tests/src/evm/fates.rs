@@ -10,7 +10,7 @@ use alloy_primitives::{Address, B256, U256};
 use baton_evm::pool::{Config, Fate, Order, PendingTx, Status};
 use baton_evm::tables::Account;
 use baton_evm::tx::Sent;
-use baton_evm::{Chain, execution, state};
+use baton_evm::{execution, state};
 use baton_messages::types::Hash;
 use baton_storage::{Backend, StoreError};
 use tokio::sync::broadcast;
@@ -72,7 +72,7 @@ fn runs_after(
     tx: &PendingTx,
 ) -> Result<bool, StoreError> {
     let Some(block) = execution::block_record(state, number)? else { return Ok(false) };
-    let base_fee = u128::from(Chain::next_base_fee(&block.header));
+    let base_fee = u128::from(super::chain().next_base_fee(&block.header));
     let account = state::account_at(state, tx.sender, number)?.unwrap_or(Account::EMPTY);
     let txs = || earlier.iter().map(Arc::as_ref).filter(|earlier| earlier.nonce >= account.nonce).chain([tx]);
     Ok(txs().zip(account.nonce..).all(|(tx, nonce)| tx.nonce == nonce && tx.max_fee >= base_fee)

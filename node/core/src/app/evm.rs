@@ -14,7 +14,6 @@ use baton_evm::dev::{FIRST_KEY, Key};
 use baton_evm::pool::StoreLedger;
 use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
-use baton_evm::tx::Senders;
 use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
 use baton_messages::types::Tx;
 use baton_storage::Backend;
@@ -65,9 +64,8 @@ impl App for EvmApp {
             )));
         }
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let senders = Senders::default().on_threads(threads);
         let mut shared = EvmHandle::new(Arc::clone(&chain));
-        shared.senders = senders;
+        shared.senders = shared.senders.on_threads(threads);
         shared.pool = pool::configured(settings);
         shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
         let ledger = || StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store));
@@ -75,6 +73,7 @@ impl App for EvmApp {
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| refusal(&path, error))?;
+        let engine = engine.with_settings_record(site.reader.clone());
         let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
         if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
             tracing::warn!(
@@ -155,7 +154,7 @@ impl App for EvmApp {
             Evm::open_for_repair(Arc::clone(store), shared, config).map_err(|error| refusal(&path, error))?;
         let fault = engine.wrong_rules()?.map(|wrong| Fault {
             valid_up_to: match wrong {
-                WrongRules::Above(height) => Some(height),
+                WrongRules::Above(height) | WrongRules::Extension(height) => Some(height),
                 WrongRules::Unknown => None,
             },
             reason: format!("{}: {wrong}", path.display()),

@@ -43,6 +43,7 @@ impl Engine {
             settings: &config.settings,
             genesis,
             store: store.backend(),
+            reader: store.reader(),
             queued,
         };
         let mut app = app.open(&site)?;

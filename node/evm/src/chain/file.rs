@@ -10,7 +10,7 @@ use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256, U256};
 
 use super::json::{self, Field, Object};
-use super::{GenesisError, INITIAL_BASE_FEE};
+use super::{GenesisError, INITIAL_BASE_FEE, extensions};
 
 /// The field of `config` that selects the legacy reader.
 const LEGACY_FIELD: &str = "legacyReading";
@@ -134,9 +134,10 @@ fn chain_config(
         blob_schedule: schedule.unwrap_or_default(),
         ..ChainConfig::default()
     };
-    // `Chain::new` refuses ev-reth's extensions, whatever their value.
-    if fields.fields().any(|(name, _)| name == "evolve") {
-        config.extra_fields.insert("evolve".to_owned(), serde_json::Value::Null);
+    // `Chain::new` reads the parsed value, in which a repeated key no longer shows.
+    if let Some(field) = fields.remove("evolve")? {
+        extensions::parse::read(&field)?;
+        config.extra_fields.insert("evolve".to_owned(), field.value()?);
     }
     for name in WITHOUT_EFFECT {
         fields.any_case(name, |_| Ok(()))?;

@@ -30,6 +30,11 @@ impl<'a> Field<'a> {
         Ok(Object::new(String::new(), entries))
     }
 
+    /// Creates a field from a value that is not part of a file's text.
+    pub(super) fn at(path: &str, raw: &'a RawValue) -> Self {
+        Self { path: path.to_owned(), raw }
+    }
+
     pub(super) fn path(&self) -> &str {
         &self.path
     }
@@ -43,7 +48,7 @@ impl<'a> Field<'a> {
         self.invalid(format!("expected {what}, found {}", quoted(self.raw.get())))
     }
 
-    fn is_null(&self) -> bool {
+    pub(super) fn is_null(&self) -> bool {
         self.raw.get() == "null"
     }
 
@@ -55,6 +60,18 @@ impl<'a> Field<'a> {
         let Entries(entries) =
             serde_json::from_str(self.raw.get()).map_err(|_| self.expected("an object"))?;
         Ok(Object::new(self.path.clone(), entries))
+    }
+
+    pub(super) fn list(&self) -> Result<Vec<Self>, GenesisError> {
+        let items: Vec<&RawValue> =
+            serde_json::from_str(self.raw.get()).map_err(|_| self.expected("a list"))?;
+        let item = |(index, raw)| Self { path: format!("{}[{index}]", self.path), raw };
+        Ok(items.into_iter().enumerate().map(item).collect())
+    }
+
+    /// Parses a value of any type.
+    pub(super) fn value(&self) -> Result<serde_json::Value, GenesisError> {
+        serde_json::from_str(self.raw.get()).map_err(|error| self.invalid(error.to_string()))
     }
 
     pub(super) fn boolean(&self) -> Result<bool, GenesisError> {
@@ -131,6 +148,16 @@ impl<'a> Object<'a> {
             (key, field)
         };
         taken.into_iter().map(with_path).collect()
+    }
+
+    /// Removes and returns the field with exactly this name. For fields that geth does not know.
+    pub(super) fn remove(&mut self, name: &str) -> Result<Option<Field<'a>>, GenesisError> {
+        let taken: Vec<_> = self.entries.extract_if(.., |(key, _)| key == name).collect();
+        match taken[..] {
+            [] => Ok(None),
+            [(_, raw)] => Ok(Some(self.field(name, raw))),
+            [_, (_, raw), ..] => Err(self.field(name, raw).invalid("the field appears twice")),
+        }
     }
 
     /// Checks that a field exists in any letter case.

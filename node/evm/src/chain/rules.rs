@@ -3,8 +3,40 @@
 use baton_messages::settings::Rules;
 
 use super::Chain;
+use super::extensions::Rule;
+
+/// Takes the place of a fork's time for an extension that begins at a later block. The record accepts a change of
+/// such a fork at any time, and [`Chain::extension_conflict`] finds the block.
+const BY_HEIGHT: u64 = u64::MAX;
+
+/// Returns the name of an extension in the record. It has the value and the height, because a fork has only a time.
+fn recorded_name(rule: &Rule) -> String {
+    format!("eth.{rule}")
+}
 
 impl Chain {
+    /// Returns the rules under `config.evolve`.
+    #[must_use]
+    pub fn extension_rules(&self) -> Vec<Rule> {
+        self.extensions().map(|extensions| extensions.rules()).unwrap_or_default()
+    }
+
+    /// Describes an extension that applies to block `number` either here or under the `cluster`'s rules, but not both.
+    #[must_use]
+    pub fn extension_conflict(&self, cluster: &Rules, number: u64) -> Option<String> {
+        // An engine of another kind records no schedule.
+        if cluster.forks.is_empty() {
+            return None;
+        }
+        let own: Vec<String> = self.extension_rules().iter().map(recorded_name).collect();
+        let applies = |name: &&String| Rule::first_block_in(name).is_some_and(|from| from <= number);
+        let missing = cluster.forks.keys().filter(applies).find(|name| !own.contains(name));
+        missing.map(|name| format!("this node lacks the cluster's rule {name}")).or_else(|| {
+            let extra = own.iter().filter(applies).find(|name| !cluster.forks.contains_key(*name));
+            extra.map(|name| format!("the cluster lacks this node's rule {name}"))
+        })
+    }
+
     /// Returns the rules under names like `eth.osakaTime`. They cover what [`Chain::fingerprint`] and
     /// [`Chain::schedule`] hash.
     #[must_use]
@@ -23,6 +55,11 @@ impl Chain {
                 time.map(|time| if time <= self.genesis.timestamp { 0 } else { time }),
             )
         });
+        let extensions = self.extension_rules();
+        let extensions = extensions
+            .iter()
+            .map(|rule| (recorded_name(rule), Some(if rule.from > 1 { BY_HEIGHT } else { 0 })));
+        let forks = forks.chain(extensions);
         Rules { fixed: fixed.map(|(name, value)| (name.to_owned(), value)).into(), forks: forks.collect() }
     }
 }

@@ -34,7 +34,8 @@ impl Chain {
             format_ether(accounts.fold(U256::ZERO, |sum, account| sum.saturating_add(account.balance)));
         let ether = ether.trim_end_matches('0').trim_end_matches('.');
         parts.push(format!("{} accounts ({contracts} with code) holding {ether} ether", genesis.alloc.len()));
-        parts.push(format!("tips to {}", self.fee_recipient()));
+        parts.push(format!("tips to {}", self.fee_recipient_at(1)));
+        parts.extend(self.extension_rules().iter().map(ToString::to_string));
         parts.push(format!("fingerprint {}", self.fingerprint));
         parts.join(", ")
     }

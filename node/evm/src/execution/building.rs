@@ -18,7 +18,6 @@ use tracing::debug;
 use super::{Evm, LoadedState};
 use crate::block::{self, ExecutionOutput};
 use crate::build::Builder;
-use crate::chain::Chain;
 use crate::fill::{self, Listed};
 use crate::filter::{self, Filter};
 use crate::state::{self, State};
@@ -71,7 +70,7 @@ impl Evm {
         self.candidate = None;
         let (backend, parent, shared) = (self.backend.as_ref(), &self.loaded().block, &self.shared);
         let (chain, head) = (shared.chain.as_ref(), &parent.header);
-        let base_fee = Chain::next_base_fee(head);
+        let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
         let mut filling = fill::Filling::new(&filter, request);
         let ran = block::run_with(

@@ -2,11 +2,13 @@
 
 use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::proofs::calculate_receipt_root;
-use alloy_consensus::{Header, Receipt, ReceiptEnvelope, TxType};
+use alloy_consensus::{Header, TxType};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{B256, Bloom, U256};
 
 use crate::chain::Chain;
+use crate::ev_tx;
+use crate::receipt::Receipt;
 use crate::tables::ReceiptRecord;
 
 /// Returns `violation` as an error unless the rule holds.
@@ -18,7 +20,7 @@ pub(crate) const fn require(holds: bool, violation: &'static str) -> Result<(), 
 pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'static str> {
     let (genesis, is_prague) = (chain.genesis(), chain.is_prague_active_at_timestamp(header.timestamp));
     let expected = Header {
-        beneficiary: chain.fee_recipient(),
+        beneficiary: chain.fee_recipient_at(header.number),
         gas_limit: genesis.gas_limit,
         mix_hash: B256::from(U256::from(header.number)),
         withdrawals_root: Some(EMPTY_WITHDRAWALS),
@@ -49,7 +51,7 @@ pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'stati
 pub(crate) fn succession(chain: &Chain, parent: &Header, child: &Header) -> Result<(), &'static str> {
     require(parent.number.checked_add(1) == Some(child.number), "the numbers are not consecutive")?;
     require(parent.timestamp <= child.timestamp, "the timestamp decreases")?;
-    // A rise from such a base fee may overflow, so the result is undefined.
+    // A rise from such a base fee may overflow, and earlier versions did not saturate.
     if parent.base_fee_per_gas.is_some_and(|fee| fee.checked_add(fee / 4).is_none()) {
         return Ok(());
     }
@@ -60,16 +62,23 @@ pub(crate) fn succession(chain: &Chain, parent: &Header, child: &Header) -> Resu
 }
 
 /// Checks the receipts of a block with `txs` transactions against the header's root, bloom and gas.
-pub(crate) fn receipts(header: &Header, txs: usize, records: Vec<ReceiptRecord>) -> Result<(), &'static str> {
+pub(crate) fn receipts(
+    chain: &Chain,
+    header: &Header,
+    txs: usize,
+    records: Vec<ReceiptRecord>,
+) -> Result<(), &'static str> {
     require(records.len() == txs, "it has not one receipt per transaction")?;
     let (mut receipts, mut bloom, mut gas) = (Vec::with_capacity(txs), Bloom::ZERO, 0);
-    for ReceiptRecord { kind, success, cumulative_gas_used, logs } in records {
-        require(cumulative_gas_used > gas, "a receipt uses no gas")?;
-        gas = cumulative_gas_used;
-        let kind = TxType::try_from(kind).map_err(|_| "a receipt has an unknown type")?;
-        let receipt = Receipt { status: success.into(), cumulative_gas_used, logs }.with_bloom();
-        bloom.accrue_bloom(&receipt.logs_bloom);
-        receipts.push(ReceiptEnvelope::from_typed(kind, receipt));
+    let has_batches = chain.extensions_at(header.number).is_some();
+    for record in records {
+        require(record.cumulative_gas_used > gas, "a receipt uses no gas")?;
+        gas = record.cumulative_gas_used;
+        let is_known = TxType::try_from(record.kind).is_ok() || (has_batches && record.kind == ev_tx::TYPE);
+        require(is_known, "a receipt has an unknown type")?;
+        let receipt = Receipt::from(record);
+        bloom.accrue_bloom(receipt.bloom_ref());
+        receipts.push(receipt);
     }
     let root = calculate_receipt_root(&receipts);
     require(root == header.receipts_root, "its receipts do not match the receipts root")?;

@@ -102,7 +102,7 @@ impl StoreLedger {
         let header = header.ok_or("the chain has not begun: this node waits for its cluster")?;
         let accounts = addresses.iter().map(|address| Ok((*address, self.account(*address, header.number)?)));
         let accounts = accounts.collect::<Result<_, StoreError>>().map_err(unreadable)?;
-        Ok(Reading { base_fee: Chain::next_base_fee(&header), header, accounts })
+        Ok(Reading { base_fee: self.chain.next_base_fee(&header), header, accounts })
     }
 
     fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {

@@ -18,7 +18,6 @@ use super::record::Head;
 use super::search::search;
 use super::verdict::{Before, Verdict};
 use super::{Dialect, accounts, hint};
-use crate::chain::Chain;
 use crate::tx;
 
 /// The skip reason for a transaction that the client omitted from its payload.
@@ -199,7 +198,7 @@ impl Remote {
         let txs = self.shared.senders.read_all(&txs.iter().collect::<Vec<_>>());
         let addresses = txs.iter().flatten().map(|tx| tx.signer()).collect();
         let senders = accounts::read_with_code(eth, &addresses, parent.header.number).await?;
-        let base_fee = Chain::next_base_fee(&parent.header);
+        let base_fee = chain.next_base_fee(&parent.header);
         Ok(Before { chain: &chain, head: &parent.header, base_fee, senders: &senders }.judge(&txs))
     }
 }

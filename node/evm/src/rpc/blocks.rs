@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use alloy_consensus::transaction::{Recovered, Transaction as _};
-use alloy_consensus::{Eip658Value, Receipt, ReceiptEnvelope, Sealed, TxEnvelope, TxType};
+use alloy_consensus::transaction::Transaction as _;
+use alloy_consensus::{Eip658Value, Receipt, Sealed, Typed2718};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::{BlockId, BlockNumberOrTag, RpcBlockHash};
 use alloy_primitives::{B256, Bytes, TxKind, U256};
-use alloy_rpc_types_eth::{Block, BlockTransactions, Header, Log, Transaction, TransactionReceipt};
+use alloy_rpc_types_eth::{AnyReceiptEnvelope, BlockTransactions, Header, Log};
 use baton_messages::chain::Block as Body;
 use baton_messages::types::Height;
 use baton_storage::{Family, StoreError};
@@ -16,12 +16,13 @@ use super::Api;
 use super::error::RpcError;
 use super::history::chain_changed;
 use super::indexed::IndexedBlock;
-use crate::execution;
+use super::shapes::{Block, ReceiptBody, Transaction, TransactionReceipt};
 use crate::tables::{BlockRecord, Key, ReceiptRecord, damaged};
-use crate::tx;
+use crate::tx::Sent;
+use crate::{envelope, execution};
 
 /// The executed transactions of a block, with their senders.
-pub(super) type Bodies = Vec<Recovered<TxEnvelope>>;
+pub(super) type Bodies = Vec<Sent>;
 
 impl Api {
     /// Returns the number of the last executed block.
@@ -235,13 +236,12 @@ fn expect_tx(block: &BlockRecord, index: usize, hash: &B256) -> Result<(), RpcEr
 }
 
 /// Decodes the executed transaction at `index` from the block's body.
-fn executed_tx(block: &BlockRecord, body: &Body, index: usize) -> Result<Recovered<TxEnvelope>, StoreError> {
+fn executed_tx(block: &BlockRecord, body: &Body, index: usize) -> Result<Sent, StoreError> {
     let position = block.included.get(index).and_then(|position| usize::try_from(*position).ok());
     let found = position.and_then(|position| body.txs().get(position)).zip(block.senders.get(index));
     let (raw, sender) =
         found.ok_or_else(|| damaged("a block", &format!("transaction {index} is missing")))?;
-    let tx = tx::decode(&raw.0).map_err(|error| damaged("an executed transaction", &error))?;
-    Ok(Recovered::new_unchecked(tx, *sender))
+    envelope::executed(&raw.0, Some(*sender)).map_err(|error| damaged("an executed transaction", &error))
 }
 
 /// Converts a header to its JSON-RPC type, leaving the block size unset.
@@ -249,7 +249,7 @@ pub(super) fn header(block: &BlockRecord) -> Header {
     Header::from_sealed(Sealed::new_unchecked(block.header.clone(), block.hash))
 }
 
-fn mined(block: &BlockRecord, index: usize, tx: Recovered<TxEnvelope>) -> Transaction {
+fn mined(block: &BlockRecord, index: usize, tx: Sent) -> Transaction {
     Transaction {
         effective_gas_price: Some(tx.effective_gas_price(block.header.base_fee_per_gas)),
         inner: tx,
@@ -261,7 +261,7 @@ fn mined(block: &BlockRecord, index: usize, tx: Recovered<TxEnvelope>) -> Transa
 }
 
 /// Converts a pending transaction to its JSON-RPC type.
-pub(crate) fn pending(tx: Recovered<TxEnvelope>) -> Transaction {
+pub(crate) fn pending(tx: Sent) -> Transaction {
     Transaction {
         effective_gas_price: Some(tx.max_fee_per_gas()),
         inner: tx,
@@ -302,13 +302,8 @@ fn receipt(indexed: &IndexedBlock, body: &Body, index: usize) -> Result<Transact
         bloom
     });
     let inner = alloy_consensus::ReceiptWithBloom::new(inner, bloom);
-    let inner = match tx.tx_type() {
-        TxType::Legacy => ReceiptEnvelope::Legacy(inner),
-        TxType::Eip2930 => ReceiptEnvelope::Eip2930(inner),
-        TxType::Eip1559 => ReceiptEnvelope::Eip1559(inner),
-        TxType::Eip4844 => ReceiptEnvelope::Eip4844(inner),
-        TxType::Eip7702 => ReceiptEnvelope::Eip7702(inner),
-    };
+    let inner =
+        ReceiptBody { receipt: AnyReceiptEnvelope { inner, r#type: tx.ty() }, fee_payer: tx.fee_payer() };
     let created = tx.kind() == TxKind::Create;
     Ok(TransactionReceipt {
         inner,

@@ -55,14 +55,14 @@ impl Api {
         for number in history.oldest_block..=stored {
             budget.proceed()?;
             let block = self.stored_block(number)?;
-            next = add(&mut history, &block.header);
+            next = add(&self.shared.chain, &mut history, &block.header);
             if !percentiles.is_empty() {
                 all_rewards.push(self.stored_rewards(&block, percentiles)?);
             }
         }
         if let Some(block) = pending {
             let header = &self.pending_record(&block)?.header;
-            next = add(&mut history, header);
+            next = add(&self.shared.chain, &mut history, header);
             let txs = block.txs.iter().map(|tx| &**tx);
             all_rewards.push(rewards(header, txs.zip(block.cumulative_gas()), percentiles));
         }
@@ -88,12 +88,12 @@ impl Api {
 }
 
 /// Adds a block to the history, and returns the base fee of the next block.
-fn add(history: &mut FeeHistory, header: &Header) -> u64 {
+fn add(chain: &Chain, history: &mut FeeHistory, header: &Header) -> u64 {
     history.base_fee_per_gas.push(header.base_fee_per_gas.unwrap_or_default().into());
     history.gas_used_ratio.push(header.gas_used as f64 / header.gas_limit.max(1) as f64);
     history.base_fee_per_blob_gas.push(1);
     history.blob_gas_used_ratio.push(0.0);
-    Chain::next_base_fee(header)
+    chain.next_base_fee(header)
 }
 
 /// Returns a block's priority fees at the given percentiles, weighted by gas used. `txs` pairs each transaction with

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alloy_primitives::U256;
-use alloy_rpc_types_eth::{FilterChanges, Log};
+use alloy_rpc_types_eth::Log;
 use serde::{Serialize, Serializer};
 use tokio::time::{Duration, Instant};
 
@@ -16,6 +16,7 @@ use super::cursor::{Budget, Cursor, REPLACED};
 use super::error::RpcError;
 use super::history::PRUNED;
 use super::logs::LogQuery;
+use super::shapes::FilterChanges;
 use super::watch::{LogWatch, PendingWatch, TermBudget};
 use super::{Api, Config};
 

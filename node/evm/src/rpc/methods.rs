@@ -10,8 +10,8 @@ use alloy_eips::{BlockId, BlockNumberOrTag};
 use alloy_primitives::{Address, B256, Bytes, U64, U256, keccak256};
 use alloy_rpc_types_eth::state::StateOverride;
 use alloy_rpc_types_eth::{
-    AccessListResult, Block, BlockOverrides, EIP1186AccountProofResponse, FeeHistory, Header, Log,
-    Transaction, TransactionReceipt, TransactionRequest,
+    AccessListResult, BlockOverrides, EIP1186AccountProofResponse, FeeHistory, Header, Log,
+    TransactionRequest,
 };
 use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
 use alloy_serde::JsonStorageKey;
@@ -25,22 +25,24 @@ use super::filters::Polled;
 use super::logs::LogQuery;
 use super::params::Number;
 use super::pending::TransactionStatus;
+use super::shapes::{Block, Transaction, TransactionReceipt};
 use super::syncing::SyncStatus;
 use super::table::{methods, to_raw};
 use super::{Api, Server, blocks, simulate};
-use crate::Chain;
 
 methods! {
     // eth: the chain and its fees
     Memory eth_chainId() -> U64 = local(api) { U64::from(api.shared.chain.id()) }
     Memory eth_blockNumber() -> U64 = local(api) { U64::from(api.head()) }
     Memory eth_syncing() -> SyncStatus = local(api) { api.syncing() }
-    Memory eth_coinbase() -> Address = local(api) { api.shared.chain.fee_recipient() }
+    Memory eth_coinbase() -> Address = local(api) { api.shared.chain.fee_recipient_at(api.head() + 1) }
     Read eth_capabilities() -> Capabilities = local(api) { api.capabilities()? }
     Read eth_config() -> Value = local(api) { api.fork_config()? }
     Read eth_gasPrice() -> U256 = local(api) { U256::from(api.gas_price()?) }
     Read eth_maxPriorityFeePerGas() -> U256 = local(api) { U256::from(api.suggested_tip()?) }
-    Read eth_baseFee() -> U64 = local(api) { U64::from(Chain::next_base_fee(&api.block_with_state(None)?.header)) }
+    Read eth_baseFee() -> U64 = local(api) {
+        U64::from(api.shared.chain.next_base_fee(&api.block_with_state(None)?.header))
+    }
     Memory eth_blobBaseFee() -> U64 = local(_) { U64::from(1) }
     Scan eth_feeHistory(count: Number, newest: BlockNumberOrTag, percentiles: Option<Vec<f64>>)
         -> FeeHistory = local(api) { api.fee_history(count.0, newest, &percentiles.unwrap_or_default())? }

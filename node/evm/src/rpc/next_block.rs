@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use alloy_consensus::transaction::Transaction as _;
-use alloy_consensus::{Header, Receipt, ReceiptEnvelope};
+use alloy_consensus::{Header, Typed2718};
 use alloy_eips::eip2718::Encodable2718;
-use alloy_evm::{EvmEnv, ToTxEnv};
+use alloy_evm::EvmEnv;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::B256;
 use revm::database::Cache;
@@ -21,7 +21,9 @@ use super::error::RpcError;
 use super::estimate::MIN_GAS;
 use super::sandbox::Sandbox;
 use super::view::View;
-use crate::tables::BlockRecord;
+use crate::machine::Runnable;
+use crate::receipt::Receipt;
+use crate::tables::{BlockRecord, ReceiptRecord};
 use crate::tx::Sent;
 use crate::{Chain, deposit};
 
@@ -46,7 +48,7 @@ pub(super) struct NextBlock {
     pub(super) state: Cache,
     pub(super) txs: Vec<Arc<Sent>>,
     /// The results of `txs`. They feed the header and the fee history, and are never served as receipts.
-    receipts: Vec<ReceiptEnvelope>,
+    receipts: Vec<Receipt>,
     /// Hashes of all transactions that were tried, in order.
     tried: Vec<B256>,
     /// Whether the budget ran out, so that no transaction can be appended.
@@ -75,12 +77,12 @@ struct Built {
 
 impl NextBlock {
     pub(super) fn gas_used(&self) -> u64 {
-        self.receipts.last().map_or(0, ReceiptEnvelope::cumulative_gas_used)
+        self.receipts.last().map_or(0, Receipt::cumulative_gas_used)
     }
 
     /// Returns the gas that the block has used after each transaction.
     pub(super) fn cumulative_gas(&self) -> impl Iterator<Item = u64> {
-        self.receipts.iter().map(ReceiptEnvelope::cumulative_gas_used)
+        self.receipts.iter().map(Receipt::cumulative_gas_used)
     }
 
     fn time(&self) -> u64 {
@@ -98,19 +100,20 @@ impl NextBlock {
         if tx.gas_limit() > self.env.block_env.gas_limit.saturating_sub(self.gas_used()) {
             return Ok(());
         }
-        let Ok(done) = sandbox.run(&Sent::to_tx_env(tx))? else { return Ok(()) };
+        let Ok(done) = sandbox.run(&Runnable::of(tx))? else { return Ok(()) };
         let logs = done.result.logs();
         if chain.is_prague_active_at_timestamp(self.time()) && !deposit::are_valid(chain, logs) {
             return Ok(());
         }
         let log_bytes: usize = logs.iter().map(|log| 256 + log.data.data.len()).sum();
-        sandbox.budget().hold(size_of::<ReceiptEnvelope>() + log_bytes + tx.encode_2718_len());
-        let receipt = Receipt {
-            status: done.result.is_success().into(),
+        sandbox.budget().hold(size_of::<Receipt>() + log_bytes + tx.encode_2718_len());
+        let receipt = ReceiptRecord {
+            kind: tx.ty(),
+            success: done.result.is_success(),
             cumulative_gas_used: self.gas_used() + done.result.tx_gas_used(),
             logs: logs.to_vec(),
         };
-        self.receipts.push(ReceiptEnvelope::from_typed(tx.tx_type(), receipt.with_bloom()));
+        self.receipts.push(receipt.into());
         self.txs.push(Arc::clone(tx));
         sandbox.commit(done);
         Ok(())
@@ -190,7 +193,7 @@ impl Api {
         };
         let budget = Budget::start(limits, Work::Call);
         let view = View::after(self.backend.as_ref(), parent.header.number, &budget);
-        let mut sandbox = Sandbox::new(view, chain.next(&parent.header, time));
+        let mut sandbox = Sandbox::new(chain, view, chain.next(&parent.header, time));
         let mut block = match previous {
             Some(previous) => {
                 let mut block = NextBlock { record: OnceLock::new(), ..Arc::unwrap_or_clone(previous) };
@@ -199,7 +202,7 @@ impl Api {
                 block
             }
             None => {
-                sandbox.begin_block(chain, parent.hash)?;
+                sandbox.begin_block(parent.hash)?;
                 NextBlock {
                     parent: parent.header,
                     parent_hash: parent.hash,

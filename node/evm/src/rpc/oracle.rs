@@ -10,8 +10,8 @@ use alloy_primitives::B256;
 use super::Api;
 use super::error::RpcError;
 use super::history::PRUNED;
+use crate::execution;
 use crate::tables::BlockRecord;
-use crate::{Chain, execution};
 
 /// The lowest suggestion, in wei. It is geth's default minimum tip.
 const DEFAULT_TIP: u128 = 1_000_000;
@@ -60,7 +60,7 @@ impl Api {
     /// Handles `eth_gasPrice`. The price is valid in the latest block, where calls run, and in the next one.
     pub(super) fn gas_price(&self) -> Result<u128, RpcError> {
         let head = self.block_with_state(None)?.header;
-        let base_fee = head.base_fee_per_gas.unwrap_or_default().max(Chain::next_base_fee(&head));
+        let base_fee = head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_base_fee(&head));
         Ok(self.suggested_tip()?.saturating_add(base_fee.into()))
     }
 

@@ -1,12 +1,13 @@
 //! State overrides that replace or move precompiles.
 
+use alloy_evm::EvmEnv;
 use alloy_evm::precompiles::PrecompilesMap;
 use alloy_primitives::Address;
 use alloy_rpc_types_eth::state::StateOverride;
-use revm::precompile::{PrecompileSpecId, Precompiles};
-use revm::primitives::hardfork::SpecId;
 
 use super::error::RpcError;
+use crate::Chain;
+use crate::machine::precompiles;
 
 /// The overridden precompiles. Each entry holds the precompile's original address and, if the precompile is
 /// moved, its new address.
@@ -20,14 +21,14 @@ impl Replaced {
     ///
     /// Returns an error if the overrides conflict, or if they try to move an account that is not a
     /// precompile.
-    pub(super) fn by(state: &StateOverride, spec: SpecId) -> Result<Self, RpcError> {
-        let known = Precompiles::new(PrecompileSpecId::from_spec_id(spec));
+    pub(super) fn by(state: &StateOverride, chain: &Chain, env: &EvmEnv) -> Result<Self, RpcError> {
+        let known = precompiles::all(chain, env);
         let mut replaced = Vec::new();
         for (address, account) in state {
             if account.state.is_some() && account.state_diff.is_some() {
                 return Err(RpcError::server(format!("account {address} has both 'state' and 'stateDiff'")));
             }
-            let is_precompile = known.contains(address);
+            let is_precompile = known.get(address).is_some();
             if let Some(to) = account.move_precompile_to {
                 let refuse = |reason: String| Err(RpcError::server(reason));
                 if !is_precompile {

@@ -1,11 +1,13 @@
 //! The `debug_getRaw*` methods, which return RLP-encoded headers, blocks and receipts.
 
-use alloy_consensus::{Block, BlockBody, Receipt, TxReceipt};
+use alloy_consensus::{Block, BlockBody};
 use alloy_eips::BlockId;
+use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::Bytes;
 
 use super::Api;
 use super::error::RpcError;
+use crate::receipt::Receipt;
 use crate::tables::{BlockRecord, ReceiptRecord};
 
 impl Api {
@@ -43,15 +45,5 @@ impl Api {
 
 /// Encodes a receipt as in the receipt trie (EIP-2718). Legacy receipts have no type byte.
 fn encoded(record: ReceiptRecord) -> Bytes {
-    let receipt = Receipt {
-        status: record.success.into(),
-        cumulative_gas_used: record.cumulative_gas_used,
-        logs: record.logs,
-    };
-    let mut bytes = Vec::new();
-    if record.kind > 0 {
-        bytes.push(record.kind);
-    }
-    alloy_rlp::Encodable::encode(&receipt.into_with_bloom(), &mut bytes);
-    bytes.into()
+    Receipt::from(record).encoded_2718().into()
 }

@@ -1,8 +1,6 @@
 //! Recreates the state before a transaction by executing the earlier transactions of its block.
 
 use alloy_eips::BlockId;
-use alloy_evm::ToTxEnv;
-use revm::context::TxEnv;
 
 use super::Api;
 use super::budget::Work;
@@ -10,6 +8,7 @@ use super::error::RpcError;
 use super::reasons::refused;
 use super::sandbox::Sandbox;
 use super::view::View;
+use crate::machine::Runnable;
 use crate::tables::BlockRecord;
 use crate::tx::Sent;
 
@@ -48,10 +47,10 @@ impl Api {
         }
         self.block_with_state(Some(parent.into()))?;
         let view = View::after(self.backend.as_ref(), parent, &self.budget(work));
-        let mut sandbox = Sandbox::new(view, chain.env_of(header));
-        sandbox.begin_block(chain, header.parent_hash)?;
+        let mut sandbox = Sandbox::new(chain, view, chain.env_of(header));
+        sandbox.begin_block(header.parent_hash)?;
         for tx in &block.txs[..earlier] {
-            let tx: TxEnv = tx.to_tx_env();
+            let tx = Runnable::of(tx);
             let done = sandbox.run(&tx)?.map_err(|error| refused(error, &tx, &sandbox.env))?;
             sandbox.commit(done);
         }

@@ -1,13 +1,14 @@
 //! `eth_config`: reports the chain's forks and their parameters (EIP-7910).
 
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251};
+use alloy_evm::precompiles::Precompile;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, Bytes, U64};
 use serde_json::{Map, Value, json};
 
 use super::Api;
 use super::error::RpcError;
-use crate::Chain;
+use crate::{Chain, machine};
 
 /// EIP-7910 names of the precompiles in address order, grouped into Cancun, Prague and Osaka.
 const CANCUN: [&str; 10] = [
@@ -38,10 +39,11 @@ impl Api {
     /// scheduled.
     pub(super) fn fork_config(&self) -> Result<Value, RpcError> {
         let genesis = self.stored_header(0)?;
-        let now = self.block_with_state(None)?.header.timestamp;
+        let head = self.block_with_state(None)?.header;
+        let now = head.timestamp;
         let chain = &self.shared.chain;
         let times = chain.fork_times();
-        let config = |time: &u64| config(chain, genesis.hash(), *time);
+        let config = |time: &u64| config(chain, genesis.hash(), *time, head.number);
         let current = times.iter().rfind(|time| **time <= now).map(config);
         let next = times.iter().find(|time| **time > now).map(config);
         let last = next.is_some().then(|| times.last().map(config));
@@ -49,7 +51,8 @@ impl Api {
     }
 }
 
-fn config(chain: &Chain, genesis: B256, time: u64) -> Value {
+/// Describes the fork at `time`. Extensions do not follow forks, so it has the precompiles that they add to block `number`.
+fn config(chain: &Chain, genesis: B256, time: u64, number: u64) -> Value {
     let blobs = chain.blob_params(time);
     json!({
         "activationTime": if time <= chain.genesis().timestamp { 0 } else { time },
@@ -60,12 +63,12 @@ fn config(chain: &Chain, genesis: B256, time: u64) -> Value {
         },
         "chainId": U64::from(chain.id()),
         "forkId": fork_id(chain, genesis, time),
-        "precompiles": precompiles(chain, time),
+        "precompiles": precompiles(chain, time, number),
         "systemContracts": system_contracts(chain, time),
     })
 }
 
-fn precompiles(chain: &Chain, time: u64) -> Map<String, Value> {
+fn precompiles(chain: &Chain, time: u64, block: u64) -> Map<String, Value> {
     let mut names = CANCUN.to_vec();
     if chain.is_prague_active_at_timestamp(time) {
         names.extend(PRAGUE);
@@ -75,7 +78,10 @@ fn precompiles(chain: &Chain, time: u64) -> Map<String, Value> {
         all.push(OSAKA);
     }
     let address = |number: u64| json!(Address::left_padding_from(&number.to_be_bytes()));
-    all.into_iter().map(|(name, number)| (name.to_owned(), address(number))).collect()
+    let added = machine::precompiles::added(chain, block).into_iter();
+    let added =
+        added.map(|(address, precompile)| (precompile.precompile_id().name().to_owned(), json!(address)));
+    all.into_iter().map(|(name, number)| (name.to_owned(), address(number))).chain(added).collect()
 }
 
 fn system_contracts(chain: &Chain, time: u64) -> Value {

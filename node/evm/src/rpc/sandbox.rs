@@ -3,13 +3,12 @@
 use std::rc::Rc;
 
 use alloy_evm::block::SystemCaller;
-use alloy_evm::eth::{EthEvmContext, EthEvmFactory};
+use alloy_evm::eth::EthEvmContext;
 use alloy_evm::overrides::{apply_block_overrides, apply_state_overrides};
-use alloy_evm::{Evm, EvmEnv, EvmFactory};
+use alloy_evm::{Evm, EvmEnv};
 use alloy_primitives::B256;
 use alloy_rpc_types_eth::BlockOverrides;
 use alloy_rpc_types_eth::state::StateOverride;
-use revm::context::TxEnv;
 use revm::context::result::{EVMError, ResultAndState};
 use revm::database::CacheDB;
 use revm::inspector::NoOpInspector;
@@ -21,6 +20,7 @@ use super::precompiles::Replaced;
 use super::reasons::refused;
 use super::view::View;
 use crate::Chain;
+use crate::machine::{Machine, Runnable};
 
 /// A temporary in-memory overlay on a state.
 pub(super) type Scratch<'a> = CacheDB<View<'a>>;
@@ -30,6 +30,7 @@ pub(super) type Outcome = Result<ResultAndState, EVMError<RpcError>>;
 
 /// The state, EVM environment and precompile overrides with which calls run.
 pub(super) struct Sandbox<'a> {
+    chain: &'a Chain,
     pub(super) db: Scratch<'a>,
     pub(super) env: EvmEnv,
     /// Number of logs that the committed transactions emitted.
@@ -39,8 +40,8 @@ pub(super) struct Sandbox<'a> {
 
 impl<'a> Sandbox<'a> {
     /// Creates a sandbox without overrides.
-    pub(super) fn new(view: View<'a>, env: EvmEnv) -> Self {
-        Self { db: CacheDB::new(view), env, logs: 0, replaced: Replaced::default() }
+    pub(super) fn new(chain: &'a Chain, view: View<'a>, env: EvmEnv) -> Self {
+        Self { chain, db: CacheDB::new(view), env, logs: 0, replaced: Replaced::default() }
     }
 
     pub(super) fn budget(&self) -> &Rc<Budget> {
@@ -63,7 +64,7 @@ impl<'a> Sandbox<'a> {
             apply_block_overrides(block, &mut self.db, &mut self.env.block_env);
         }
         if let Some(state) = state {
-            self.replaced = Replaced::by(&state, self.env.cfg_env.spec)?;
+            self.replaced = Replaced::by(&state, self.chain, &self.env)?;
             let applied = apply_state_overrides(state, &mut self.db);
             self.budget().result()?;
             applied.map_err(|error| RpcError::params(error.to_string()))?;
@@ -72,12 +73,11 @@ impl<'a> Sandbox<'a> {
     }
 
     /// Runs the system calls that precede the transactions of a block.
-    pub(super) fn begin_block(&mut self, chain: &Chain, parent_hash: B256) -> Result<(), RpcError> {
+    pub(super) fn begin_block(&mut self, parent_hash: B256) -> Result<(), RpcError> {
         let budget = Rc::clone(self.budget());
         let inspector = Metered::new(&budget, NoOpInspector);
-        let mut evm =
-            EthEvmFactory::default().create_evm_with_inspector(&mut self.db, self.env.clone(), inspector);
-        let mut system = SystemCaller::new(chain);
+        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
+        let mut system = SystemCaller::new(self.chain);
         let called = system
             .apply_blockhashes_contract_call(parent_hash, &mut evm)
             .and_then(|()| system.apply_beacon_root_contract_call(Some(B256::ZERO), &mut evm));
@@ -86,17 +86,21 @@ impl<'a> Sandbox<'a> {
     }
 
     /// Runs a transaction and returns its state changes without committing them.
-    pub(super) fn run(&mut self, tx: &TxEnv) -> Result<Outcome, RpcError> {
-        self.transact(tx, NoOpInspector)
+    pub(super) fn run(&mut self, tx: &(impl Clone + Into<Runnable>)) -> Result<Outcome, RpcError> {
+        self.transact(tx.clone().into(), NoOpInspector)
     }
 
     /// Like `run`, with an inspector attached. An invalid transaction is an error.
-    pub(super) fn inspect<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<ResultAndState, RpcError>
+    pub(super) fn inspect<'b, I>(
+        &'b mut self,
+        tx: &(impl Clone + Into<Runnable>),
+        inspector: I,
+    ) -> Result<ResultAndState, RpcError>
     where
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
     {
-        let env = self.env.clone();
-        self.transact(tx, inspector)?.map_err(|error| refused(error, tx, &env))
+        let (tx, env): (Runnable, _) = (tx.clone().into(), self.env.clone());
+        self.transact(tx.clone(), inspector)?.map_err(|error| refused(error, &tx, &env))
     }
 
     pub(super) fn commit(&mut self, done: ResultAndState) {
@@ -104,17 +108,16 @@ impl<'a> Sandbox<'a> {
         self.db.commit(done.state);
     }
 
-    fn transact<'b, I>(&'b mut self, tx: &TxEnv, inspector: I) -> Result<Outcome, RpcError>
+    fn transact<'b, I>(&'b mut self, tx: Runnable, inspector: I) -> Result<Outcome, RpcError>
     where
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
     {
         let budget = Rc::clone(self.budget());
         budget.proceed()?;
         let inspector = Metered::new(&budget, inspector);
-        let mut evm =
-            EthEvmFactory::default().create_evm_with_inspector(&mut self.db, self.env.clone(), inspector);
+        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
         self.replaced.apply(evm.precompiles_mut());
-        let outcome = evm.transact(tx.clone());
+        let outcome = evm.transact_raw(tx);
         budget.result().map(|()| outcome)
     }
 }

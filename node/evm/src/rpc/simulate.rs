@@ -1,7 +1,6 @@
 //! `eth_simulateV1`: executes blocks of calls on top of an existing block, without persisting them.
 
 mod block;
-mod inspected;
 mod logs;
 mod plan;
 pub(super) mod roots;

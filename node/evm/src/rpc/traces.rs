@@ -13,11 +13,9 @@ mod timeout;
 mod tracer;
 
 use alloy_eips::BlockId;
-use alloy_evm::ToTxEnv;
 use alloy_primitives::B256;
 use alloy_rpc_types_eth::TransactionRequest;
 use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
-use revm::context::TxEnv;
 use serde_json::value::RawValue;
 
 use self::steps::StepLogger;
@@ -27,6 +25,7 @@ use super::budget::{Json, Work};
 use super::error::RpcError;
 use super::replay::Replay;
 use super::sandbox::Sandbox;
+use crate::machine::Runnable;
 
 /// The position of a traced transaction in the chain. A call has none, and uses the default.
 #[derive(Clone, Copy, Debug, Default)]
@@ -85,7 +84,7 @@ impl Api {
         let mut sandbox = sandbox.overridden(options.state_overrides, options.block_overrides)?;
         let tx = self.callable(&mut sandbox.env, request)?;
         let mut json = Json::new(sandbox.budget());
-        trace(&mut sandbox, &tx, &options.tracing_options, Position::default(), &mut json)?;
+        trace(&mut sandbox, &tx.into(), &options.tracing_options, Position::default(), &mut json)?;
         json.finish()
     }
 }
@@ -105,13 +104,13 @@ fn trace_at(
         tx_hash: Some(*tx.tx_hash()),
         tx_index: index,
     };
-    trace(sandbox, &tx.to_tx_env(), options, position, json)
+    trace(sandbox, &Runnable::of(tx), options, position, json)
 }
 
 /// Traces a transaction, writes the trace, and commits the transaction's changes to the sandbox.
 fn trace(
     sandbox: &mut Sandbox<'_>,
-    tx: &TxEnv,
+    tx: &Runnable,
     options: &GethDebugTracingOptions,
     position: Position,
     json: &mut Json,

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use alloy_eips::BlockNumberOrTag;
 use alloy_eips::eip2718::Encodable2718;
-use alloy_rpc_types_eth::{FilterChanges, Log};
+use alloy_rpc_types_eth::Log;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
 
 use super::cursor::{Budget, Cursor, Step, Unit};
 use super::error::RpcError;
 use super::logs::{LogQuery, invalid_range};
+use super::shapes::FilterChanges;
 use super::{Api, blocks};
 use crate::tx::Sent;
 
@@ -179,6 +180,7 @@ mod tests {
 
     use super::*;
     use crate::dev::Key;
+    use crate::envelope::Envelope;
 
     #[test]
     fn a_gap_in_pending_transactions_is_reported_once() {
@@ -187,7 +189,9 @@ mod tests {
         let send = |nonces: std::ops::Range<u64>| {
             for nonce in nonces {
                 let tx = key.sign(TxEip1559 { nonce, ..TxEip1559::default() });
-                sender.send(Arc::new(Recovered::new_unchecked(tx, key.address()))).unwrap();
+                sender
+                    .send(Arc::new(Recovered::new_unchecked(Envelope::Ethereum(tx), key.address())))
+                    .unwrap();
             }
         };
         let mut take = |max_bytes| {

@@ -68,12 +68,13 @@ impl Recent {
     /// Verifies the receipts of the oldest block that has none yet.
     pub(super) fn add_receipts(
         &mut self,
+        chain: &Chain,
         number: u64,
         receipts: Vec<ReceiptRecord>,
     ) -> Result<(), StoreError> {
         let block = self.blocks.get(self.with_receipts).filter(|block| block.header.number == number);
         let block = block.ok_or("its receipts are out of place").map_err(refused(number))?;
-        checks::receipts(&block.header, block.txs, receipts).map_err(refused(number))?;
+        checks::receipts(chain, &block.header, block.txs, receipts).map_err(refused(number))?;
         self.with_receipts += 1;
         Ok(())
     }

@@ -63,7 +63,7 @@ impl Snapshot {
             self.edit(StoreKey::Block(number), |block: &mut BlockRecord| {
                 if let Some(parent) = &parent {
                     block.header.parent_hash = parent.hash;
-                    block.header.base_fee_per_gas = Some(Chain::next_base_fee(&parent.header));
+                    block.header.base_fee_per_gas = Some(chain().next_base_fee(&parent.header));
                 }
                 block.hash = block.header.hash_slow();
                 parent = Some(block.clone());

@@ -42,7 +42,7 @@ impl ChainFile for EthereumGenesis {
     }
 }
 
-/// Compares everything that affects blocks up to the time `now`. Later forks may differ, because members receive a
+/// Compares everything that affects blocks up to the time `now`. Later forks and extensions may differ, because members receive a
 /// new schedule one after the other.
 fn difference(own: &Chain, chain: &Chain, now: u64) -> Option<String> {
     if own.id() != chain.id() {
@@ -51,8 +51,10 @@ fn difference(own: &Chain, chain: &Chain, now: u64) -> Option<String> {
     if own.fingerprint() != chain.fingerprint() {
         return Some("has other accounts or another block 0 than the chain's".to_owned());
     }
-    let differs = own.rules_until(now) != chain.rules_until(now);
-    differs.then(|| "has other past forks or another deposit contract than the chain's".to_owned())
+    let differs = own.rules_at(1, now) != chain.rules_at(1, now);
+    differs.then(|| {
+        "has other past forks, other extensions or another deposit contract than the chain's".to_owned()
+    })
 }
 
 #[cfg(test)]

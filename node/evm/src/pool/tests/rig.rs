@@ -129,7 +129,7 @@ impl Rig {
     }
 
     pub(super) fn base_fee(&self) -> u64 {
-        Chain::next_base_fee(&self.shared.newest().unwrap())
+        self.shared.chain.next_base_fee(&self.shared.newest().unwrap())
     }
 
     /// Returns the ids in the sequencer's queue, once all actors are idle.

@@ -6,13 +6,13 @@ use std::rc::Rc;
 use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::proofs::{calculate_receipt_root, calculate_transaction_root};
 use alloy_consensus::transaction::Transaction as _;
-use alloy_consensus::{Header, Sealed, TxEnvelope};
+use alloy_consensus::{Header, Sealed};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{B256, Bloom, U256};
 use alloy_rlp::Encodable;
-use alloy_rpc_types_eth::{Block, BlockTransactions, Transaction};
+use alloy_rpc_types_eth::BlockTransactions;
 use baton_storage::Backend;
 use revm::database::AccountState;
 use serde_json::Value;
@@ -20,6 +20,7 @@ use serde_json::Value;
 use super::NextBlock;
 use crate::rpc::budget::{Budget, Work};
 use crate::rpc::error::RpcError;
+use crate::rpc::shapes::{Block, Transaction};
 use crate::rpc::simulate::roots::{Change, Roots};
 use crate::rpc::table::{Answer, to_raw};
 use crate::rpc::{Api, to_json};
@@ -75,14 +76,14 @@ impl Api {
             return Ok(record);
         }
         let env = &block.env.block_env;
-        let txs: Vec<&TxEnvelope> = block.txs.iter().map(|tx| tx.inner()).collect();
+        let txs: Vec<_> = block.txs.iter().map(|tx| tx.inner()).collect();
         let header = Header {
             parent_hash: block.parent_hash,
             beneficiary: env.beneficiary,
             state_root: block.roots(self.backend.as_ref(), &self.budget(Work::Call))?.1,
             transactions_root: calculate_transaction_root(&txs),
             receipts_root: calculate_receipt_root(&block.receipts),
-            logs_bloom: block.receipts.iter().fold(Bloom::ZERO, |all, receipt| all | *receipt.logs_bloom()),
+            logs_bloom: block.receipts.iter().fold(Bloom::ZERO, |all, receipt| all | receipt.bloom()),
             number: env.number.saturating_to(),
             gas_limit: env.gas_limit,
             gas_used: block.gas_used(),

@@ -6,11 +6,9 @@ use std::collections::BTreeMap;
 use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::proofs::{calculate_receipt_root, calculate_withdrawals_root};
 use alloy_consensus::transaction::{Recovered, Transaction as _};
-use alloy_consensus::{Header, ReceiptEnvelope};
-use alloy_eips::eip1559::BaseFeeParams;
+use alloy_consensus::{Header, Typed2718};
 use alloy_eips::eip4895::Withdrawals;
 use alloy_evm::block::{BlockExecutionResult, BlockExecutor};
-use alloy_evm::eth::receipt_builder::AlloyReceiptBuilder;
 use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthTxResult, NextEvmEnvAttributes};
 use alloy_evm::overrides::{OverrideBlockHashes, apply_state_overrides};
 use alloy_evm::{Evm, EvmEnv};
@@ -28,10 +26,12 @@ use revm::database::bal::EvmDatabaseError;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
 
 use super::Simulation;
-use super::inspected::Inspected;
 use super::logs::Logs;
 use super::plan::Planned;
 use super::roots::Change;
+use crate::envelope::TxType;
+use crate::machine::Machine;
+use crate::receipt::{Receipt, Receipts};
 use crate::rpc::budget::Metered;
 use crate::rpc::error::RpcError;
 use crate::rpc::precompiles::Replaced;
@@ -67,7 +67,7 @@ impl Simulation<'_> {
         }
         let (env, mut change, mut replaced) = (self.env(&planned), Change::default(), Replaced::default());
         if let Some(state) = state {
-            replaced = Replaced::by(state, env.cfg_env.spec)?;
+            replaced = Replaced::by(state, self.chain, &env)?;
             let emptied = state.iter().filter(|(_, account)| account.state.is_some());
             change.emptied = emptied.map(|(address, _)| *address).collect();
             apply_state_overrides(state.clone(), &mut self.state)
@@ -85,9 +85,9 @@ impl Simulation<'_> {
             slot_number: None,
         };
         let logs = Metered::new(&self.budget, Logs::new(self.transfers, &self.budget));
-        let mut evm = Inspected::new(&mut self.state, env.clone(), logs);
+        let mut evm = Machine::inspected(self.chain, &mut self.state, env.clone(), logs);
         replaced.apply(evm.precompiles_mut());
-        let mut executor = EthBlockExecutor::new(evm, context, self.chain, AlloyReceiptBuilder::default());
+        let mut executor = EthBlockExecutor::new(evm, context, self.chain, Receipts);
         executor.apply_pre_execution_changes().map_err(internal)?;
         // The logs of system calls are not shown.
         executor.evm.inspector_mut().inner.take();
@@ -105,7 +105,7 @@ impl Simulation<'_> {
             }
             call.gas = Some(wanted.min(self.gas));
             let tx = transaction(call.clone(), self.chain.id(), &env, self.validates)?;
-            executor.evm.0.ctx.cfg.disable_base_fee = !self.validates && is_free(&tx);
+            executor.evm.cfg_mut().disable_base_fee = !self.validates && is_free(&tx);
             let refuse = |error: EVMError<EvmDatabaseError<RpcError>>| {
                 let code = code(&error);
                 let reason = refused(error, &tx, &env).message;
@@ -120,7 +120,7 @@ impl Simulation<'_> {
                     false => InvalidTransaction::NonceTooHigh { tx, state },
                 })));
             }
-            let ran = executor.evm.transact(tx.clone()).map_err(refuse)?;
+            let ran = executor.evm.transact_raw(tx.clone().into()).map_err(refuse)?;
             let (result, unsigned) = (ran.result.clone(), unsigned(call, self.chain.id()));
             // A revert's output is also shown as the error's data and message.
             self.budget.hold(
@@ -130,7 +130,7 @@ impl Simulation<'_> {
             executor.commit_transaction(EthTxResult {
                 result: ran,
                 blob_gas_used: unsigned.tx.blob_gas_used().unwrap_or_default(),
-                tx_type: unsigned.tx.tx_type(),
+                tx_type: TxType(unsigned.tx.ty()),
             });
             let logs = executor.evm.inspector_mut().inner.take();
             done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
@@ -162,20 +162,32 @@ impl Simulation<'_> {
     /// that calls need not pay it.
     fn env(&self, planned: &Planned) -> EvmEnv {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
+        // Block 0 and the blocks before an activation can have another recipient than their child.
+        let recipient = match parent.beneficiary == chain.fee_recipient() {
+            true => chain.fee_recipient_at(parent.number + 1),
+            false => parent.beneficiary,
+        };
         let attributes = NextEvmEnvAttributes {
             timestamp: planned.time,
-            suggested_fee_recipient: overrides.coinbase.unwrap_or(parent.beneficiary),
+            suggested_fee_recipient: overrides.coinbase.unwrap_or(recipient),
             prev_randao: overrides.random.unwrap_or_default(),
             gas_limit: overrides.gas_limit.unwrap_or(parent.gas_limit),
             slot_number: None,
         };
         let base_fee = match overrides.base_fee {
             Some(fee) => fee.saturating_to(),
-            None if self.validates => next_base_fee(parent),
+            None if self.validates => chain.next_base_fee(parent),
             None => 0,
         };
         let blobs = Some(chain.blob_params(planned.time));
-        let mut env = EvmEnv::for_eth_next_block(parent, attributes, base_fee, chain, chain.id(), blobs);
+        let mut env = chain.extended(EvmEnv::for_eth_next_block(
+            parent,
+            attributes,
+            base_fee,
+            chain,
+            chain.id(),
+            blobs,
+        ));
         if let (Some(fee), Some(blobs)) =
             (overrides.blob_base_fee, &mut env.block_env.blob_excess_gas_and_price)
         {
@@ -195,12 +207,12 @@ impl Simulation<'_> {
         state_root: B256,
         beacon_root: B256,
         withdrawals: &Withdrawals,
-        ended: &BlockExecutionResult<ReceiptEnvelope>,
+        ended: &BlockExecutionResult<Receipt>,
         done: &[ExecutedCall],
     ) -> Header {
         let block = &env.block_env;
         let mut logs_bloom = Bloom::ZERO;
-        ended.receipts.iter().for_each(|receipt| logs_bloom.accrue_bloom(receipt.logs_bloom()));
+        ended.receipts.iter().for_each(|receipt| logs_bloom.accrue_bloom(receipt.bloom_ref()));
         let timestamp = block.timestamp.saturating_to();
         let raw: Vec<_> = done.iter().map(|call| &call.tx.raw).collect();
         let has_requests = self.chain.is_prague_active_at_timestamp(timestamp);
@@ -227,20 +239,6 @@ impl Simulation<'_> {
             requests_hash: has_requests.then(|| ended.requests.requests_hash()),
             ..Header::default()
         }
-    }
-}
-
-/// Returns the base fee after `parent`. A rise saturates, because an override can set any fee.
-fn next_base_fee(parent: &Header) -> u64 {
-    let params = BaseFeeParams::ethereum();
-    let (used, target) =
-        (u128::from(parent.gas_used), u128::from(parent.gas_limit) / params.elasticity_multiplier);
-    match parent.base_fee_per_gas.map(u128::from) {
-        Some(fee) if used > target => {
-            let rise = fee * (used - target) / target.max(1) / params.max_change_denominator;
-            u64::try_from(fee + rise.max(1)).unwrap_or(u64::MAX)
-        }
-        _ => crate::Chain::next_base_fee(parent),
     }
 }
 

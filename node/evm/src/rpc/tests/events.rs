@@ -140,9 +140,9 @@ async fn a_block_above_all_limits_is_readable_in_every_way() {
 
     let logs = api.find_logs(&query(range(0, 1))).unwrap();
     let receipts = api.receipts(&api.stored_block(1).unwrap()).unwrap();
-    assert!(logs.iter().eq(receipts.iter().flat_map(|receipt| receipt.logs())));
+    assert!(logs.iter().eq(receipts.iter().flat_map(|receipt| receipt.inner.logs())));
     let last = api.transaction_receipt(&logs[4_999].transaction_hash.unwrap()).unwrap().unwrap();
-    assert_eq!(last.logs(), &logs[4_998..]);
+    assert_eq!(last.inner.logs(), &logs[4_998..]);
 }
 
 #[test]

@@ -1,0 +1,29 @@
+//! Stops a member before the first block for which its extensions differ from the cluster's.
+//!
+//! Forks begin at a time, and the actors compare that time with a block's. Extensions begin at a height, which only
+//! the engine can take from the cluster's settings record.
+
+use baton_messages::engine::EngineError;
+use baton_storage::Reader;
+
+use super::Evm;
+
+impl Evm {
+    /// Makes the engine refuse the blocks for which its extensions differ from the settings record in `reader`.
+    #[must_use]
+    pub fn with_settings_record(mut self, reader: Reader) -> Self {
+        self.record = Some(reader);
+        self
+    }
+
+    /// Checks that this node may build or execute block `number`.
+    pub(super) fn check_agreement(&self, number: u64) -> Result<(), EngineError> {
+        let record = self.record.as_ref().and_then(Reader::settings);
+        match record.and_then(|record| self.shared.chain.extension_conflict(&record.settings.rules, number)) {
+            Some(difference) => Err(EngineError::Unavailable(format!(
+                "{difference}: correct this node's Ethereum genesis and restart it"
+            ))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The precompiles of a block, and the parts that stateful precompiles share.
+
+use alloy_evm::precompiles::{DynPrecompile, PrecompileInput, PrecompilesMap};
+use alloy_evm::{EvmEnv, EvmInternals, EvmInternalsError};
+use alloy_primitives::{Address, Bytes};
+use revm::bytecode::{Bytecode, opcode};
+use revm::precompile::{
+    PrecompileError, PrecompileHalt, PrecompileOutput, PrecompileResult, PrecompileSpecId, Precompiles,
+};
+
+use super::mint::{self, Mint};
+use crate::chain::Chain;
+use crate::chain::extensions::active;
+
+/// Returns the precompiles that the extensions add to block `number`.
+#[must_use]
+pub fn added(chain: &Chain, number: u64) -> Vec<(Address, DynPrecompile)> {
+    let Some(extensions) = chain.extensions() else { return Vec::new() };
+    let mint = active(&extensions.mint_admin, number)
+        .map(|admin| (mint::ADDRESS, Mint { admin: *admin, is_strict: extensions.is_strict(number) }.into()));
+    [mint].into_iter().flatten().collect()
+}
+
+/// Returns all precompiles of the block with the environment `env`.
+#[must_use]
+pub fn all(chain: &Chain, env: &EvmEnv) -> PrecompilesMap {
+    let mut all =
+        PrecompilesMap::from_static(Precompiles::new(PrecompileSpecId::from_spec_id(env.cfg_env.spec)));
+    for (address, precompile) in added(chain, env.block_env.number.saturating_to()) {
+        all.apply_precompile(&address, |_| Some(precompile));
+    }
+    all
+}
+
+/// The effect of a precompile's function on the state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Write,
+}
+
+/// Reason why a call of a precompile fails.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The call is refused, and uses up its gas.
+    Halt(&'static str),
+    /// The state cannot be read, so the transaction has no result.
+    Fatal(EvmInternalsError),
+}
+
+impl From<EvmInternalsError> for Failure {
+    fn from(error: EvmInternalsError) -> Self {
+        Self::Fatal(error)
+    }
+}
+
+impl Failure {
+    /// Converts the failure into the result of the call with this input.
+    pub(crate) fn into_result(self, input: &PrecompileInput<'_>) -> PrecompileResult {
+        match self {
+            Self::Halt(reason) => {
+                Ok(PrecompileOutput::halt(PrecompileHalt::other_static(reason), input.reservoir))
+            }
+            Self::Fatal(error) => Err(PrecompileError::Fatal(error.to_string())),
+        }
+    }
+}
+
+/// Refuses a delegated call, with which a contract would act in the name of its caller, and a write in a static call.
+pub(crate) fn check_call(input: &PrecompileInput<'_>, access: Access) -> Result<(), Failure> {
+    if !input.is_direct_call() {
+        return Err(Failure::Halt("delegated call"));
+    }
+    match access == Access::Write && input.is_static_call() {
+        true => Err(Failure::Halt("write in a static call")),
+        false => Ok(()),
+    }
+}
+
+/// Gives a precompile's account a code and a nonce, unless it has code. An empty account would lose its storage
+/// (EIP-161).
+pub(crate) fn keep_account(state: &mut EvmInternals<'_>, address: Address) -> Result<(), EvmInternalsError> {
+    if state.load_account(address)?.info.is_empty_code_hash() {
+        state.set_code(address, Bytecode::new_raw(Bytes::from_static(&[opcode::INVALID])))?;
+        state.load_account_mut(address)?.set_nonce(1);
+    }
+    state.touch_account(address)
+}
