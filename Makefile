@@ -3,7 +3,7 @@
 SEEDS ?= 200
 SHAPE ?= 3
 
-.PHONY: help run test nightly check fix sim replay shrink mutations bench bench-peers release
+.PHONY: help run test nightly check fix sim replay shrink mutations bench bench-peers release packages
 
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -13,6 +13,9 @@ run: ## Build a release, start an Ethereum chain of three nodes and send a trans
 
 release: ## Build the release binary target/dist/baton, with debug information in a separate file
 	@scripts/release.sh
+
+packages: ## Build tarballs, .deb files and images into target/packages (ARCHS="x86_64 aarch64", PROFILE=release)
+	@scripts/packages.sh
 
 test: ## Install missing tools, build and run every test
 	@scripts/test.sh

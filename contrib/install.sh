@@ -40,7 +40,9 @@ if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new
 if [ -n "$system" ]; then
     baton=/usr/local/bin/baton passphrase=/etc/baton.passphrase
     [ "$(id -u)" = 0 ] || die "run this as root, or add --home DIR"
-    [ -x "$baton" ] || die "$baton is missing: install the program first"
+    # The .deb has the program in /usr/bin.
+    [ -x "$baton" ] || baton=/usr/bin/baton
+    [ -x "$baton" ] || die "baton is in neither /usr/local/bin nor /usr/bin: install the program first"
     as_node() (cd / && exec setpriv --reuid baton --regid baton --init-groups -- "$@")
 else
     baton=$(command -v baton) || die "baton is not in PATH"
@@ -58,6 +60,7 @@ if [ -n "$system" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
     if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
     install -m 644 "$from/baton.service" /etc/systemd/system/baton.service
+    sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
     systemctl daemon-reload
     # The commands below need the node's DA token and file limit.
     token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
