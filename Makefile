@@ -8,7 +8,7 @@ SHAPE ?= 3
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
 
-run: ## Build a release, start an Ethereum chain of three nodes and send a transaction (NODES=1, FOR=30s, ENGINE=kv)
+run: ## Build, start an Ethereum chain of three nodes and send a transaction (NODES=1, FOR=30s, ENGINE=kv)
 	@scripts/run.sh
 
 release: ## Build the release binary target/dist/baton, with debug information in a separate file

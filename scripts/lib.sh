@@ -22,3 +22,19 @@ step() {
     say "== $name: $outcome after $((took / 60)) min $((took % 60)) s"
     return "$status"
 }
+
+# Installs missing tools, and builds `baton` with a cargo profile. The second argument is the processor time of a first
+# build in minutes (docs/ci.md), from which the expected duration is computed.
+build_baton() {
+    local profile=$1 cores exports quick=()
+    [ "$profile" = release ] || quick=(--quick)
+    # The largest crates compile one after another, so more than four cores gain little.
+    cores=$(nproc)
+    if [ ! -e "${CARGO_TARGET_DIR:-$root/target}/$profile/baton" ]; then
+        say "The first build takes about $(($2 / (cores < 4 ? cores : 4) + 1)) minutes on $cores core(s), in three steps."
+    fi
+    step "1 of 3: tools" "$root/scripts/setup.sh"
+    exports=$(step "2 of 3: RocksDB" "$root/scripts/rocksdb.sh" "${quick[@]}")
+    eval "$exports"
+    step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton
+}

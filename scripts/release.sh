@@ -7,14 +7,10 @@ set -euo pipefail
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-say "Three steps: tools, RocksDB, release build. The first run takes 20 to 25 minutes on two cores (docs/ci.md)."
-step "tools" scripts/setup.sh
-exports=$(step "RocksDB" scripts/rocksdb.sh)
-eval "$exports"
-step "release build" cargo build --release --locked --package baton
+build_baton release 45
 mkdir -p "$target/dist"
 built=$target/release/baton
-if [ ! "$target/dist/baton" -nt "$built" ]; then
+if [ ! "$target/dist/baton.debug" -nt "$built" ] || [ ! -e "$target/dist/baton" ]; then
     objcopy --only-keep-debug "$built" "$target/dist/baton.debug"
     objcopy --strip-debug --add-gnu-debuglink="$target/dist/baton.debug" "$built" "$target/dist/baton"
 fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds a release and runs a devnet until Ctrl-C. Environment:
+# Builds the binary with the profile `quick`, and runs a devnet until Ctrl-C. Environment:
 #   NODES          number of nodes (default 3)
 #   FOR            stop after this time, such as 30s
 #   ENGINE         evm (default) or kv
@@ -11,10 +11,15 @@ set -euo pipefail
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-scripts/release.sh
+build_baton quick 20
+built=$target/quick/baton
+# target/dist/baton.debug marks a build of `make release`, which this slower binary must not replace.
+if [ ! -e "$target/dist/baton.debug" ]; then install -D "$built" "$target/dist/baton"; fi
+say "== $built is built for devnets; for production and benchmarks, run 'make release'"
+
 engine=${ENGINE:-evm}
 # Each engine has its own chain directory.
 home=${DEVNET_HOME:-$target/devnet$([ "$engine" = kv ] || printf -- '-%s' "$engine")}
 say "== devnet in $home; Ctrl-C stops it, the next run resumes the chain"
 # shellcheck disable=SC2086  # split the flags into words
-exec "$target/dist/baton" devnet --engine "$engine" --nodes "${NODES:-3}" --home "$home" --sample ${FOR:+--for "$FOR"} ${DEVNET_FLAGS:-}
+exec "$built" devnet --engine "$engine" --nodes "${NODES:-3}" --home "$home" --sample ${FOR:+--for "$FOR"} ${DEVNET_FLAGS:-}
