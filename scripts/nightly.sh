@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
-# at the end. Arguments select steps: histories seeds mutations kills memory wallets app blocks ethereum fuzz genesis rpc
+# at the end. Arguments select steps: histories seeds mutations kills memory wallets app from-git blocks ethereum fuzz genesis rpc
 # record geth abuse blue-green elections disks lease production upgrade.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -28,6 +28,7 @@ BATON_BIN=${CARGO_TARGET_DIR:-target}/ci/baton night memory scripts/soak.sh
 night wallets scripts/clients.sh --devnet
 your_app() { BATON_YOUR_APP=$(scripts/your-app.sh) run processes your_app::; }
 night app your_app
+night from-git scripts/from-git.sh
 full_blocks() { BATON_GETH=$(scripts/geth.sh) BATON_BATCHES=6 run processes followers_execute_full_blocks_once --ignored; }
 night blocks full_blocks
 beside_geth() { BATON_GETH=$(scripts/geth.sh) BATON_GETH_SEEDS=${SEEDS:-200} run processes evm_differential::; }

@@ -11,7 +11,7 @@ app=$place/counter
 # Keep this path fixed, because cargo caches builds by URL.
 remote=$place/baton
 rm -rf "$app" "$remote"
-mkdir -p "$app/src" "$app/.cargo"
+mkdir -p "$app/src"
 git clone --quiet --bare "$root" "$remote"
 
 # Extracts the guide's code block that is marked with the given file name.
@@ -20,7 +20,6 @@ file() {
     [ -s "$app/$1" ] || die "the page has no $1"
 }
 file Cargo.toml
-file .cargo/config.toml
 grep -q '"https://…"' "$app/Cargo.toml" || die "the page's Cargo.toml names no URL to replace"
 sed -i "s|https://…|file://$remote|" "$app/Cargo.toml"
 cp "$root/node/examples/counter.rs" "$app/src/main.rs"

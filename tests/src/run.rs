@@ -13,11 +13,6 @@ use tokio::task::LocalSet;
 
 use crate::rate::Rate;
 
-// Documentation builds are exempt from this check, because rustdoc does not receive the build's `--cfg`
-// flags. Doctests still work: they link against a library that was built with these flags.
-#[cfg(not(any(tokio_unstable, doc, doctest)))]
-compile_error!("the simulation needs --cfg tokio_unstable (see .cargo/config.toml; is RUSTFLAGS exported?)");
-
 /// Runs a future in a new thread, on virtual time, with a seeded tokio runtime.
 ///
 /// When the future completes, all tasks that it spawned are dropped at their current await point. This
