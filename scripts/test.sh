@@ -73,6 +73,7 @@ has_capability() {
         ev-client) [ -x "${BATON_EV_CLIENT:-}" ] ;;
         your-app) [ -n "${BATON_YOUR_APP:-}" ] ;;
         ev-stress) [ -x "${BATON_EV_STRESS:-}" ] ;;
+        eden) [ -d "${BATON_EDEN:-}" ] ;;
         record-stores) [ -f "${BATON_RECORD_STORES:-}/etcd" ] ;;
         by-hand) false ;;
         *) true ;;

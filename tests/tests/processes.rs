@@ -19,6 +19,7 @@ mod engine_api;
 mod evm_abuse;
 mod evm_acknowledge;
 mod evm_differential;
+mod evm_extensions;
 mod evm_fates;
 mod evm_forks;
 mod evm_full_node;

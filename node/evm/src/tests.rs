@@ -28,6 +28,7 @@ use crate::{Chain, Config, Evm, EvmHandle, execution, state};
 
 mod building;
 mod ethereum;
+pub(crate) mod extensions;
 mod history;
 mod repair;
 

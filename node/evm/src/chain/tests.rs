@@ -1,5 +1,6 @@
 //! Tests of reading genesis files.
 
+mod extensions;
 mod fingerprint;
 mod fuzz;
 mod halts;

@@ -3,6 +3,7 @@
 mod budgets;
 mod calls;
 mod events;
+mod extensions;
 mod external;
 mod fees;
 mod freshness;
@@ -57,20 +58,25 @@ impl Node {
     /// Creates a node that has executed the first `blocks` blocks of the test chain. The same chain is used
     /// for the comparison with geth.
     fn at(blocks: u64) -> Self {
+        let mut node = Self::of(Arc::new(Chain::read(&genesis::new(CHAIN_ID, &funds())).unwrap()));
+        for _ in 0..blocks {
+            let txs = node.next.next().expect("they do not end").into_iter().map(|tx| Tx(tx.0)).collect();
+            node.execute(txs);
+        }
+        node
+    }
+
+    /// Creates a node that has block 0 of `chain`.
+    fn of(chain: Arc<Chain>) -> Self {
         let mut options = options("geth");
         options.genesis.start_time = time(1);
         let store = Store::create_in_memory(&Disk::new(), options, uuid::Uuid::from_u128(1)).unwrap();
-        let chain = Chain::read(&genesis::new(CHAIN_ID, &funds())).unwrap();
-        let shared = EvmHandle::new(Arc::new(chain));
+        let shared = EvmHandle::new(chain);
         let engine = Evm::open(store.backend(), shared.clone(), crate::Config::default()).unwrap();
         let mut node = Self { store, shared, engine, next: Blocks::default() };
         let genesis =
             InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "geth".to_owned() };
         futures::executor::block_on(node.engine.init_chain(genesis)).unwrap();
-        for _ in 0..blocks {
-            let txs = node.next.next().expect("they do not end").into_iter().map(|tx| Tx(tx.0)).collect();
-            node.execute(txs);
-        }
         node
     }
 

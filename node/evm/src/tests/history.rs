@@ -92,11 +92,15 @@ impl Snapshot {
 
     /// Imports the records, and opens an engine on the result.
     fn import(self) -> Result<(Disk, Evm), EngineError> {
-        let (mut importer, disk) = (Rig::new(), Disk::new());
+        self.import_into(chain())
+    }
+
+    fn import_into(self, chain: Arc<Chain>) -> Result<(Disk, Evm), EngineError> {
+        let (mut importer, disk) = (Rig::of(chain), Disk::new());
         for step in [ImportStep::Begin, ImportStep::Records(self.0), ImportStep::Finish] {
             now(importer.engine.import_state(&disk.attach(), step))?;
         }
-        let (_, engine) = open(&disk, Config::default());
+        let engine = Evm::open(Arc::new(disk.attach()), importer.shared, Config::default()).unwrap();
         Ok((disk, engine))
     }
 }
@@ -190,6 +194,29 @@ fn the_backfill_yields_the_records_of_an_executing_node() {
     assert_eq!(fill(&mut restarted, &served(&rig, 3, 1)), Ok(1));
     assert_eq!(records(&disk), records(&rig.disk));
     assert_eq!(crate::history::first_verified(&disk.attach()), Ok(None));
+}
+
+#[test]
+fn snapshots_and_history_follow_the_extensions() {
+    use extensions::{SINK, batch, extended, pay, unsigned};
+    let from = |height: u64| {
+        extended(
+            serde_json::json!({ "activationHeight": height, "baseFeeSink": SINK, "baseFeeElasticityMultiplier": 9_000 }),
+        )
+    };
+    let mut rig = Rig::of(from(3));
+    // The first two blocks skip their transaction.
+    for nonce in [0, 0, 0, 1, 2] {
+        rig.execute(vec![batch(0, Some(1), unsigned(nonce, &[pay(1), pay(2)]))]);
+    }
+    assert_eq!(rig.balance(extensions::PAYEE), U256::from(9));
+    let snapshot = Snapshot::of(&mut rig);
+    for other in [2, 4, 9] {
+        assert!(matches!(snapshot.clone().import_into(from(other)), Err(EngineError::Corrupt(_))));
+    }
+    let (disk, mut engine) = snapshot.import_into(from(3)).unwrap();
+    assert_eq!(fill(&mut engine, &served(&rig, 5, 1)), Ok(1));
+    assert_eq!(records(&disk), records(&rig.disk));
 }
 
 #[test]

@@ -18,10 +18,7 @@ fn osaka(time: Option<u64>) -> EvmHandle {
 
 /// Executes twelve blocks.
 fn executed(shared: EvmHandle) -> Rig {
-    let disk = Disk::new();
-    let engine = Evm::open(Arc::new(disk.attach()), shared.clone(), Config::default()).unwrap();
-    let mut rig = Rig { disk, shared, engine, blocks: vec![] };
-    rig.begin();
+    let mut rig = Rig::of(shared.chain);
     (0..12).for_each(|_| drop(rig.execute(vec![])));
     rig
 }
