@@ -69,6 +69,16 @@ pub trait App: Send + Sync + 'static {
     /// describe what the operator must fix.
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError>;
 
+    /// Like [`App::open`], for an engine that reads the cluster's settings record. A running node calls this method
+    /// with its store's reader.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`App::open`].
+    fn open_with_reader(&self, site: &Site<'_>, _reader: Option<Reader>) -> Result<Opened, ExitError> {
+        self.open(site)
+    }
+
     /// Opens only the engine, for a command on a stopped node such as `baton rollback`. Unlike `open`, it should
     /// accept a state that a rollback can repair.
     ///
@@ -165,8 +175,6 @@ pub struct Site<'a> {
     /// The app's writes go to the same write-ahead log as the blocks, and a block is written before it is
     /// executed. After a crash, the app may therefore be behind the chain, but never ahead of it.
     pub store: Arc<dyn Backend>,
-    /// Read access to the chain and to the cluster's settings record.
-    pub reader: Reader,
     /// Transactions left in the durable queue by the previous run, for apps that show pending transactions.
     pub queued: Vec<Tx>,
 }
@@ -367,7 +375,7 @@ pub fn stopped_engine(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<StoppedEngine, ExitError> {
-    let (kind, reader, store) = (settings.value(table::ENGINE_KIND), store.reader(), store.backend());
+    let (kind, store) = (settings.value(table::ENGINE_KIND), store.backend());
     claim(store.as_ref(), &kind)?;
     match find(&kind) {
         None => {
@@ -378,7 +386,7 @@ pub fn stopped_engine(
                 rules: Rules::default(),
             })
         }
-        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, reader, queued: vec![] }),
+        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, queued: vec![] }),
     }
 }
 

@@ -16,7 +16,7 @@ use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
 use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
 use baton_messages::types::Tx;
-use baton_storage::Backend;
+use baton_storage::{Backend, Reader};
 
 use self::explorer::Accounts;
 use super::{Admit, App, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
@@ -53,6 +53,10 @@ impl App for EvmApp {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
+        self.open_with_reader(site, None)
+    }
+
+    fn open_with_reader(&self, site: &Site<'_>, record: Option<Reader>) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
@@ -73,7 +77,7 @@ impl App for EvmApp {
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| refusal(&path, error))?;
-        let engine = engine.with_settings_record(site.reader.clone());
+        let engine = engine.with_settings_record(record);
         let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
         if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
             tracing::warn!(

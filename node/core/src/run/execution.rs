@@ -43,10 +43,9 @@ impl Engine {
             settings: &config.settings,
             genesis,
             store: store.backend(),
-            reader: store.reader(),
             queued,
         };
-        let mut app = app.open(&site)?;
+        let mut app = app.open_with_reader(&site, Some(store.reader()))?;
         let taken: Make<Box<dyn Execution>> = Box::new(|| unreachable!("the engine is made once"));
         let execution = Some(std::mem::replace(&mut app.engine, taken));
         Ok(Self { execution, view: None, app: Some(app) })

@@ -11,8 +11,8 @@ use super::Evm;
 impl Evm {
     /// Makes the engine refuse the blocks for which its extensions differ from the settings record in `reader`.
     #[must_use]
-    pub fn with_settings_record(mut self, reader: Reader) -> Self {
-        self.record = Some(reader);
+    pub fn with_settings_record(mut self, reader: Option<Reader>) -> Self {
+        self.record = reader;
         self
     }
 
