@@ -66,7 +66,7 @@ services:
         for node in node1 node2 node3; do
           chown -R 0:0 /homes/$$node
           sh cluster/hosts/$$node/install.sh --new-chain --home /homes/$$node
-          install -m 600 cluster/hosts/$$node/passphrase /homes/$$node
+          cp cluster/hosts/$$node/passphrase /homes/$$node
           chmod 700 /homes/$$node
           chown -R 10001:10001 /homes/$$node
         done

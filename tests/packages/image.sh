@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Runs the image under runc, as its configuration says and with a read-only root: a devnet, and then one node with its
+# health check.
+set -euo pipefail
+# shellcheck source=tests/packages/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+need /usr/sbin/runc:runc umoci:umoci skopeo:skopeo
+isolate
+image=$("$root/scripts/packages/image-root.sh" "$work/image" | jq .config)
+mapfile -t health < <(jq -r '.Healthcheck.Test[1:][]' <<<"$image")
+
+# Runs a container like `docker run --read-only --volume NAME:/var/lib/baton baton ARGUMENTS`.
+container() { # name, volume, arguments...
+    make_volume "$2" image/var/lib/baton
+    # shellcheck disable=SC2016  # jq's variables
+    bundle "$1" "$work/image" 'user($image.User)
+        | .process += {cwd: $image.WorkingDir, env: $image.Env, args: ($image.Entrypoint + $args)}
+        | .mounts += [bind($volume; "/var/lib/baton")]' \
+        --argjson image "$image" --arg volume "$work/volumes/$2" --argjson args "$(as_json "${@:3}")"
+    run_container "$1"
+}
+
+grep -q 'BEGIN CERTIFICATE' image/etc/ssl/certs/ca-certificates.crt || die "the image has no CA certificates"
+devnet_mines_a_transfer 3 container devnet devnet
+ok "a devnet mines a transfer"
+
+container da da da --listen 127.0.0.1:26658 --home . >da.log 2>&1 &
+until_true curl -s http://127.0.0.1:26658
+make_volume node image/var/lib/baton
+echo "a passphrase for this test" | install -m 600 -o 10001 /dev/stdin volumes/node/passphrase
+container init node init --chain_id my-chain --signer.passphrase_file passphrase \
+    --da.address http://localhost:26658 --da.namespace my-chain >init.log 2>&1
+container node node start --signer.passphrase_file passphrase >node.log 2>&1 &
+node=$!
+until_true passes 127.0.0.1:7331 1
+pid=$(runc state node | jq .pid)
+equal "the node's user" "$(stat -c %u "/proc/$pid")" 10001
+inside node "${health[@]}" >health.log || die "the health check fails for a node that produces blocks"
+
+kill -STOP "$pid"
+inside node timeout 5 "${health[@]}" >health.log 2>&1 && die "the health check passes for a frozen node"
+kill -CONT "$pid"
+runc kill node TERM
+wait "$node" || die "SIGTERM does not stop the node cleanly"
+container health node "${health[@]:1}" >health.log 2>&1 && die "the health check passes without a node"
+ok "a node runs as user 10001, reports its health, and stops on SIGTERM"
