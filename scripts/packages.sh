@@ -54,6 +54,7 @@ stage() { # arch, program
     cp "$staging/manual"/* "$share/man/man1"
     cp -R --no-preserve=mode README.md CHANGELOG.md SECURITY.md LICENSE docs contrib "$output/THIRD-PARTY-LICENSES.txt" "$share/doc/baton"
     rm -r "$share/doc/baton/contrib/debian"
+    chmod 755 "$share"/doc/baton/contrib/*.sh
 }
 
 tarball() { # arch

@@ -49,6 +49,8 @@ for applet in $applets; do [ -e "bin/$applet" ] || ln -s busybox "bin/$applet"; 
 printf '%s\n' root:x:0:0::/root:/bin/sh "baton:x:$user:$user::/var/lib/baton:/bin/sh" >etc/passwd
 printf '%s\n' root:x:0: "baton:x:$user:" >etc/group
 printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' >etc/nsswitch.conf
+# Container engines replace this file; a bare runtime does not.
+echo '127.0.0.1 localhost' >etc/hosts
 chmod 1777 tmp
 chmod 700 var/lib/baton
 

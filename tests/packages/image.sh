@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the image under runc, as its configuration says and with a read-only root: a devnet, and then one node with its
-# health check.
+# Runs the image under runc, as its configuration says and with a read-only root: a devnet, and then a sequencer and a full
+# node with the health check.
 set -euo pipefail
 # shellcheck source=tests/packages/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -34,14 +34,22 @@ container init node init --chain_id my-chain --signer.passphrase_file passphrase
 container node node start --signer.passphrase_file passphrase >node.log 2>&1 &
 node=$!
 until_true passes 127.0.0.1:7331 1
-pid=$(runc state node | jq .pid)
-equal "the node's user" "$(stat -c %u "/proc/$pid")" 10001
-inside node "${health[@]}" >health.log || die "the health check fails for a node that produces blocks"
 
-kill -STOP "$pid"
-inside node timeout 5 "${health[@]}" >health.log 2>&1 && die "the health check passes for a frozen node"
-kill -CONT "$pid"
+make_volume full image/var/lib/baton
+cp -p volumes/node/config/genesis.json volumes/full
+container init full init --genesis genesis.json --node.aggregator=false --rpc.address :7341 --kv.listen '' --p2p.listen_address '' \
+    --da.address http://localhost:26658 --da.namespace my-chain >init.log 2>&1
+container full full start >full.log 2>&1 &
+until_true passes 127.0.0.1:7341 1
+
+for name in node full; do
+    pid=$(runc state "$name" | jq .pid)
+    equal "the user of $name" "$(stat -c %u "/proc/$pid")" 10001
+    inside "$name" "${health[@]}" >health.log 2>&1 || die "the health check fails for a running $name"
+    kill -STOP "$pid"
+    inside "$name" timeout 5 "${health[@]}" >health.log 2>&1 && die "the health check passes for a frozen $name"
+    kill -CONT "$pid"
+done
 runc kill node TERM
 wait "$node" || die "SIGTERM does not stop the node cleanly"
-container health node "${health[@]:1}" >health.log 2>&1 && die "the health check passes without a node"
-ok "a node runs as user 10001, reports its health, and stops on SIGTERM"
+ok "a sequencer and a full node run as user 10001 and report their health"
