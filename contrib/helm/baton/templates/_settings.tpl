@@ -1,0 +1,75 @@
+{{/* Adds the nested settings in `from` to the map `to`, under dotted keys and as text. */}}
+{{- define "baton.flatten" -}}
+{{- range $key, $value := .from -}}
+  {{- $name := print $.prefix (lower $key) -}}
+  {{- if kindIs "map" $value -}}
+    {{- include "baton.flatten" (dict "from" $value "to" $.to "prefix" (print $name ".")) -}}
+  {{- else if kindIs "slice" $value -}}
+    {{- $_ := set $.to $name (join "," $value) -}}
+  {{- else if kindIs "string" $value -}}
+    {{- $_ := set $.to $name $value -}}
+  {{- else if not (kindIs "invalid" $value) -}}
+    {{- /* `toString` would write a million as 1e+06. */ -}}
+    {{- $_ := set $.to $name (toJson $value) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* A node's environment. Takes `root`, `role` (member or full) and that role's values as `group`. */}}
+{{- define "baton.env" -}}
+{{- $values := .root.Values -}}
+{{- $name := include "baton.name" .root -}}
+{{- $isMember := eq .role "member" -}}
+{{- $given := dict -}}
+{{- range list $values.settings .group.settings -}}
+  {{- include "baton.flatten" (dict "from" . "to" $given "prefix" "") -}}
+{{- end -}}
+{{- if not (get $given "da.address") -}}
+  {{- fail "settings.da.address is required: the URL of your DA node" -}}
+{{- end -}}
+{{- range $key, $_ := $given -}}
+  {{- if eq $key "da.auth_token" -}}
+    {{- fail "da.auth_token does not belong in values: name a Secret in existing.daToken" -}}
+  {{- else if regexMatch `^(engine\.kind|da\.(data_)?namespace)$` $key -}}
+    {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting" $key) -}}
+  {{- else if regexMatch `^(db_path|node\.(aggregator|light|catchup_timeout)|signer\..*|(rpc|eth)\.address|kv\.listen|p2p\.listen_address|raft\.(enable|node_id|raft_addr|advertise|peers|join|witness|tls\..*|record\..*))$` $key -}}
+    {{- fail (printf "the chart sets %s itself: remove the setting" $key) -}}
+  {{- end -}}
+{{- end -}}
+- name: POD_NAME
+  valueFrom: { fieldRef: { fieldPath: metadata.name } }
+- { name: POD_NAMESPACE, value: {{ .root.Release.Namespace | quote }} }
+- { name: MEMBER_PREFIX, value: {{ quote $name }} }
+- { name: MEMBER_DOMAIN, value: {{ include "baton.domain" .root | quote }} }
+- { name: API_PORT, value: {{ int $values.apiPort | quote }} }
+- { name: BATON_HOME, value: /var/lib/baton }
+- { name: BATON_NODE_AGGREGATOR, value: {{ quote $isMember }} }
+- { name: BATON_RPC_ADDRESS, value: ":7331" }
+- { name: BATON_P2P_LISTEN_ADDRESS, value: /ip4/0.0.0.0/tcp/7676 }
+{{- if $isMember }}
+- { name: BATON_SIGNER_PASSPHRASE_FILE, value: /etc/baton/key/passphrase }
+- { name: BATON_RAFT_ENABLE, value: "true" }
+- { name: BATON_RAFT_NODE_ID, value: $(POD_NAME) }
+- { name: BATON_RAFT_RAFT_ADDR, value: ":5001" }
+- { name: BATON_RAFT_ADVERTISE, value: "$(POD_NAME).$(MEMBER_DOMAIN):5001" }
+- { name: BATON_RAFT_TLS_CA, value: /etc/baton/tls/ca.crt }
+- { name: BATON_RAFT_TLS_CERT, value: /etc/baton/tls/tls.crt }
+- { name: BATON_RAFT_TLS_KEY, value: /etc/baton/tls/tls.key }
+{{- if $values.lease.enabled }}
+- { name: BATON_RAFT_RECORD_URL, value: "kubernetes://{{ .root.Release.Namespace }}/{{ $name }}-record" }
+{{- end }}
+{{- end }}
+{{- with $values.existing.daToken }}
+- name: BATON_DA_AUTH_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } }
+{{- end }}
+{{- range $key, $value := $given }}
+{{- if or $isMember (not (regexMatch `^(raft|control)\.` $key)) }}
+{{- /* Kubernetes would expand $(NAME) in the value. */}}
+- { name: {{ print "BATON_" $key | replace "." "_" | upper | quote }}, value: {{ replace "$" "$$" $value | quote }} }
+{{- end }}
+{{- end }}
+{{- with .group.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,131 @@
+# See docs/guides/kubernetes.md. No value is secret: the chart only refers to Secrets.
+
+# The prefix of all object names, and of the members' names; empty: the release's name. It cannot change later.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+image:
+  # Required: the repository to which you pushed Baton's image.
+  repository: ""
+  # Empty: the chart's appVersion.
+  tag: ""
+  # Such as sha256:…; it takes precedence over the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Objects that exist before the installation. contrib/helm/secrets.sh creates the first three.
+existing:
+  # A ConfigMap with genesis.json, evnode.yaml and, for Ethereum, eth-genesis.json; empty: NAME-chain.
+  chain: ""
+  # A Secret with signer.json and passphrase; empty: NAME-key.
+  key: ""
+  # A Secret with ca.crt, tls.crt and tls.key. The certificate names every member; empty: NAME-tls.
+  tls: ""
+  # A Secret with the DA node's bearer token under the key `token`; empty: no token.
+  daToken: ""
+
+# Settings of docs/config.md for all nodes. They override the chain's evnode.yaml.
+settings:
+  da:
+    # Required.
+    address: ""
+  raft:
+    # Safe on any network. `baton cluster timing` proposes a faster one.
+    heartbeat_timeout: 2s
+
+# The container's port for clients: Ethereum's JSON-RPC, or the HTTP API of another engine.
+apiPort: 8545
+
+members:
+  # 3, 5 or 7; 2 with a Lease. New members must be promoted, and old ones removed before they are scaled away.
+  replicas: 3
+  # required: one member per topologyKey. preferred: members may share one, and then fail together.
+  antiAffinity: required
+  topologyKey: kubernetes.io/hostname
+  # Maximum time for which a terminating member keeps running because the others could not continue without it.
+  stopWaitSeconds: 120
+  disruptionBudget: true
+  # The Service for wallets.
+  service:
+    type: ClusterIP
+    port: 8545
+    annotations: {}
+    # With LoadBalancer or NodePort. Local keeps the clients' addresses, to which the rate limits apply.
+    externalTrafficPolicy: Local
+    loadBalancerSourceRanges: []
+  # Kubernetes refuses changes to this after the installation. To grow a volume, edit its claim.
+  storage:
+    size: 100Gi
+    # Empty: the default class.
+    className: ""
+  # Settings of the members only.
+  settings: {}
+  resources:
+    requests: { cpu: 500m, memory: 2Gi }
+  nodeSelector: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  # For an external engine, or further files and variables.
+  extraContainers: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  extraEnv: []
+
+# A Lease as the third vote of two members: docs/guides/two-machines.md.
+lease:
+  enabled: false
+
+# Nodes without key and vote, behind the Service NAME-full. See `members` for the meaning of the keys.
+fullNodes:
+  replicas: 0
+  # Replaces image.tag and image.digest, to upgrade full nodes after the members.
+  imageTag: ""
+  antiAffinity: preferred
+  topologyKey: kubernetes.io/hostname
+  disruptionBudget: true
+  service:
+    type: ClusterIP
+    port: 8545
+    annotations: {}
+    externalTrafficPolicy: Local
+    loadBalancerSourceRanges: []
+  storage:
+    size: 100Gi
+    className: ""
+  settings: {}
+  resources:
+    requests: { cpu: 500m, memory: 2Gi }
+  nodeSelector: {}
+  tolerations: []
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  extraContainers: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  extraEnv: []
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+# These satisfy the Pod Security Standard `restricted`.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }

@@ -1,0 +1,67 @@
+#!/bin/sh
+# Creates a chain's key, genesis and certificates in a directory, once, and stores them in Kubernetes for the chart.
+# Run again, it uploads the same key with the directory's current genesis files and certificate.
+set -eu
+umask 077
+
+die() {
+    echo "secrets.sh: $2" >&2
+    exit "$1"
+}
+# Shows only errors and warnings: the commands' advice on next steps applies to hosts.
+quietly() {
+    output=$("$@" 2>&1) || die $? "$output"
+    printf '%s\n' "$output" | grep '^warning' >&2 || true
+}
+
+[ $# -ge 3 ] || die 64 'usage: sh secrets.sh NAMESPACE RELEASE DIR [FLAGS OF baton init]'
+namespace=$1 name=$2 directory=$3
+shift 3
+config=$directory/config
+for flag; do
+    case $flag in *da.auth_token*) die 64 'the token would be stored in a ConfigMap: export BATON_DA_AUTH_TOKEN instead' ;; esac
+done
+
+if [ -e "$config/genesis.json" ]; then
+    echo "keeping the chain in $directory${1:+; the flags are ignored}" >&2
+else
+    existing=$(kubectl get --namespace "$namespace" secret "$name-key" --ignore-not-found --output name)
+    [ -z "$existing" ] || die 78 "$existing holds a key, but $directory has no chain: name the directory of the first run"
+    [ $# -gt 0 ] || die 64 "$directory has no chain: to create one, add flags such as --chain_id my-chain"
+    mkdir -p "$directory"
+    [ -e "$directory/passphrase" ] || head -c 32 /dev/urandom | base64 >"$directory/passphrase"
+    quietly baton init --home "$directory" --signer.passphrase_file "$directory/passphrase" "$@"
+    # With a store and a guard, this directory could be started as a second sequencer.
+    rm -r "$directory/data" "$config"/guard*
+    echo "created a chain in $directory: keep this directory secret, and keep a copy" >&2
+fi
+
+[ -e "$directory/ca/ca.pem" ] || quietly baton tls ca --out "$directory/ca"
+if [ ! -e "$directory/tls/node.pem" ]; then
+    # The pods of a StatefulSet mount the same Secret, so one certificate names all possible members.
+    set --
+    for ordinal in 1 2 3 4 5 6; do set -- "$@" --address "$name-$ordinal"; done
+    quietly baton tls node "$name-0" "$@" --ca "$directory/ca" --out "$directory/tls"
+fi
+
+manifest() { kubectl create --namespace "$namespace" "$@" --dry-run=client --output yaml; }
+# A client-side apply would copy the contents into an annotation.
+apply() { printf '%s\n' "$@" | kubectl apply --server-side --filename -; }
+
+# The API server refuses another key for an immutable Secret. The key goes first, so that nothing else changes then.
+object=$(manifest secret generic "$name-key" --from-file "$config/signer.json" --from-file "$directory/passphrase")
+apply "$object" 'immutable: true'
+
+object=$(manifest secret generic "$name-tls" --type kubernetes.io/tls --from-file "ca.crt=$directory/tls/ca.pem" \
+    --from-file "tls.crt=$directory/tls/node.pem" --from-file "tls.key=$directory/tls/node.key")
+apply "$object"
+
+set -- --from-file "$config/genesis.json" --from-file "$config/evnode.yaml"
+ethereum=$config/eth-genesis.json
+if [ -e "$ethereum" ] && [ "$(wc -c <"$ethereum")" -gt 1000000 ]; then
+    echo "warning: $ethereum is too large for a ConfigMap: mount it with extraVolumes, and set settings.eth.genesis" >&2
+elif [ -e "$ethereum" ]; then
+    set -- "$@" --from-file "$ethereum"
+fi
+object=$(manifest configmap "$name-chain" "$@")
+apply "$object"
