@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets app from-git blocks ethereum fuzz genesis rpc
-# record geth abuse blue-green elections disks lease production upgrade packages tarball deb image compose.
+# record geth abuse blue-green elections disks lease production upgrade packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -51,6 +51,7 @@ night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 # The four steps after this one test its output.
 night packages scripts/packages.sh
 for kind in tarball deb image compose; do night "$kind" "tests/packages/$kind.sh"; done
+night chart scripts/chart.sh
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \

@@ -1,0 +1,334 @@
+# shellcheck shell=bash
+# The chart's trials. Each continues with the release that the previous one left.
+
+: "${work:?}" "${chart:?}"
+
+# shellcheck disable=SC2034  # used by scripts/chart.sh
+trials=(
+    bad_values_are_refused
+    three_members_start_once
+    the_full_node_follows
+    the_monitor_selects_every_pod
+    no_secret_is_shown
+    transfers_survive_a_failover
+    an_upgrade_fails_no_request
+    one_member_is_evicted_at_a_time
+    all_pods_get_new_addresses
+    the_first_member_loses_its_volume
+    members_are_added_and_removed
+    a_certificate_is_renewed_in_place
+    one_volume_of_three_is_left
+    a_reinstallation_continues_the_chain
+    empty_volumes_start_no_second_chain
+    the_chain_is_restored_into_a_pod
+    two_members_fail_over_with_a_lease
+    the_lease_outlives_the_release
+    a_damaged_store_is_not_started_again
+    one_of_two_loses_its_volume
+)
+
+bad_values_are_refused() {
+    local render=(helm template baton "$chart" --set "image.repository=r,settings.da.address=http://da")
+    helm lint --quiet --strict "${render[@]:3}" --set fullNodes.replicas=1,lease.enabled=true,serviceMonitor.enabled=true
+    refused image.repository "${render[@]}" --set image.repository=
+    refused settings.da.address "${render[@]}" --set settings.da.address=
+    refused lease.enabled "${render[@]}" --set members.replicas=2
+    refused replica "${render[@]}" --set members.replica=5
+    refused existing.daToken "${render[@]}" --set settings.da.auth_token=secret
+    refused 'sets raft.peers itself' "${render[@]}" --set members.settings.raft.peers=a@b:1
+    mentions '"r:old"' "${render[@]}" --set fullNodes.replicas=1,fullNodes.imageTag=old
+    mentions '"BATON_ETH_KEEP_STATES", value: "2000000"' "${render[@]}" --set-json 'settings={"eth.keep_states":2e6}'
+}
+
+three_members_start_once() {
+    # The Prometheus Operator does not run here, so the definition has no schema.
+    kubectl create -f - <<END
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: servicemonitors.monitoring.coreos.com }
+spec:
+  group: monitoring.coreos.com
+  scope: Namespaced
+  names: { kind: ServiceMonitor, plural: servicemonitors }
+  versions:
+    - { name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object, x-kubernetes-preserve-unknown-fields: true } } }
+END
+    new_namespace three --engine.kind evm --fund-dev-accounts
+    kubectl create secret generic da --from-literal token=the-token-of-da
+    install_chart --set fullNodes.replicas=1,serviceMonitor.enabled=true,existing.daToken=da
+    no_chain_starts
+    new_chain
+    await_voters 3
+    prints "node1 node2 node3" members_nodes
+    prints '0 10001 440' in_pod baton-0 stat -Lc '%u %g %a' /etc/baton/key/passphrase
+    cluster=$(raft_of baton-0 .cluster_id | grep -vx null)
+    eventually "a transfer is mined" transfer baton
+}
+
+members_nodes() {
+    kubectl get pods --selector app.kubernetes.io/component=member --output json | jq -r '[.items[].spec.nodeName] | sort | join(" ")'
+}
+
+no_chain_starts() {
+    local pod
+    eventually "baton-0 waits" mentions 'waiting for a member' kubectl logs baton-0 --container prepare
+    for pod in baton-1 baton-2; do
+        eventually "$pod waits" mentions 'waiting for baton-0' raft_of "$pod" .waits_for
+        prints null raft_of "$pod" .cluster_id
+    done
+    refused 'No such file' in_init baton-0 ls /var/lib/baton/data/baton
+}
+
+the_full_node_follows() {
+    eventually "the full node is ready" is_rolled_out baton-full
+    eventually "the full node has peers" mentions 'connected peers: 3' in_pod baton-full-0 baton net-info
+    eventually "the full node forwards a transfer" transfer baton-full
+    has_block baton "$(latest_block "$(service_url baton-full)")"
+    refused 'No such file' in_pod baton-full-0 ls /etc/baton/key
+}
+
+the_monitor_selects_every_pod() {
+    local selector targets target
+    selector=$(field servicemonitor/baton .spec.selector.matchLabels | jq -r 'to_entries | map("\(.key)=\(.value)") | join(",")')
+    mapfile -t targets < <(kubectl get endpointslices --selector "$selector" --output json |
+        jq -r --arg port "$(field servicemonitor/baton '.spec.endpoints[0].port')" \
+            '.items[] | "\(.endpoints[].addresses[0]):\(.ports[] | select(.name == $port).port)"')
+    prints 4 echo "${#targets[@]}"
+    for target in "${targets[@]}"; do mentions evnode_node_tip_height fetch "http://$target/metrics"; done
+}
+
+no_secret_is_shown() {
+    local pod
+    {
+        helm get all baton
+        kubectl get all,configmaps --output yaml
+        for pod in baton-{0,1,2,full-0}; do kubectl logs "$pod" --all-containers; done
+    } >"$work/shown"
+    ! grep -qF -e "$(cat "$work/chain-three/passphrase")" -e 'PRIVATE KEY' -e the-token-of-da "$work/shown" ||
+        die "a secret is shown"
+}
+
+# The leader freezes, as if its machine had vanished, and is killed after the failover.
+transfers_survive_a_failover() {
+    local old other=baton-0 load
+    old=$(leader baton-0)
+    [ "$old" != baton-0 ] || other=baton-1
+    baton load --eth "http://$(address_of $other):8545" --for 20s --rate 5 --connections 1 --json >"$work/load.json" &
+    load=$!
+    eventually "transfers are sent" mines_transfers "http://$(address_of $other):8545"
+    signal_node "$old" STOP
+    eventually "another member leads" leads_instead_of "$old" $other
+    kill_node "$old"
+    wait "$load"
+    jq -ce 'select(.mined > 0 and .mined >= .sent - .refused)' "$work/load.json"
+    await_voters 3
+    eventually "a transfer is mined" transfer baton
+}
+mines_transfers() { latest_block "$1" | jq -e '.transactions[1]'; }
+leads_instead_of() { # former leader, pod to ask
+    raft_of "$2" .leader.name | grep -vx -e "$1" -e null
+}
+
+an_upgrade_fails_no_request() {
+    local url client generation
+    generation=$(field statefulset/baton .metadata.generation)
+    refused BATON_NODE_BLOK_TIME upgrade_chart --set settings.node.blok_time=2s
+    prints "$generation" field statefulset/baton .metadata.generation
+
+    url=$(service_url baton)
+    until [ -e "$work/upgraded" ]; do
+        rpc "$url" eth_blockNumber || echo failed
+        sleep 0.2
+    done >"$work/answers" &
+    client=$!
+    # Five members on three nodes, further down, need `preferred`.
+    upgrade_chart --set settings.node.blok_time=null,settings.eth.sender_txs=77,members.antiAffinity=preferred
+    await_voters 3
+    touch "$work/upgraded"
+    wait "$client"
+    say "$(wc -l <"$work/answers") requests during the upgrade"
+    ! grep -q failed "$work/answers" || die "requests failed during the upgrade"
+    mentions 'eth.sender_txs: "77"' in_pod baton-0 baton config show
+    mentions '"cause":"hand-off"' in_pod baton-0 cat /var/lib/baton/audit-events.jsonl
+}
+
+evict() { # pod
+    kubectl create --raw "/api/v1/namespaces/${namespace:?}/pods/$1/eviction" -f - \
+        <<<"{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"$1\"}}"
+}
+
+one_member_is_evicted_at_a_time() {
+    in_pod baton-2 touch /var/lib/baton/hold
+    eventually "baton-2 is evicted" evict baton-2
+    await_hold baton-2
+    refused 'disruption budget' evict baton-1
+    in_init baton-2 baton store inspect >/dev/null
+    in_init baton-2 rm /var/lib/baton/hold
+    await_voters 3
+}
+
+all_pods_get_new_addresses() {
+    local pod before=' '
+    for pod in baton-{0,1,2,full-0}; do before+="$(address_of "$pod") "; done
+    replace_pods baton-{0,1,2,full-0}
+    for pod in baton-{0,1,2,full-0}; do [[ $before != *" $(address_of "$pod") "* ]] || die "$pod kept its address"; done
+    await_voters 3
+    prints "$cluster" raft_of baton-0 .cluster_id
+    the_full_node_follows
+}
+
+readmit() { # pod, pod of a member, voters
+    eventually "$1 is refused" mentions remove raft_of "$1" .waits_for
+    eventually "$1 is removed" in_pod "$2" baton cluster remove "$1" --force --forward
+    eventually "$1 has caught up" in_pod "$1" baton cluster wait --caught-up --timeout 0s
+    refused 'not a voter' in_pod "$1" sh /etc/baton/chart/pod.sh ready
+    eventually "$1 is promoted" in_pod "$2" baton cluster promote "$1" --forward
+    await_voters "$3"
+    prints "$cluster" raft_of "$1" .cluster_id
+}
+
+the_first_member_loses_its_volume() {
+    lose_volume baton-0
+    readmit baton-0 baton-1 3
+    refused 'No such file' in_pod baton-0 ls /var/lib/baton/founder
+    eventually "baton-0 leads" in_pod baton-1 baton handoff --to baton-0 --forward
+    eventually "a transfer is mined" transfer baton
+}
+
+members_are_added_and_removed() {
+    local uid pod
+    uid=$(field pod/baton-2 .metadata.uid)
+    upgrade_chart --set members.replicas=5
+    eventually "both are promoted" in_pod baton-0 baton cluster promote baton-3 baton-4 --forward
+    await_voters 5
+    refused 'is still a member' upgrade_chart --set members.replicas=3
+    for pod in baton-4 baton-3; do
+        eventually "$pod is removed" in_pod baton-0 baton cluster remove "$pod" --forward
+    done
+    upgrade_chart --set members.replicas=3
+    await_voters 3
+    prints "$uid" field pod/baton-2 .metadata.uid
+}
+
+a_certificate_is_renewed_in_place() {
+    local serial
+    rm -r "$work/chain-three/tls"
+    secrets "$work/chain-three"
+    serial=$(openssl x509 -in "$work/chain-three/tls/node.pem" -noout -serial)
+    eventually "baton-1 serves the new certificate" prints "$serial" served_serial baton-1
+}
+served_serial() {
+    { timeout 5 openssl s_client -connect "$(address_of "$1"):5001" </dev/null 2>/dev/null || true; } | openssl x509 -noout -serial
+}
+
+one_volume_of_three_is_left() {
+    local pod block
+    eventually "the chain is paused" in_pod baton-1 baton pause --forward
+    block=$(latest_block "$(service_url baton)")
+    for pod in baton-{0,1,2}; do in_pod "$pod" touch /var/lib/baton/hold; done
+    replace_pods baton-{0,1,2}
+    await_hold baton-1
+    in_init baton-1 baton recover --at $(($(jq -r .number <<<"$block"))) --others-are-gone
+    for pod in baton-{0,2}; do lose_volume "$pod"; done
+    in_init baton-1 rm /var/lib/baton/hold
+    eventually "the others are promoted" in_pod baton-1 baton cluster promote baton-0 baton-2 --forward
+    eventually "the chain is resumed" in_pod baton-1 baton resume --forward
+    await_voters 3
+    cluster=$(raft_of baton-0 .cluster_id)
+    eventually "the old blocks are kept" has_block baton "$block"
+}
+
+a_reinstallation_continues_the_chain() {
+    local key
+    key=$(field secret/baton-key .metadata.resourceVersion)
+    refused 'holds a key' secrets "$work/another-chain" --chain_id another
+    uninstall_chart
+    install_chart --set fullNodes.replicas=1
+    await_voters 3
+    prints "$cluster" raft_of baton-0 .cluster_id
+    prints "$key" field secret/baton-key .metadata.resourceVersion
+    eventually "a transfer is mined" transfer baton
+}
+
+empty_volumes_start_no_second_chain() {
+    eventually "the full node is ready" is_rolled_out baton-full
+    last_block=$(latest_block "$(service_url baton-full)")
+    uninstall_chart
+    kubectl delete persistentvolumeclaim home-baton-{0,1,2} --timeout 2m
+    install_chart --set fullNodes.replicas=1
+    no_chain_starts
+}
+
+the_chain_is_restored_into_a_pod() {
+    local peer restore
+    eventually "the full node runs" in_pod baton-full-0 baton net-info
+    peer=/dns/baton-full-0.baton-pods/tcp/7676/p2p/$(in_pod baton-full-0 baton net-info --output json | jq -r .node_id)
+    in_init baton-0 touch /var/lib/baton/hold
+    in_init baton-0 env BATON_RAFT_ENABLE=false BATON_NODE_CATCHUP_TIMEOUT=2m "BATON_P2P_PEERS=$peer" \
+        sh -c 'baton init && baton start' >"$work/logs/restore.log" 2>&1 &
+    restore=$!
+    eventually "the restored node produces" prints true raft_of baton-0 .producing
+    in_init baton-0 baton stop --force
+    wait "$restore"
+    in_init baton-0 rm /var/lib/baton/hold
+    eventually "the others are promoted" in_pod baton-0 baton cluster promote baton-1 baton-2 --forward
+    await_voters 3
+    eventually "the old blocks are kept" has_block baton "$last_block"
+    eventually "the full node forwards a transfer" transfer baton-full
+    uninstall_chart
+}
+
+post() { fetch --fail --data "$2" "$(service_url baton)/tx?wait=$1"; }
+record_votes() { status_of baton-0 '.cluster | .record_trouble == null and any(.members[]; .role == "record")' | grep -x true; }
+record_asked() { status_of "$1" .cluster.record_asked; }
+
+two_members_fail_over_with_a_lease() {
+    local old other=baton-0 account=system:serviceaccount:two:baton
+    new_namespace two
+    install_chart --set members.replicas=2,lease.enabled=true
+    eventually "the chain is started" new_chain
+    await_voters 3
+    cluster=$(raft_of baton-0 .cluster_id | grep -vx null)
+    refused no kubectl auth can-i delete lease/baton-record --as $account
+    refused no kubectl auth can-i get secret/baton-key --as $account
+
+    old=$(leader baton-0)
+    [ "$old" != baton-0 ] || other=baton-1
+    signal_node "$old" STOP
+    eventually "the other member leads" leads_instead_of "$old" $other
+    eventually "a transaction is executed" post executed colour=blue
+    prints true record_asked $other
+    kill_node "$old"
+    await_voters 3
+}
+
+the_lease_outlives_the_release() {
+    local uid
+    uid=$(field lease/baton-record .metadata.uid)
+    upgrade_chart --set settings.queue.max_txs=5000
+    await_voters 3
+    uninstall_chart
+    install_chart --set members.replicas=2,lease.enabled=true
+    await_voters 3
+    prints "$uid" field lease/baton-record .metadata.uid
+    eventually "the record votes" record_votes
+    eventually "the value is read" prints blue fetch "$(service_url baton)/kv?key=colour"
+}
+
+a_damaged_store_is_not_started_again() {
+    in_pod baton-1 touch /var/lib/baton/hold
+    replace_pods baton-1
+    await_hold baton-1
+    # shellcheck disable=SC2016  # the pod's shell expands it
+    in_init baton-1 sh -c 'for file in /var/lib/baton/data/baton/MANIFEST-*; do yes | head -c 64 1<>"$file"; done'
+    in_init baton-1 rm /var/lib/baton/hold
+    eventually "baton-1 refuses to start" mentions 'not starting' kubectl logs baton-1 --container baton
+    replace_pods baton-1
+    eventually "baton-1 is held" mentions 'exit code 70' kubectl logs baton-1 --container prepare
+}
+
+one_of_two_loses_its_volume() {
+    lose_volume baton-1
+    readmit baton-1 baton-0 3
+    eventually "a transaction is executed" post executed colour=green
+}
