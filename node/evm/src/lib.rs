@@ -3,6 +3,7 @@
 //! Blocks are executed by `revm`, through `alloy-evm`. This crate keeps the state, tries, receipts and undo
 //! log in the node's store.
 
+pub mod address_index;
 pub mod admission;
 pub mod block;
 pub mod build;

@@ -9,6 +9,7 @@
 //! A member adds submitted transactions to its own queue. A full node forwards them to a member.
 
 mod accounts;
+mod addresses;
 pub(crate) mod blocks;
 mod body;
 mod budget;
@@ -37,6 +38,7 @@ mod methods;
 mod namespaces;
 mod next_block;
 mod oracle;
+mod otterscan;
 pub(crate) mod params;
 pub mod pending;
 mod precompiles;
@@ -115,19 +117,20 @@ pub struct Config {
 }
 
 impl Config {
-    /// The namespaces that can be served. The last four exist only in external Ethereum clients.
+    /// The namespaces that can be served. The last two exist only in external Ethereum clients.
     pub const NAMESPACES: &[&str] = &[
         "baton",
         "debug",
+        "erigon",
         "eth",
         "hardhat",
         "net",
+        "ots",
         "rpc",
+        "trace",
         "txpool",
         "web3",
         "evolve",
-        "ots",
-        "trace",
         "txpoolExt",
     ];
 }

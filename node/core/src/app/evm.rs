@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
 use baton_actors::world::Clock;
+use baton_evm::address_index::Scope;
 use baton_evm::dev::{FIRST_KEY, Key};
 use baton_evm::pool::StoreLedger;
 use baton_evm::rpc::forward::{Forward, Member};
@@ -97,6 +98,11 @@ impl App for EvmApp {
                 strict_lookups: settings.value(table::ETH_STRICT_LOOKUPS),
                 keep_blocks: settings.value(table::NODE_KEEP_BLOCKS),
                 keep_states: config.keep_states,
+                address_index: match settings.value(table::ETH_ADDRESS_INDEX).as_str() {
+                    "transactions" => Some(Scope::Transactions),
+                    "calls" => Some(Scope::Calls),
+                    _ => None,
+                },
                 ..super::eth_server::config(settings)?.history
             },
             ..super::eth_server::config(settings)?
@@ -136,6 +142,7 @@ impl App for EvmApp {
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));
                 tokio::spawn(api.track_sync(intake.status.clone()));
+                tokio::spawn(api.maintain_address_index());
                 super::eth_server::router(rpc::Server::Embedded(api), intake)
             })
         };

@@ -199,6 +199,7 @@ settings! {
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit.");
     ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
+    ETH_ADDRESS_INDEX = own("eth.address_index", Text, "off").rule(Rule::OneOf(&["off", "transactions", "calls"])).doc("Index by address for Otterscan and `trace_filter`, with `evm`: `transactions` finds senders, recipients and emitters of logs; `calls` also finds internal calls, but begins at the oldest state. It is built in the background, and needs `eth.address`.");
     // evm
     EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");
     EVM_ENGINE_URL = own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client.");

@@ -51,6 +51,7 @@ pub(crate) fn is_read_only(method: &str) -> bool {
             !["send", "sign", "submit", "resend", "subscribe"].iter().any(|verb| name.starts_with(verb))
         }
         Some(("net" | "web3" | "txpool" | "txpoolExt" | "trace" | "ots" | "evolve", _)) => true,
+        Some(("erigon", "getHeaderByNumber")) => true,
         Some(("debug", name)) => name.starts_with("trace") || name.starts_with("getRaw"),
         _ => false,
     }

@@ -44,6 +44,10 @@ pub(super) enum Work {
     Replay,
     Trace,
     BlockTrace,
+    /// A `trace_*` or `ots_*` request for one transaction or block.
+    ParityTrace,
+    /// A request for the transactions of an address.
+    Search,
 }
 
 impl Work {
@@ -56,6 +60,8 @@ impl Work {
                 "use a cheaper tracer (callTracer, if necessary with onlyTopCall), set limit, disableStack or \
                  disableStorage"
             }
+            Self::ParityTrace => "trace one transaction at a time, omit vmTrace",
+            Self::Search => "request a smaller page",
             Self::BlockTrace => {
                 "trace each transaction with debug_traceTransaction, use a cheaper tracer such as callTracer"
             }
@@ -102,7 +108,7 @@ impl Budget {
         self.requested.set((timeout < left).then(|| (Instant::now(), timeout)));
     }
 
-    fn time_left(&self) -> Duration {
+    pub(super) fn time_left(&self) -> Duration {
         let (since, timeout) = self.requested.get().unwrap_or((self.began, self.limits.timeout));
         timeout.saturating_sub(since.elapsed())
     }
@@ -183,10 +189,10 @@ impl Budget {
     fn time_out(&self) {
         match (self.requested.get(), self.work, self.limits.timeout) {
             (Some(_), ..) => self.exceed_with(RpcError::server("execution timeout")),
-            (None, Work::Trace | Work::BlockTrace, timeout) => {
+            (None, Work::Trace | Work::BlockTrace | Work::ParityTrace, timeout) => {
                 self.exceed(-32000, &format!("execution timeout after {timeout:?}"), "eth.call_timeout");
             }
-            (None, Work::Call | Work::Blocks | Work::Replay, timeout) => {
+            (None, Work::Call | Work::Blocks | Work::Replay | Work::Search, timeout) => {
                 self.exceed(
                     -32000,
                     &format!("execution aborted (timeout = {timeout:?})"),

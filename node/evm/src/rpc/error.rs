@@ -129,7 +129,10 @@ fn reason(output: &[u8]) -> Option<String> {
 
 impl From<StoreError> for RpcError {
     fn from(error: StoreError) -> Self {
-        tracing::error!(%error, "cannot answer a request from the store");
+        // A background task can overlap with a clean stop.
+        if !error.is_closed() {
+            tracing::error!(%error, "cannot answer a request from the store");
+        }
         Self::new(-32603, "the node cannot read its store")
     }
 }

@@ -30,6 +30,7 @@ pub(super) fn reads_pool(method: &str) -> bool {
             method,
             "eth_getTransactionCount"
                 | "eth_getTransactionByHash"
+                | "eth_getTransactionBySenderAndNonce"
                 | "eth_getRawTransactionByHash"
                 | "eth_pendingTransactions"
                 | "eth_fillTransaction"

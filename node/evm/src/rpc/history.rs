@@ -15,6 +15,7 @@ use baton_storage::Family;
 
 use super::Api;
 use super::error::RpcError;
+use crate::address_index::Scope;
 use crate::tables::{BlockRecord, Head, Key, damaged};
 use crate::{execution, history};
 
@@ -34,6 +35,8 @@ pub struct Config {
     pub keep_blocks: u64,
     /// Number of states before the latest that the engine keeps, as reported to clients. Zero means all.
     pub keep_states: u64,
+    /// The scope of the index by address, or `None` if it is off. [`Api::maintain_address_index`] must be running.
+    pub address_index: Option<Scope>,
 }
 
 impl Default for Config {
@@ -44,6 +47,7 @@ impl Default for Config {
             strict_lookups: false,
             keep_blocks: 0,
             keep_states: crate::Config::default().keep_states,
+            address_index: None,
         }
     }
 }

@@ -120,7 +120,7 @@ pub(super) fn invalid_range() -> RpcError {
 }
 
 /// Adds a range that is within the exceeded limit, both to the message and as data.
-fn with_range(error: RpcError, from: u64, to: u64) -> RpcError {
+pub(super) fn with_range(error: RpcError, from: u64, to: u64) -> RpcError {
     let message = format!("{}. Try with this block range [{from:#x}, {to:#x}].", error.message);
     RpcError { message, data: Some(json!({ "from": U64::from(from), "to": U64::from(to) })), ..error }
 }

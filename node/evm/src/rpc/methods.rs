@@ -14,7 +14,9 @@ use alloy_rpc_types_eth::{
     TransactionRequest,
 };
 use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
+use alloy_rpc_types_trace::parity::{LocalizedTransactionTrace, TraceType};
 use alloy_serde::JsonStorageKey;
+use baton_storage::Direction;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -23,12 +25,14 @@ use super::capacity::Cost;
 use super::error::RpcError;
 use super::filters::Polled;
 use super::logs::LogQuery;
-use super::params::Number;
+use super::params::{AnyBlock, Number};
 use super::pending::TransactionStatus;
 use super::shapes::{Block, Transaction, TransactionReceipt};
 use super::syncing::SyncStatus;
 use super::table::{methods, to_raw};
-use super::{Api, Server, blocks, simulate};
+use super::traces::TraceQuery;
+use super::{Api, Server, addresses, blocks, otterscan, simulate};
+use crate::address_index::Creation;
 
 methods! {
     // eth: the chain and its fees
@@ -76,7 +80,7 @@ methods! {
         api.block_by(hash.into(), full)?
     }
     Read eth_getHeaderByNumber(number: BlockNumberOrTag) -> Option<Header> = local(api) {
-        api.executed_block(number.into())?.map(|block| blocks::header(&block))
+        api.header_by(number.into())?
     }
     Read eth_getHeaderByHash(hash: B256) -> Option<Header> = local(api) {
         api.block(hash.into())?.map(|block| blocks::header(&block))
@@ -117,6 +121,9 @@ methods! {
         -> Option<Bytes> = local(api) { api.raw_by(number.into(), index)? }
     Read eth_getRawTransactionByBlockHashAndIndex(hash: B256, index: U64)
         -> Option<Bytes> = local(api) { api.raw_by(hash.into(), index)? }
+    Scan eth_getTransactionBySenderAndNonce(sender: Address, nonce: Number) -> Value = local(api) {
+        api.transaction_by_nonce(sender, nonce.0)?
+    }
     Read eth_getTransactionReceipt(hash: B256) -> Option<TransactionReceipt> = local(api) {
         api.transaction_receipt(&hash)?
     }
@@ -181,6 +188,54 @@ methods! {
     Execute debug_traceBlockByHash(hash: B256, options: Option<GethDebugTracingOptions>)
         -> Box<RawValue> = local(api) { api.trace_block(hash.into(), &options.unwrap_or_default())? }
 
+    // trace
+    Execute trace_transaction(hash: B256) -> Box<RawValue> = local(api) { api.parity_transaction(&hash)? }
+    Execute trace_get(hash: B256, path: Vec<Number>) -> Option<LocalizedTransactionTrace> = local(api) {
+        api.parity_get(&hash, &path)?
+    }
+    Execute trace_block(block: AnyBlock) -> Box<RawValue> = local(api) { api.parity_block(block.0)? }
+    Execute trace_filter(query: TraceQuery) -> Box<RawValue> = local(api) { api.parity_filter(query)? }
+    Execute trace_replayTransaction(hash: B256, types: Vec<TraceType>) -> Box<RawValue> = local(api) {
+        api.parity_replay(&hash, &types)?
+    }
+    Execute trace_replayBlockTransactions(block: AnyBlock, types: Vec<TraceType>) -> Box<RawValue> = local(api) {
+        api.parity_replay_block(block.0, &types)?
+    }
+    Execute trace_call(
+        request: TransactionRequest, types: Vec<TraceType>, block: Option<AnyBlock>, state: Option<StateOverride>,
+        overrides: Option<BlockOverrides>
+    ) -> Box<RawValue> = local(api) { api.parity_call(request, &types, block.map(|id| id.0), state, overrides)? }
+    Execute trace_callMany(calls: Vec<(TransactionRequest, Vec<TraceType>)>, block: Option<AnyBlock>)
+        -> Box<RawValue> = local(api) { api.parity_calls(calls, block.map(|id| id.0))? }
+    Execute trace_rawTransaction(raw: Bytes, types: Vec<TraceType>, block: Option<AnyBlock>)
+        -> Box<RawValue> = local(api) { api.parity_raw(&raw, &types, block.map(|id| id.0))? }
+
+    // ots and erigon: Otterscan
+    Memory ots_getApiLevel() -> u64 = local(_) { otterscan::API_LEVEL }
+    Read erigon_getHeaderByNumber(block: AnyBlock) -> Option<Header> = local(api) { api.header_by(block.0)? }
+    Read ots_getHeaderByNumber(block: AnyBlock) -> Option<Header> = local(api) { api.header_by(block.0)? }
+    Read ots_hasCode(address: Address, block: Option<AnyBlock>) -> bool = local(api) {
+        !api.account_after(address, block.map(|id| id.0))?.is_empty_code_hash()
+    }
+    Scan ots_getBlockDetails(block: AnyBlock) -> Option<Value> = local(api) { api.block_details(block.0)? }
+    Scan ots_getBlockDetailsByHash(hash: B256) -> Option<Value> = local(api) { api.block_details(hash.into())? }
+    Scan ots_getBlockTransactions(block: AnyBlock, page: Number, size: Number) -> Option<Value> = local(api) {
+        api.block_page(block.0, page.0, size.0)?
+    }
+    Scan ots_getTransactionBySenderAndNonce(sender: Address, nonce: Number) -> Option<B256> = local(api) {
+        api.hash_by_nonce(sender, nonce.0)?
+    }
+    Execute ots_getContractCreator(contract: Address) -> Option<Creation> = local(api) {
+        api.contract_creator(contract)?
+    }
+    Execute ots_searchTransactionsBefore(address: Address, block: Number, size: Number)
+        -> Box<RawValue> = local(api) { api.search(address, block.0, size.0, Direction::Reverse)? }
+    Execute ots_searchTransactionsAfter(address: Address, block: Number, size: Number)
+        -> Box<RawValue> = local(api) { api.search(address, block.0, size.0, Direction::Forward)? }
+    Execute ots_getInternalOperations(hash: B256) -> Box<RawValue> = local(api) { api.internal_operations(&hash)? }
+    Execute ots_traceTransaction(hash: B256) -> Box<RawValue> = local(api) { api.call_entries(&hash)? }
+    Execute ots_getTransactionError(hash: B256) -> Bytes = local(api) { api.revert_data(&hash)? }
+
     // txpool
     Memory txpool_status() -> Value = shared(server) { server.pool_status()? }
     Scan txpool_content() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_content).await? }
@@ -193,6 +248,7 @@ methods! {
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
         server.transaction_status(hash).await?
     }
+    Read baton_getAddressIndex() -> Option<addresses::Status> = local(api) { api.address_index_status()? }
 
     // net
     Memory net_version() -> String = local(api) { api.shared.chain.id().to_string() }
@@ -221,6 +277,10 @@ fn needs_socket<T>() -> Result<T, RpcError> {
 impl Api {
     fn block_by(&self, id: BlockId, full: Option<bool>) -> Result<Option<Block>, RpcError> {
         self.block(id)?.map(|block| self.rpc_block(block, full.unwrap_or(false))).transpose()
+    }
+
+    fn header_by(&self, id: BlockId) -> Result<Option<Header>, RpcError> {
+        Ok(self.executed_block(id)?.map(|block| blocks::header(&block)))
     }
 
     fn transaction_by(&self, id: BlockId, index: U64) -> Result<Option<Transaction>, RpcError> {

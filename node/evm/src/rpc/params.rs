@@ -1,5 +1,6 @@
 //! Parses the positional parameters of a JSON-RPC request.
 
+use alloy_eips::BlockId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -19,6 +20,20 @@ pub(super) struct Number(pub(super) u64);
 impl<'de> serde::Deserialize<'de> for Number {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         alloy_serde::quantity::deserialize(deserializer).map(Self)
+    }
+}
+
+/// A block parameter that may also be a JSON number, as Otterscan sends it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct AnyBlock(pub(super) BlockId);
+
+impl<'de> serde::Deserialize<'de> for AnyBlock {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(deserializer)?;
+        match value.as_u64() {
+            Some(number) => Ok(Self(number.into())),
+            None => serde_json::from_value(value).map(Self).map_err(serde::de::Error::custom),
+        }
     }
 }
 

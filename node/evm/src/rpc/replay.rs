@@ -3,7 +3,7 @@
 use alloy_eips::BlockId;
 
 use super::Api;
-use super::budget::Work;
+use super::budget::{Budget, Work};
 use super::error::RpcError;
 use super::reasons::refused;
 use super::sandbox::Sandbox;
@@ -33,6 +33,14 @@ impl Api {
     /// Loads the transactions of a stored block.
     pub(super) fn replay_of(&self, record: BlockRecord) -> Result<Replay, RpcError> {
         Ok(Replay { txs: self.bodies(&record)?, record })
+    }
+
+    /// Returns a sandbox with the state before a block, for a request that replays several. The sandbox has memory
+    /// of its own, and the deadline of `request`.
+    pub(super) fn begin_within(&self, block: &Replay, request: &Budget) -> Result<Sandbox<'_>, RpcError> {
+        let sandbox = self.before(block, 0, Work::Replay)?;
+        sandbox.budget().shorten(request.time_left());
+        Ok(sandbox)
     }
 
     /// Returns a sandbox with the state just before the transaction at `index`. Index 0 is valid in an empty block.

@@ -1,5 +1,6 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
+mod addresses;
 mod budgets;
 mod calls;
 mod events;
@@ -12,8 +13,10 @@ mod fuzz;
 mod history;
 mod limits;
 mod next_block;
+mod otterscan;
 mod overload;
 mod overrides;
+mod parity;
 mod sockets;
 
 use std::sync::Arc;

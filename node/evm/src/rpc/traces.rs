@@ -1,16 +1,22 @@
 //! The `debug_trace*` methods, which re-execute transactions with a tracer.
 //!
 //! The tracers follow geth's output. They write JSON text directly, and charge everything that they record to the
-//! request's budget.
+//! request's budget. The `trace_*` and `ots_*` methods in the submodules share the call frames and the writer.
 
+mod actions;
 mod erc7562;
 mod faults;
+mod filter;
 mod flat;
 mod frames;
+mod operations;
+mod parity;
 mod prestate;
+mod recorder;
 mod steps;
 mod timeout;
 mod tracer;
+mod vm;
 
 use alloy_eips::BlockId;
 use alloy_primitives::B256;
@@ -18,6 +24,7 @@ use alloy_rpc_types_eth::TransactionRequest;
 use alloy_rpc_types_trace::geth::{GethDebugTracingCallOptions, GethDebugTracingOptions};
 use serde_json::value::RawValue;
 
+pub(super) use self::filter::TraceQuery;
 use self::steps::StepLogger;
 use self::tracer::Tracer;
 use super::Api;

@@ -43,6 +43,7 @@ fn calls_of(code: &str) -> Vec<(&'static str, Value)> {
         ("eth_call", json!([call, "latest", state])),
         ("eth_createAccessList", json!([call, "pending", state])),
         ("eth_simulateV1", json!([{ "blockStateCalls": [simulated] }])),
+        ("trace_call", json!([call, ["trace", "stateDiff"], "latest", state])),
     ];
     all.extend(TRACERS.map(|tracer| ("debug_traceCall", trace_of(code, json!({ "tracer": tracer })))));
     all

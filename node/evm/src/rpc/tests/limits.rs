@@ -235,7 +235,7 @@ async fn only_the_selected_namespaces_are_served() {
     let all = exchange(&server(&node, Config::default()), 1, &batch).await;
     assert_eq!(codes(&all), [0; 4]);
     let names: Vec<_> = all[3]["result"].as_object().unwrap().keys().collect();
-    assert_eq!(names, ["baton", "debug", "eth", "net", "rpc", "txpool", "web3"]);
+    assert_eq!(names, ["baton", "debug", "erigon", "eth", "net", "ots", "rpc", "trace", "txpool", "web3"]);
 
     let only_eth = server(&node, Config { namespaces: vec!["eth".to_owned()], ..Config::default() });
     let some = exchange(&only_eth, 1, &batch).await;

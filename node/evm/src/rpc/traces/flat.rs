@@ -24,18 +24,13 @@ const PARITY_ERRORS: [(&str, &str); 11] = [
 ];
 
 pub(super) fn write(frames: &[Frame], position: Position, parity_errors: bool, json: &mut Json) {
-    // The frame's index among its siblings, preceded by those of its ancestors.
-    let mut path: Vec<usize> = Vec::new();
+    let mut path = Vec::new();
     json.raw("[");
     for frame in frames {
         if json.has_failed() {
             return;
         }
-        path.truncate(frame.depth);
-        match path.len() < frame.depth {
-            true => path.push(0),
-            false => path.last_mut().into_iter().for_each(|index| *index += 1),
-        }
+        frame.advance(&mut path);
         write_action(frame, json.element().raw("{"));
         let error = frame.error.as_deref().map(|error| {
             let known = PARITY_ERRORS.iter().find(|(prefix, _)| parity_errors && error.starts_with(prefix));

@@ -28,7 +28,29 @@ const LOG_BYTES: usize = 384;
 pub(super) struct Selection {
     pub(super) only_top_call: bool,
     pub(super) logs: bool,
-    pub(super) skips_precompiles: bool,
+    pub(super) precompiles: Precompiles,
+}
+
+/// Selects the calls to precompiles that are recorded. The outermost call always is.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Precompiles {
+    #[default]
+    All,
+    /// `DELEGATECALL` and `CALLCODE` only, as in `flatCallTracer`.
+    Delegated,
+    /// Calls with a value only, as in Parity's traces.
+    WithValue,
+}
+
+impl Precompiles {
+    pub(super) fn omits(self, inputs: &CallInputs, context: &impl ContextTr) -> bool {
+        let is_omitted = match self {
+            Self::All => false,
+            Self::Delegated => matches!(inputs.scheme, CallScheme::Call | CallScheme::StaticCall),
+            Self::WithValue => inputs.call_value().is_zero(),
+        };
+        is_omitted && context.journal_ref().precompile_addresses().contains(&inputs.bytecode_address)
+    }
 }
 
 /// A call, a creation or a self-destruction.
@@ -40,12 +62,16 @@ pub(super) struct Frame {
     pub(super) from: Address,
     /// `None` for a failed creation.
     pub(super) to: Option<Address>,
+    /// The address of a creation whose code has run, even if it failed.
+    pub(super) attempted: Option<Address>,
     /// `None` for a static call.
     pub(super) value: Option<U256>,
     pub(super) gas: u64,
     pub(super) gas_used: u64,
     pub(super) input: Bytes,
     pub(super) output: Bytes,
+    /// `None` for a self-destruction.
+    pub(super) status: Option<InstructionResult>,
     pub(super) error: Option<String>,
     /// Number of frames directly below this one.
     pub(super) children: usize,
@@ -64,6 +90,16 @@ struct FrameLog {
 impl Frame {
     pub(super) fn kind(&self) -> &'static str {
         opcode::OpCode::name_by_op(self.op)
+    }
+
+    /// Moves `path` from the previous frame to this one. A path is a frame's index among its siblings, preceded by
+    /// those of its ancestors.
+    pub(super) fn advance(&self, path: &mut Vec<usize>) {
+        path.truncate(self.depth);
+        match path.len() < self.depth {
+            true => path.push(0),
+            false => path.last_mut().into_iter().for_each(|index| *index += 1),
+        }
     }
 
     /// Writes the fields that `callTracer` shows, except for the logs and calls.
@@ -173,12 +209,12 @@ impl Frames {
     }
 
     fn end(&mut self, result: &InterpreterResult) -> Option<&mut Frame> {
-        if let Some(frame) =
-            self.destruction.take().filter(|_| result.result == InstructionResult::SelfDestruct)
-        {
+        // A constructor that destroys itself ends with the result `Return`.
+        if let Some(frame) = self.destruction.take().filter(|_| result.result.is_ok()) {
             self.add(0, || frame);
         }
         let frame = &mut self.all[self.running.pop().flatten()?];
+        frame.status = Some(result.result);
         frame.error = self.last.error(result.result);
         frame.gas_used = frame.gas;
         if result.result.is_ok_or_revert() {
@@ -224,10 +260,7 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
             }
         };
         let (to, gas) = (inputs.bytecode_address, inputs.gas_limit);
-        let is_skipped = self.selection.skips_precompiles
-            && !self.running.is_empty()
-            && matches!(op, opcode::CALL | opcode::STATICCALL)
-            && context.journal_ref().precompile_addresses().contains(&to);
+        let is_skipped = !self.running.is_empty() && self.selection.precompiles.omits(inputs, context);
         let frame = || Frame {
             op,
             from,
@@ -261,6 +294,7 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
 
     fn create_end(&mut self, _: &mut CTX, _: &CreateInputs, outcome: &mut CreateOutcome) {
         if let Some(frame) = self.end(&outcome.result) {
+            frame.attempted = outcome.address;
             frame.to = outcome.address.filter(|_| frame.error.is_none());
         }
     }

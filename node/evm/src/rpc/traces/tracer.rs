@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::erc7562::{self, Erc7562};
-use super::frames::{Frames, Selection};
+use super::frames::{Frames, Precompiles, Selection};
 use super::{Position, flat, prestate};
 use crate::rpc::budget::Json;
 use crate::rpc::error::RpcError;
@@ -62,8 +62,11 @@ impl Tracer {
             }
             "flatCallTracer" => {
                 let config: FlatCallConfig = parse(config)?;
-                let skips_precompiles = config.include_precompiles != Some(true);
-                let frames = frames(Selection { skips_precompiles, ..Selection::default() });
+                let precompiles = match config.include_precompiles {
+                    Some(true) => Precompiles::All,
+                    Some(false) | None => Precompiles::Delegated,
+                };
+                let frames = frames(Selection { precompiles, ..Selection::default() });
                 Self::FlatCalls { frames, parity_errors: config.convert_parity_errors == Some(true) }
             }
             "erc7562Tracer" => {
