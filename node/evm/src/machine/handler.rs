@@ -100,7 +100,11 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         let blob_price = block.blob_gasprice().unwrap_or_default();
         let cost = tx.effective_balance_spending(block.basefee.into(), blob_price)?;
         let (balance, gas_cost) = (*sender.balance(), cost - tx.value);
-        require_funds(balance, if sponsor.is_some() { tx.value } else { cost })?;
+        // ev-reth checks value and gas separately even for a sender that is its own sponsor. A creation can then
+        // fail for lack of funds before it has raised the nonce.
+        let pays_gas =
+            sponsor.is_none_or(|sponsor| sponsor == tx.caller && self.extensions.is_strict(self.number));
+        require_funds(balance, if pays_gas { cost } else { tx.value })?;
         // A creation raises the nonce when it derives the contract's address.
         if tx.kind.is_call() {
             sender.bump_nonce();

@@ -1,4 +1,5 @@
-//! ev-reth's mint precompile, which creates and destroys the native coin. It costs no gas and emits no logs.
+//! ev-reth's mint precompile, which creates and destroys the native coin. It emits no logs, and costs gas only
+//! with `strictPrecompiles`.
 //!
 //! Its storage has one slot per listed minter: the address itself, with the value 1.
 
@@ -25,6 +26,10 @@ sol! {
     }
 }
 
+/// The gas of a call that only reads, and of one that writes, with `strictPrecompiles`.
+const READ_GAS: u64 = 2_100;
+const WRITE_GAS: u64 = 30_000;
+
 /// The precompile's rules in one block.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mint {
@@ -37,7 +42,7 @@ impl From<Mint> for DynPrecompile {
     fn from(mint: Mint) -> Self {
         Self::new_stateful(PrecompileId::custom("native_mint"), move |mut input| {
             match mint.call(&mut input) {
-                Ok(output) => Ok(PrecompileOutput::new(0, output, input.reservoir)),
+                Ok((gas, output)) => Ok(PrecompileOutput::new(gas, output, input.reservoir)),
                 Err(failure) => failure.into_result(&input),
             }
         })
@@ -53,13 +58,17 @@ fn slot(minter: Address) -> U256 {
 }
 
 impl Mint {
-    fn call(self, input: &mut PrecompileInput<'_>) -> Result<Bytes, Failure> {
+    /// Returns the gas used and the output.
+    fn call(self, input: &mut PrecompileInput<'_>) -> Result<(u64, Bytes), Failure> {
         let function = Function::abi_decode(input.data).map_err(|_| Failure::Halt("malformed call"))?;
+        let (access, gas) = match function {
+            Function::allowlist(_) => (Access::Read, READ_GAS),
+            _ => (Access::Write, WRITE_GAS),
+        };
+        let gas = if self.is_strict { gas } else { 0 };
         if self.is_strict {
-            check_call(
-                input,
-                if matches!(function, Function::allowlist(_)) { Access::Read } else { Access::Write },
-            )?;
+            check_call(input, access)?;
+            require(input.gas >= gas, "out of gas")?;
         }
         let (caller, state) = (input.caller, &mut input.internals);
         match function {
@@ -78,9 +87,11 @@ impl Mint {
             Function::removeFromAllowList(call) => {
                 self.set_listed(state, caller, call.account, U256::ZERO)?
             }
-            Function::allowlist(call) => return Ok(self.is_listed(state, call.account)?.abi_encode().into()),
+            Function::allowlist(call) => {
+                return Ok((gas, self.is_listed(state, call.account)?.abi_encode().into()));
+            }
         }
-        Ok(Bytes::new())
+        Ok((gas, Bytes::new()))
     }
 
     /// Checks that `caller` may mint and burn, and touches the account whose balance will change.

@@ -116,3 +116,13 @@ fn batches_begin_with_the_extensions_and_are_never_forced() {
     assert_eq!([leader.run(tx.clone()), follower.run(tx)], [Ok((true, 42_000)), Ok((true, 42_000))]);
     assert_eq!(leader.last(), follower.last());
 }
+
+#[test]
+fn a_strict_chain_skips_a_sender_that_cannot_sponsor_itself() {
+    let mut rig = Rig::of(extended(json!({ "strictPrecompiles": true })));
+    let creation = Call { value: rig.balance(address(0)), ..create(1) };
+    let refusal = rig.run(batch(0, Some(0), unsigned(0, &[creation]))).unwrap_err();
+    assert!(refusal.contains("funds"), "{refusal}");
+    assert!(rig.run(batch(0, Some(0), unsigned(0, &[create(1)]))).unwrap().0);
+    assert_eq!(rig.nonce(0), 1);
+}

@@ -115,3 +115,14 @@ fn an_account_without_code_loses_its_list_with_its_balance() {
         assert_eq!(state::slots(&rig.disk.attach(), ADDRESS), Ok(listed));
     }
 }
+
+#[test]
+fn strict_precompiles_charge_for_reads_and_writes() {
+    for (call, charge) in [(invoke(allowlistCall { account: PAYEE }), 2_100), (mint(U256::ONE), 30_000)] {
+        let [free, charged] =
+            [false, true].map(|is_strict| rig(is_strict).run(single(ADMIN, 0, call.clone())).unwrap());
+        let calldata: u64 = call.input.iter().map(|byte| if *byte == 0 { 4 } else { 16 }).sum();
+        assert_eq!(charged, (true, 21_000 + calldata + charge));
+        assert!(free.0 && free.1 < charged.1);
+    }
+}
