@@ -32,7 +32,9 @@ use crate::cli::snapshot::SnapshotCommand;
 use crate::config::{Env, Flags, Settings, text};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::{self, note, print};
-use crate::{backup, dev_da, devnet, doctor, import, init, load, recover, run, store_tool, tls_tool};
+use crate::{
+    backup, chain_tool, dev_da, devnet, doctor, import, init, load, recover, run, store_tool, tls_tool,
+};
 
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
@@ -140,6 +142,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             args.node = with_home(args.node);
             run_client(force::run(*args))
         }
+        Command::Chain(mut args) => {
+            args.home = args.home.or(before);
+            run_client(chain_tool::run(&args))
+        }
         Command::Cluster(args) => run_client(cluster::cluster(args.command.with_home(before))),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {
             node.home = node.home.or(before);
@@ -218,6 +224,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Pause(_)
         | Command::Resume(_)
         | Command::LogLevel(_)
+        | Command::Chain(_)
         | Command::Cluster(_)
         | Command::Keys(_)
         | Command::Config(_)

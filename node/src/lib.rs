@@ -5,8 +5,8 @@ pub mod cli;
 // Re-export the modules of the node's subcrates under `baton::`.
 pub use baton_base::{body, exit, failpoints, genesis, home, logging, memory};
 pub use baton_core::{
-    app, backup, catch_up, config, disk, doctor, following, import, init, keys, namespaces, plan, profile,
-    record, recover, run, start, store_tool, tls_tool, wiring, witness,
+    app, backup, catch_up, chain_tool, config, disk, doctor, following, import, init, keys, namespaces, plan,
+    profile, record, recover, run, start, store_tool, tls_tool, wiring, witness,
 };
 pub use baton_devtools::{dev_da, devnet, load};
 pub use baton_transport::{cluster, inquiry, p2p};

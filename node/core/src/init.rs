@@ -10,6 +10,7 @@
 mod adopt;
 pub mod args;
 mod copied;
+pub mod ethereum;
 pub(crate) mod member;
 mod recommended;
 
@@ -61,6 +62,12 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     if kind != "evm" && (!args.fund.is_empty() || args.fund_dev_accounts || args.eth_chain_id.is_some()) {
         return Err(ExitError::usage(format!(
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
+        )));
+    }
+    if kind != "evm" && args.ethereum.is_given() {
+        return Err(ExitError::usage(format!(
+            "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
+             {kind}"
         )));
     }
     if let Some(adopted) = adopted {

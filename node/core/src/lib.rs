@@ -4,6 +4,7 @@
 pub mod app;
 pub mod backup;
 pub mod catch_up;
+pub mod chain_tool;
 pub mod check;
 mod clock;
 pub mod config;

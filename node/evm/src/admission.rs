@@ -92,7 +92,9 @@ pub fn precheck(
 ) -> Result<(), Refusal> {
     let tx = read(&shared.senders, raw)?;
     let reading = ledger.read_now(&BTreeSet::from([tx.sender])).map_err(Refusal::Unavailable)?;
-    ledger.check(&reading.header, &tx)?;
+    if shared.pool.get(&tx.hash).is_none() {
+        ledger.check_new(&reading.header, &tx)?;
+    }
     match shared.pool.check(&tx, &reading.accounts[&tx.sender], reading.base_fee) {
         Ok(()) | Err(Refusal::Known | Refusal::Full | Refusal::SenderLimit(_)) => Ok(()),
         Err(_) if execution::place(store, &tx.hash).is_ok_and(|place| place.is_some()) => Ok(()),

@@ -31,6 +31,7 @@ use crate::chain::Chain;
 use crate::database::StateAt;
 use crate::deposit;
 use crate::envelope::Envelope;
+use crate::fees;
 use crate::machine::{Machine, mint};
 use crate::receipt::{Receipt, Receipts};
 use crate::state::AccountChange;
@@ -176,6 +177,11 @@ pub(crate) fn run_with(
             change.slots.entry(slot).or_default();
         }
     }
+    let extra_data = chain.extra_data(env.block_env.number.saturating_to(), |slot| {
+        let written = changes.get(&fees::PRECOMPILE).and_then(|change| change.slots.get(&slot));
+        written.map_or_else(|| crate::state::slot(backend, fees::PRECOMPILE, slot), |value| Ok(*value))
+    })?;
+    let context = if extra_data.is_empty() { context } else { Context { extra_data, ..context } };
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
     Ok(ExecutionOutput { skipped, receipts, changes, codes, gas_used, requests, env, context })
 }

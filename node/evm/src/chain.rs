@@ -3,8 +3,10 @@
 mod checks;
 mod extended;
 pub mod extensions;
+mod fees;
 mod file;
 mod fingerprint;
+mod import;
 mod json;
 mod reading;
 mod rules;
@@ -29,6 +31,7 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use bytes::Bytes;
 
 use self::extensions::Extensions;
+pub use self::import::ImportedAccounts;
 pub use self::reading::Reading;
 use crate::state::AccountChange;
 use crate::tables::Account;
@@ -305,9 +308,9 @@ impl Chain {
     pub fn next(&self, parent: &Header, time: u64) -> EvmEnv {
         let attributes = NextEvmEnvAttributes {
             timestamp: time,
-            suggested_fee_recipient: self.fee_recipient_at(parent.number + 1),
+            suggested_fee_recipient: self.next_fee_recipient(parent),
             prev_randao: B256::from(U256::from(parent.number + 1)),
-            gas_limit: parent.gas_limit,
+            gas_limit: self.next_gas_limit(parent),
             slot_number: None,
         };
         self.next_with(parent, attributes)
@@ -318,14 +321,16 @@ impl Chain {
     pub fn next_with(&self, parent: &Header, attributes: NextEvmEnvAttributes) -> EvmEnv {
         let blobs = Some(self.blob_params(attributes.timestamp));
         let base_fee = self.next_base_fee(parent);
-        self.extended(EvmEnv::for_eth_next_block(parent, attributes, base_fee, self, self.id(), blobs))
+        let env = EvmEnv::for_eth_next_block(parent, attributes, base_fee, self, self.id(), blobs);
+        self.with_byte_price(self.extended(env), parent)
     }
 
-    /// Returns the EVM environment of an existing block.
+    /// Returns the EVM environment of an existing block, for calls on the state after it. Bytes therefore have the
+    /// price of the next block.
     #[must_use]
     pub fn env_of(&self, header: &Header) -> EvmEnv {
         let blobs = Some(self.blob_params(header.timestamp()));
-        self.extended(EvmEnv::for_eth_block(header, self, self.id(), blobs))
+        self.with_byte_price(self.extended(EvmEnv::for_eth_block(header, self, self.id(), blobs)), header)
     }
 }
 

@@ -105,7 +105,7 @@ impl EvTx {
         self.check_calls()?;
         let (terms, env) = (self.terms(), chain.next(head, head.timestamp));
         tx::check_chain_id(chain, &terms)?;
-        tx::check_bounds(&env, head, &terms)?;
+        tx::check_bounds(&env, &terms)?;
         self.check_gas(env.cfg_env.spec)
     }
 

@@ -484,7 +484,8 @@ impl Execution for Evm {
     }
 
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
-        Ok(ExecutionInfo { max_gas: self.at()?.block.header.gas_limit })
+        let chain = Arc::clone(&self.shared.chain);
+        Ok(ExecutionInfo { max_gas: chain.next_gas_limit(&self.at()?.block.header) })
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {

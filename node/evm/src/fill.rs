@@ -78,13 +78,14 @@ impl<'a> Filling<'a> {
     /// The same transactions are removed as by `Filter::judge`, and at least as many are listed, because a transaction
     /// uses at most the gas that it declares. The time budget does not apply, because they have a deadline.
     fn add_forced(&mut self, block: &mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError> {
-        let (request, limit) = (&self.request.candidates, self.filter.head.gas_limit);
+        let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let forced = &request.txs[..request.forced.min(request.txs.len())];
-        let mut skipped = Vec::new();
+        let (most, mut skipped) = (self.filter.chain.forced_gas_limit(self.filter.head), Vec::new());
         for (raw, read) in forced.iter().zip(filter::read(self.filter.pool, self.filter.senders, forced)) {
-            match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= limit) {
+            match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= most) {
                 None => self.filled.statuses.push(FilterStatus::Remove),
-                Some(gas) if gas > limit - block.gas_used() => break,
+                // One that exceeds a lowered gas limit fits no block. It is still owed, so it is listed and skipped.
+                Some(gas) if gas <= limit && gas > limit - block.gas_used() => break,
                 Some(_) => {
                     let tx = read.and_then(|tx| listed(&tx));
                     skipped.push(match &tx {
@@ -106,7 +107,7 @@ impl<'a> Filling<'a> {
         block: &mut dyn OpenBlock,
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
     ) -> Result<(), StoreError> {
-        let (request, limit) = (&self.request.candidates, self.filter.head.gas_limit);
+        let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
         let deadline = Instant::now() + self.request.budget;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free

@@ -67,6 +67,11 @@ pub(crate) fn at(place: usize) -> FilterStatus {
 }
 
 impl Filter<'_> {
+    /// Returns the gas limit of the next block.
+    pub(crate) fn gas_limit(&self) -> u64 {
+        self.chain.next_gas_limit(self.head)
+    }
+
     /// Returns a status for each transaction in the request, and fills the block by declared gas.
     ///
     /// Forced transactions (posted directly to DA) come first. They are checked without account state, so every
@@ -82,8 +87,10 @@ impl Filter<'_> {
         account: impl Fn(Address) -> Result<Option<Account>, E>,
     ) -> Result<Vec<FilterStatus>, E> {
         let forced = &request.txs[..request.forced.min(request.txs.len())];
-        let mut gas = self.head.gas_limit;
-        let mut statuses: Vec<FilterStatus> = forced.iter().map(|tx| self.forced(tx, &mut gas)).collect();
+        let most = self.chain.forced_gas_limit(self.head);
+        let mut left = most;
+        let mut statuses: Vec<FilterStatus> = forced.iter().map(|tx| self.forced(tx, &mut left)).collect();
+        let mut gas = self.gas_limit().saturating_sub(most - left);
         let mut bytes: usize = forced.iter().map(Tx::encoded_len).sum();
         // A forced transaction may use the same nonce as a queued transaction from the same sender. So if a
         // sender has a forced transaction in this block, all its queued transactions wait for the next block.
@@ -147,16 +154,18 @@ impl Filter<'_> {
     /// As in ev-node, only Ethereum's types can be forced, whatever extensions the chain has.
     fn forced(&self, raw: &Tx, gas: &mut u64) -> FilterStatus {
         match tx::decode(&raw.0) {
-            Ok(tx) if tx.gas_limit() <= self.head.gas_limit => match gas.checked_sub(tx.gas_limit()) {
-                Some(left) => {
-                    *gas = left;
-                    FilterStatus::Ok
+            Ok(tx) if tx.gas_limit() <= self.chain.forced_gas_limit(self.head) => {
+                match gas.checked_sub(tx.gas_limit()) {
+                    Some(left) => {
+                        *gas = left;
+                        FilterStatus::Ok
+                    }
+                    None => {
+                        *gas = 0;
+                        FilterStatus::Postpone
+                    }
                 }
-                None => {
-                    *gas = 0;
-                    FilterStatus::Postpone
-                }
-            },
+            }
             Ok(_) | Err(_) => FilterStatus::Remove,
         }
     }

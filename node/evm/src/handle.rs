@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_consensus::Header;
+use alloy_primitives::Address;
 use tokio::sync::watch;
 
 use crate::chain::Chain;
@@ -64,6 +65,13 @@ impl EvmHandle {
     #[must_use]
     pub fn newest(&self) -> Option<Arc<Header>> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the account that receives the tips of the next block.
+    #[must_use]
+    pub fn fee_recipient(&self) -> Address {
+        self.newest()
+            .map_or_else(|| self.chain.fee_recipient_at(1), |head| self.chain.next_fee_recipient(&head))
     }
 
     /// Returns the wall clock, in seconds since the Unix epoch.

@@ -14,6 +14,7 @@ pub mod dev;
 pub mod envelope;
 pub mod ev_tx;
 pub mod execution;
+pub mod fees;
 mod fill;
 pub mod filter;
 pub mod genesis;

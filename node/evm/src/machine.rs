@@ -5,6 +5,7 @@
 mod calls;
 mod handler;
 pub mod mint;
+mod parameters;
 pub mod precompiles;
 
 use std::ops::Deref;

@@ -36,7 +36,7 @@ use tokio::sync::{broadcast, watch};
 pub use self::fate::Fate;
 use self::index::{Index, Origin};
 use self::intake::Submit;
-pub use self::ledger::{AccountState, Ledger, Reading, StoreLedger};
+pub use self::ledger::{AccountState, Ledger, Reading, Signatures, StoreLedger};
 use self::mempool::{AwaitDeparture, Forget};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;

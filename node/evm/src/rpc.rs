@@ -39,6 +39,7 @@ mod namespaces;
 mod next_block;
 mod oracle;
 mod otterscan;
+mod parameters;
 pub(crate) mod params;
 pub mod pending;
 mod precompiles;

@@ -19,6 +19,7 @@ use secp256k1::{Message, SECP256K1};
 use crate::chain::Chain;
 use crate::envelope::Envelope;
 use crate::ev_tx;
+use crate::fees::floor;
 use crate::machine::Runnable;
 
 /// A transaction with its recovered sender.
@@ -62,7 +63,7 @@ pub enum Refusal {
         /// The required minimum.
         want: u64,
     },
-    /// The gas limit is below the floor cost of the calldata (EIP-7623).
+    /// The gas limit is below the floor cost of the data: that of EIP-7623, or the chain's own.
     #[error("insufficient gas for floor data gas cost: have {have}, want {want}")]
     FloorGas {
         /// The transaction's gas limit.
@@ -380,11 +381,16 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
     if tx.kind() == TxKind::Create && tx.input().len() > limit {
         return Err(Refusal::InitCode { size: tx.input().len(), limit });
     }
-    check_bounds(env, head, tx.inner())?;
+    check_bounds(env, tx.inner())?;
+    let (as_run, have) = (Runnable::of(tx).env, tx.gas_limit());
+    let want = floor::gas(&env.cfg_env, &as_run, batch.map(Arc::as_ref));
+    if have < want {
+        return Err(Refusal::FloorGas { have, want });
+    }
     if let Some(batch) = batch {
         return batch.signed().tx.check_gas(spec);
     }
-    match validate_initial_tx_gas(&Runnable::of(tx).env, spec, false, false, cap, None) {
+    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
         Ok(_) => Ok(()),
         Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
             Err(Refusal::IntrinsicGas { have, want })
@@ -406,12 +412,12 @@ pub(crate) fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(),
 }
 
 /// Checks the upper bounds of a transaction's gas limit, tip and nonce.
-pub(crate) fn check_bounds(env: &EvmEnv, head: &Header, tx: &impl Transaction) -> Result<(), Refusal> {
+pub(crate) fn check_bounds(env: &EvmEnv, tx: &impl Transaction) -> Result<(), Refusal> {
     let cap = revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env);
     if tx.gas_limit() > cap {
         return Err(Refusal::GasCap { cap, gas: tx.gas_limit() });
     }
-    if tx.gas_limit() > head.gas_limit {
+    if tx.gas_limit() > env.block_env.gas_limit {
         return Err(Refusal::BlockGas);
     }
     if tx.max_priority_fee_per_gas().is_some_and(|tip| tip > tx.max_fee_per_gas()) {

@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::backup::BackupArgs;
+use crate::chain_tool::ChainArgs;
 use crate::cli::cluster::{ClusterArgs, HandOffArgs, LogLevelArgs, PauseArgs, StopArgs};
 use crate::cli::da::DaCommand;
 use crate::cli::force::ForceArgs;
@@ -70,6 +71,8 @@ pub enum Command {
     Profile(Box<ProfileArgs>),
     /// Post transactions to DA, so that the sequencer must include them.
     Force(Box<ForceArgs>),
+    /// Show and change the gas limit and the fees of an Ethereum chain.
+    Chain(ChainArgs),
     /// Show the cluster of a running node, and change its membership.
     Cluster(ClusterArgs),
     /// Run a development DA server with Celestia's JSON-RPC, post blocks to DA again, or move a chain to other namespaces.

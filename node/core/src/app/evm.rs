@@ -4,6 +4,7 @@ mod chain_file;
 mod explorer;
 mod genesis;
 mod member;
+mod new_genesis;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use alloy_primitives::{Address, U256};
 use baton_actors::world::Clock;
 use baton_evm::address_index::Scope;
 use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::pool::StoreLedger;
+use baton_evm::pool::{Signatures, StoreLedger};
 use baton_evm::rpc::forward::{Forward, Member};
 use baton_evm::rpc::{self, Api, Submission, pending};
 use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
@@ -45,7 +46,7 @@ impl App for EvmApp {
     }
 
     fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
-        genesis::check(&genesis::path(files, settings))?;
+        genesis::check(&genesis::path(files, settings), settings)?;
         super::eth_server::config(settings).map(drop)
     }
 
@@ -73,12 +74,22 @@ impl App for EvmApp {
         shared.senders = shared.senders.on_threads(threads);
         shared.pool = pool::configured(settings);
         shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
-        let ledger = || StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store));
+        let signatures = match settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {
+            true => Signatures::Any,
+            false => Signatures::ReplayProtected,
+        };
+        let ledger = || {
+            StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store))
+                .accepting(signatures)
+        };
         let (pool, pool_ledger) = (shared.pool.clone(), ledger());
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| refusal(&path, error))?;
         let engine = engine.with_settings_record(record);
+        if let Some(warning) = genesis::unused_recipient(settings, shared.fee_recipient()) {
+            tracing::warn!(warning, "check the configuration");
+        }
         let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
         if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
             tracing::warn!(

@@ -195,6 +195,7 @@ settings! {
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
     ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one.");
     ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero.");
+    ETH_ALLOW_UNPROTECTED_TXS = own("eth.allow_unprotected_txs", Bool, "false").doc("Accept transactions without a chain id, as keyless deployments use, with `evm` (geth's `--rpc.allow-unprotected-txs`); same on every node. Anyone can then replay such a transaction from another chain.");
     ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit.");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit.");
@@ -205,7 +206,7 @@ settings! {
     EVM_ENGINE_URL = own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client.");
     EVM_JWT_SECRET_FILE = own("evm.jwt_secret_file", Text, "").doc("Secret file of the Engine API. Required with `engine-api`.");
     EVM_GENESIS_HASH = own("evm.genesis_hash", Text, "").doc("Hash of the client's block 0. Required with `engine-api`.");
-    EVM_FEE_RECIPIENT = own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address.");
+    EVM_FEE_RECIPIENT = own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address. With `evm`, only `baton init` uses it, as the default of `--fee-recipient`.");
     EVM_DIALECT = own("evm.dialect", Text, "evolve").rule(Rule::OneOf(&["evolve", "testing"])).doc("How the client gets transactions, same on every node: `evolve` (ev-reth) or `testing` (`testing_buildBlockV1` of geth, reth and others).");
     // queue, sequencer, block
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");

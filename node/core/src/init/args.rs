@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use baton_messages::types::Hash;
 use clap::Args;
 
+use super::ethereum::EthereumArgs;
 use crate::place::NodeArgs;
 
 /// The default number of DA blocks per forced-inclusion epoch.
@@ -60,6 +61,10 @@ pub struct InitArgs {
     /// Use a fast, insecure key derivation for `signer.json`. For tests only.
     #[arg(long, hide = true)]
     pub insecure_fast_kdf: bool,
+
+    /// The fees, rules and imported accounts of a new Ethereum chain.
+    #[command(flatten)]
+    pub ethereum: EthereumArgs,
 
     /// The home, and settings for its new configuration.
     #[command(flatten)]

@@ -16,6 +16,7 @@ use crate::config::{Config, Env, Flags, Source, rules, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
+use crate::init::ethereum::EthereumArgs;
 use crate::init::{InitArgs, provide_genesis, provide_key};
 use crate::place::NodeArgs;
 use crate::profile::keys::{Binding, KEYS, Values, effective, values};
@@ -135,6 +136,7 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
         fund_dev_accounts: false,
         eth_chain_id: chain.eth_chain_id,
         insecure_fast_kdf,
+        ethereum: EthereumArgs::default(),
         node: NodeArgs { home: Some(home.root().to_owned()), flags: Flags::default() },
     };
     if let Some((kind, app)) = chain_file(config).zip(app::find(&config.settings.value(table::ENGINE_KIND))) {

@@ -255,6 +255,9 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
     if tls.is_none() {
         args.push("--raft.tls.insecure_loopback".to_owned());
     }
+    if wish.engine == EVM {
+        args.push("--eth.allow_unprotected_txs=true".to_owned());
+    }
     args.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
     args.extend(wish.node_flags.iter().cloned());
     let key_of = (number > 1).then(|| wish.home.join(self::name(1)));
@@ -402,6 +405,7 @@ mod tests {
     fn an_ethereum_chain_has_one_genesis_and_a_port_for_wallets() {
         let members = members(&Options { nodes: 2, engine: EVM.to_owned(), ..wish() }).unwrap();
         assert_eq!(value(&members[2], "--eth.address"), Some("127.0.0.1:27024"));
+        assert!(members[2].args.contains(&"--eth.allow_unprotected_txs=true".to_owned()));
         assert!(members[1].init.contains(&"--fund-dev-accounts".to_owned()));
         assert!(!members[2].init.contains(&"--fund-dev-accounts".to_owned()), "it copies the first one's");
     }

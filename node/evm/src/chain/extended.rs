@@ -10,6 +10,7 @@ use alloy_primitives::Address;
 
 use super::extensions::{Extensions, active, parse};
 use super::{Chain, GenesisError, INITIAL_BASE_FEE};
+use crate::fees::PRECOMPILE;
 use crate::tx::Rules;
 
 /// Reads `config.evolve`, and applies its initial base fee to `genesis`.
@@ -21,6 +22,14 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<Arc<Extensions>>, Gen
     {
         let rule = "it must equal baseFeePerGas, if the file has both".to_owned();
         return Err(GenesisError::Refused { field: "config.evolve.initialBaseFeePerGas", rule });
+    }
+    // Stored values would silently replace the admin and the parameters that the file names.
+    let has_storage =
+        genesis.alloc.get(&PRECOMPILE).is_some_and(|account| account.storage_slots().next().is_some());
+    if has_storage && extensions.fee_rules.is_some_and(|rules| rules.value.admin.is_some()) {
+        let rule =
+            format!("account {PRECOMPILE} is the precompile of parameterAdmin, and must have no storage");
+        return Err(GenesisError::Refused { field: "alloc", rule });
     }
     Ok(Some(Arc::new(extensions)))
 }
@@ -44,9 +53,15 @@ impl Chain {
         if self.extensions.is_some() { Rules::Extended } else { Rules::Ethereum }
     }
 
-    /// Returns the beneficiary of block `number`. As in ev-reth, the base fee sink replaces the zero address.
+    /// Returns the beneficiary of block `number`, unless an admin has changed it. As in ev-reth, the base fee sink
+    /// replaces the zero address.
     #[must_use]
     pub fn fee_recipient_at(&self, number: u64) -> Address {
+        if self.fee_rules_at(number).is_some_and(|rules| rules.has_recipient())
+            && let Some(first) = self.first_parameters()
+        {
+            return first.fee_recipient;
+        }
         let sink = self.extensions().and_then(|extensions| active(&extensions.base_fee_sink, number));
         sink.copied().filter(|_| self.fee_recipient().is_zero()).unwrap_or(self.fee_recipient())
     }
@@ -58,9 +73,14 @@ impl Chain {
         params.copied().unwrap_or(BaseFeeParams::ethereum())
     }
 
-    /// Returns the base fee of the block after `parent`. A rise saturates.
+    /// Returns the base fee of the block after `parent`.
     #[must_use]
     pub fn next_base_fee(&self, parent: &Header) -> u64 {
+        self.eip1559_base_fee(parent).max(self.next_min_base_fee(parent))
+    }
+
+    /// Returns the base fee after `parent` without the minimum. A rise saturates.
+    fn eip1559_base_fee(&self, parent: &Header) -> u64 {
         let Some(fee) = parent.base_fee_per_gas else { return INITIAL_BASE_FEE };
         let params = self.base_fee_params(parent.number.saturating_add(1));
         let target = u128::from(parent.gas_limit) / params.elasticity_multiplier;

@@ -10,6 +10,8 @@ use std::fmt;
 use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::{Address, keccak256};
 
+use crate::fees::FeeRules;
+
 /// A value that applies from a block on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scheduled<T> {
@@ -45,6 +47,8 @@ pub struct Extensions {
     pub strict_precompiles: Option<Scheduled<()>>,
     /// A failed batch ends as in ev-reth 0.5, instead of 0.4.
     pub ev_reth_05_batches: Option<Scheduled<()>>,
+    /// The minimum base fee, the price of bytes, the fee recipient, and the admin that changes them.
+    pub fee_rules: Option<Scheduled<FeeRules>>,
 }
 
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an
@@ -98,6 +102,14 @@ impl Extensions {
             Rule::of("mintAdmin", &self.mint_admin, address),
             Rule::of("strictPrecompiles", &self.strict_precompiles, on),
             Rule::of("evReth05Batches", &self.ev_reth_05_batches, on),
+            Rule::of("feeRules", &self.fee_rules, |rules| {
+                let [recipient, admin] = [rules.fee_recipient, rules.admin]
+                    .map(|one| one.as_ref().map_or_else(|| "none".to_owned(), address));
+                let FeeRules { min_base_fee, gas_per_byte, .. } = rules;
+                format!(
+                    "minimum {min_base_fee} wei/{gas_per_byte} gas per byte/recipient {recipient}/admin {admin}"
+                )
+            }),
         ];
         rules.into_iter().flatten().collect()
     }
@@ -106,6 +118,15 @@ impl Extensions {
     #[must_use]
     pub fn may_deploy(&self, sender: Address, number: u64) -> bool {
         active(&self.deploy_allowlist, number).is_none_or(|list| list.binary_search(&sender).is_ok())
+    }
+
+    /// Returns the account that receives the base fee in block `number`, which has this `beneficiary`.
+    #[must_use]
+    pub fn base_fee_recipient(&self, number: u64, beneficiary: Address) -> Option<Address> {
+        match active(&self.fee_rules, number).is_some_and(FeeRules::has_recipient) {
+            true => Some(beneficiary),
+            false => active(&self.base_fee_sink, number).copied(),
+        }
     }
 
     /// Returns whether `strictPrecompiles` applies to block `number`.

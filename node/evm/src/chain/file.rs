@@ -85,7 +85,9 @@ pub(super) fn parse(text: &str) -> Result<Parsed, GenesisError> {
         difficulty: file.exact("difficulty", Some(U256::ZERO), Field::number)?.unwrap_or_default(),
         mix_hash: file.exact("mixHash", Some(B256::ZERO), Field::fixed)?.unwrap_or_default(),
         coinbase: file.exact("coinbase", Some(Address::ZERO), address)?.unwrap_or_default(),
-        alloc: file.exact("alloc", no_accounts, |field| accounts(field, &mut ignored))?.unwrap_or_default(),
+        alloc: file
+            .exact("alloc", no_accounts, |field| accounts_in(&field.object()?, &mut ignored))?
+            .unwrap_or_default(),
         base_fee_per_gas: file.exact("baseFeePerGas", Some(INITIAL_BASE_FEE.into()), Field::number)?,
         excess_blob_gas: file.exact("excessBlobGas", Some(0), Field::number)?,
         blob_gas_used: file.exact("blobGasUsed", Some(0), Field::number)?,
@@ -197,11 +199,11 @@ fn blob_params(field: &Field<'_>, ignored: &mut Vec<String>) -> Result<BlobParam
     })
 }
 
-fn accounts(
-    field: &Field<'_>,
+pub(super) fn accounts_in(
+    entries: &Object<'_>,
     ignored: &mut Vec<String>,
 ) -> Result<BTreeMap<Address, GenesisAccount>, GenesisError> {
-    let (entries, mut accounts) = (field.object()?, BTreeMap::new());
+    let mut accounts = BTreeMap::new();
     for (key, field) in entries.fields() {
         let address = json::fixed(key).map(Address);
         let address = address.ok_or_else(|| field.invalid("an address has 40 hex digits"))?;

@@ -4,10 +4,11 @@ use alloy_consensus::constants::EMPTY_WITHDRAWALS;
 use alloy_consensus::proofs::calculate_receipt_root;
 use alloy_consensus::{Header, TxType};
 use alloy_hardforks::EthereumHardforks;
-use alloy_primitives::{B256, Bloom, U256};
+use alloy_primitives::{B256, Bloom, Bytes, U256};
 
 use crate::chain::Chain;
 use crate::ev_tx;
+use crate::fees::{MAX_GAS_LIMIT, MIN_GAS_LIMIT, Parameters};
 use crate::receipt::Receipt;
 use crate::tables::ReceiptRecord;
 
@@ -19,9 +20,22 @@ pub(crate) const fn require(holds: bool, violation: &'static str) -> Result<(), 
 /// Checks the fields that the genesis determines, for any block but block 0.
 pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'static str> {
     let (genesis, is_prague) = (chain.genesis(), chain.is_prague_active_at_timestamp(header.timestamp));
+    // An admin's values are checked against the parent's announcement, in `succession`.
+    let (beneficiary, gas_limit, extra_data) = match chain.has_admin_at(header.number) {
+        true => {
+            require(Parameters::decode(&header.extra_data).is_some(), "it announces no valid parameters")?;
+            (
+                header.beneficiary,
+                header.gas_limit.clamp(MIN_GAS_LIMIT, MAX_GAS_LIMIT),
+                header.extra_data.clone(),
+            )
+        }
+        false => (chain.fee_recipient_at(header.number), genesis.gas_limit, Bytes::new()),
+    };
     let expected = Header {
-        beneficiary: chain.fee_recipient_at(header.number),
-        gas_limit: genesis.gas_limit,
+        beneficiary,
+        gas_limit,
+        extra_data,
         mix_hash: B256::from(U256::from(header.number)),
         withdrawals_root: Some(EMPTY_WITHDRAWALS),
         blob_gas_used: Some(0),
@@ -51,6 +65,11 @@ pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'stati
 pub(crate) fn succession(chain: &Chain, parent: &Header, child: &Header) -> Result<(), &'static str> {
     require(parent.number.checked_add(1) == Some(child.number), "the numbers are not consecutive")?;
     require(parent.timestamp <= child.timestamp, "the timestamp decreases")?;
+    require(
+        (child.gas_limit, child.beneficiary)
+            == (chain.next_gas_limit(parent), chain.next_fee_recipient(parent)),
+        "the gas limit or the fee recipient does not follow from the parent",
+    )?;
     // A rise from such a base fee may overflow, and earlier versions did not saturate.
     if parent.base_fee_per_gas.is_some_and(|fee| fee.checked_add(fee / 4).is_none()) {
         return Ok(());

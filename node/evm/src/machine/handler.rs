@@ -17,9 +17,10 @@ use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::{GasTracker, InitialAndFloorGas};
 
 use super::Revm;
-use crate::chain::extensions::{Extensions, active};
+use crate::chain::extensions::Extensions;
 use crate::envelope::Batch;
 use crate::ev_tx::Call;
+use crate::fees::floor;
 use crate::tx::Refusal;
 
 pub(super) type Error<DB> = EVMError<<DB as revm::Database>::Error>;
@@ -68,19 +69,26 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
     type HaltReason = HaltReason;
 
     fn validate_initial_tx_gas(&self, evm: &mut Revm<DB, I>) -> Result<InitialAndFloorGas, Error<DB>> {
-        let Some(batch) = self.batch else {
-            return Ethereum::<DB, I>::default().validate_initial_tx_gas(evm);
+        let gas_limit = evm.ctx.tx.gas_limit;
+        let mut gas = match self.batch {
+            Some(batch) => {
+                batch.signed().tx.check_calls().map_err(invalid)?;
+                let (initial_gas, gas_floor) = batch.signed().tx.minimum_gas(evm.ctx.cfg.spec);
+                if initial_gas > gas_limit {
+                    return Err(
+                        InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas, gas_limit }.into()
+                    );
+                }
+                InitialAndFloorGas::new(initial_gas, gas_floor)
+            }
+            None => Ethereum::<DB, I>::default().validate_initial_tx_gas(evm)?,
         };
-        let (tx, gas_limit) = (&batch.signed().tx, evm.ctx.tx.gas_limit);
-        tx.check_calls().map_err(invalid)?;
-        let (initial_gas, gas_floor) = tx.minimum_gas(evm.ctx.cfg.spec);
-        if initial_gas > gas_limit {
-            return Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas, gas_limit }.into());
-        }
+        let gas_floor = gas.floor_gas().max(floor::gas(&evm.ctx.cfg, &evm.ctx.tx, self.batch));
         if gas_floor > gas_limit {
             return Err(InvalidTransaction::GasFloorMoreThanGasLimit { gas_floor, gas_limit }.into());
         }
-        Ok(InitialAndFloorGas::new(initial_gas, gas_floor))
+        gas.set_floor_gas(gas_floor);
+        Ok(gas)
     }
 
     /// Unlike in Ethereum, a sender needs funds for the effective gas price only. A sponsor needs them for the
@@ -146,12 +154,12 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
     }
 
     fn reward_beneficiary(&self, evm: &mut Revm<DB, I>, result: &mut FrameResult) -> Result<(), Error<DB>> {
-        if let Some(sink) = active(&self.extensions.base_fee_sink, self.number) {
+        if let Some(sink) = self.extensions.base_fee_recipient(self.number, evm.ctx.block.beneficiary) {
             // Only a simulated call can pay less than the base fee.
             let base_fee = u128::from(evm.ctx.block.basefee).min(evm.ctx.tx.gas_price);
             let amount = U256::from(base_fee) * U256::from(result.gas().spent_sub_refunded());
             if !amount.is_zero() {
-                evm.ctx.journaled_state.balance_incr(*sink, amount)?;
+                evm.ctx.journaled_state.balance_incr(sink, amount)?;
             }
         }
         Ok(post_execution::reward_beneficiary(&mut evm.ctx, result.gas())?)

@@ -9,6 +9,7 @@ use revm::precompile::{
 };
 
 use super::mint::{self, Mint};
+use super::parameters;
 use crate::chain::Chain;
 use crate::chain::extensions::active;
 
@@ -18,7 +19,7 @@ pub fn added(chain: &Chain, number: u64) -> Vec<(Address, DynPrecompile)> {
     let Some(extensions) = chain.extensions() else { return Vec::new() };
     let mint = active(&extensions.mint_admin, number)
         .map(|admin| (mint::ADDRESS, Mint { admin: *admin, is_strict: extensions.is_strict(number) }.into()));
-    [mint].into_iter().flatten().collect()
+    [mint, parameters::at(chain, number)].into_iter().flatten().collect()
 }
 
 /// Returns all precompiles of the block with the environment `env`.

@@ -39,8 +39,8 @@ pub(super) struct Departure {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Head {
     pub(super) number: u64,
+    /// The gas limit and the base fee of the next block.
     pub(super) gas_limit: u64,
-    /// The base fee of the next block.
     pub(super) base_fee: u64,
 }
 
@@ -273,7 +273,7 @@ impl Index {
             if let Some(ranking) = &mut self.ranking {
                 ranking.is_outdated |= self.head.base_fee != reading.base_fee;
             }
-            self.head = Head { number, gas_limit: reading.header.gas_limit, base_fee: reading.base_fee };
+            self.head = Head { number, gas_limit: reading.gas_limit, base_fee: reading.base_fee };
         }
         for (address, account) in &reading.accounts {
             if self.senders.contains_key(address) {

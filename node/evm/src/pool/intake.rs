@@ -99,9 +99,16 @@ impl Intake {
             Err(reason) => return vec![Err(Refusal::Unavailable(reason)); count],
         };
         if let Some(Reading { header, .. }) = &reading {
+            // A transaction that is already pending is a repetition, even if the rules have changed since.
+            let check = |tx: &Arc<PendingTx>| {
+                let checked = match origin {
+                    Origin::Member => self.ledger.check(header, tx),
+                    Origin::Client | Origin::Repeat => self.ledger.check_new(header, tx),
+                };
+                checked.or_else(|refusal| self.pool.get(&tx.hash).map(drop).ok_or(refusal))
+            };
             for group in &mut groups {
-                if let Err(refusal) = group.iter().flatten().try_for_each(|tx| self.ledger.check(header, tx))
-                {
+                if let Err(refusal) = group.iter().flatten().try_for_each(check) {
                     *group = Err(refusal);
                 }
             }

@@ -38,6 +38,8 @@ pub struct Reading {
     pub header: Arc<Header>,
     /// The base fee of the next block.
     pub base_fee: u64,
+    /// The gas limit of the next block.
+    pub gas_limit: u64,
     pub accounts: BTreeMap<Address, AccountState>,
 }
 
@@ -53,6 +55,15 @@ pub trait Ledger: 'static {
     ///
     /// Returns an error for the first check that fails.
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal>;
+
+    /// Like `check`, with the rules for a transaction that no member has acknowledged yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for the first check that fails.
+    fn check_new(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        self.check(head, tx)
+    }
 
     /// Reads the last executed block and the given accounts.
     ///
@@ -70,11 +81,21 @@ pub trait Ledger: 'static {
     fn is_external(&self) -> bool;
 }
 
+/// The signatures that a node accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signatures {
+    /// Only those with a chain id (EIP-155).
+    ReplayProtected,
+    /// Also those that are valid on every chain, as keyless deployments have.
+    Any,
+}
+
 /// The ledger of the embedded EVM, which reads the node's store.
 pub struct StoreLedger {
     chain: Arc<Chain>,
     senders: Senders,
     backend: Arc<dyn Backend>,
+    signatures: Signatures,
     /// The last header that was read, with the store's generation at that time.
     header: Mutex<Option<(u64, Arc<Header>)>>,
 }
@@ -88,7 +109,22 @@ impl std::fmt::Debug for StoreLedger {
 impl StoreLedger {
     #[must_use]
     pub fn new(chain: Arc<Chain>, senders: Senders, backend: Arc<dyn Backend>) -> Self {
-        Self { chain, senders, backend, header: Mutex::default() }
+        Self { chain, senders, backend, signatures: Signatures::ReplayProtected, header: Mutex::default() }
+    }
+
+    /// Sets the signatures that the pool accepts. The default is [`Signatures::ReplayProtected`].
+    #[must_use]
+    pub const fn accepting(mut self, signatures: Signatures) -> Self {
+        self.signatures = signatures;
+        self
+    }
+
+    /// Waives a refusal for a transaction that was mined before the rules changed. It is then reported as a repetition.
+    fn unless_mined(&self, tx: &PendingTx, refusal: Refusal) -> Result<(), Refusal> {
+        match execution::place(self.backend.as_ref(), &tx.hash) {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) | Err(_) => Err(refusal),
+        }
     }
 
     /// Reads the last executed block and the given accounts, on the calling thread.
@@ -102,7 +138,12 @@ impl StoreLedger {
         let header = header.ok_or("the chain has not begun: this node waits for its cluster")?;
         let accounts = addresses.iter().map(|address| Ok((*address, self.account(*address, header.number)?)));
         let accounts = accounts.collect::<Result<_, StoreError>>().map_err(unreadable)?;
-        Ok(Reading { base_fee: self.chain.next_base_fee(&header), header, accounts })
+        Ok(Reading {
+            base_fee: self.chain.next_base_fee(&header),
+            gas_limit: self.chain.next_gas_limit(&header),
+            header,
+            accounts,
+        })
     }
 
     fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {
@@ -137,10 +178,24 @@ impl Ledger for StoreLedger {
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
         admission::check_size(&tx.raw)?;
         match tx.decoded.as_deref() {
-            Some(sent) if sent.chain_id().is_none() => Err(Refusal::Unprotected),
-            Some(sent) => tx::check(&self.chain, head, sent),
+            Some(sent) if sent.chain_id().is_none() && self.signatures != Signatures::Any => {
+                Err(Refusal::Unprotected)
+            }
+            Some(sent) => {
+                tx::check(&self.chain, head, sent).or_else(|refusal| self.unless_mined(tx, refusal))
+            }
             None => Err(Refusal::Type(tx.raw.0[0])),
         }
+    }
+
+    /// Refuses a fee cap below the minimum base fee. Unlike one below the base fee, it would wait in vain.
+    fn check_new(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        self.check(head, tx)?;
+        if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
+            return Ok(());
+        }
+        let base = self.chain.next_base_fee(head);
+        self.unless_mined(tx, Refusal::FeeTooLow { sender: tx.sender, fee: tx.max_fee, base })
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {

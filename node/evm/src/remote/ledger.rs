@@ -43,6 +43,7 @@ impl ClientLedger {
             Reading {
                 header: Arc::clone(&cache.header),
                 base_fee: cache.base_fee,
+                gas_limit: cache.gas_limit,
                 accounts: accounts.collect(),
             }
         });
@@ -52,7 +53,12 @@ impl ClientLedger {
                 let head: ClientBlock =
                     self.eth.call("eth_getBlockByNumber", (U64::from(block), false)).await?;
                 let base_fee = accounts::next_base_fee(&self.eth).await?;
-                Reading { header: Arc::new(head.header), base_fee, accounts: [].into() }
+                Reading {
+                    gas_limit: head.header.gas_limit,
+                    header: Arc::new(head.header),
+                    base_fee,
+                    accounts: [].into(),
+                }
             }
         };
         let missing =

@@ -83,8 +83,9 @@ impl Api {
         }
         let tip = tip.map_or_else(|| self.suggested_tip(), Ok)?;
         let head = self.block_with_state(None)?.header;
-        let most =
-            most.unwrap_or(tip.saturating_add(2 * u128::from(head.base_fee_per_gas.unwrap_or_default())));
+        let base_fee =
+            head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_min_base_fee(&head));
+        let most = most.unwrap_or(tip.saturating_add(2 * u128::from(base_fee)));
         if most < tip {
             return refuse(&format!("maxFeePerGas ({most:#x}) < maxPriorityFeePerGas ({tip:#x})"));
         }

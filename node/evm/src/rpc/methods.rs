@@ -39,7 +39,7 @@ methods! {
     Memory eth_chainId() -> U64 = local(api) { U64::from(api.shared.chain.id()) }
     Memory eth_blockNumber() -> U64 = local(api) { U64::from(api.head()) }
     Memory eth_syncing() -> SyncStatus = local(api) { api.syncing() }
-    Memory eth_coinbase() -> Address = local(api) { api.shared.chain.fee_recipient_at(api.head() + 1) }
+    Memory eth_coinbase() -> Address = local(api) { api.shared.fee_recipient() }
     Read eth_capabilities() -> Capabilities = local(api) { api.capabilities()? }
     Read eth_config() -> Value = local(api) { api.fork_config()? }
     Read eth_gasPrice() -> U256 = local(api) { U256::from(api.gas_price()?) }
@@ -245,6 +245,7 @@ methods! {
     Scan txpool_inspect() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
 
     // baton
+    Read baton_getChainParameters() -> crate::fees::Report = local(api) { api.chain_parameters()? }
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
         server.transaction_status(hash).await?
     }

@@ -160,7 +160,8 @@ impl Api {
         let sequence = latest.begun.fetch_add(1, Ordering::SeqCst) + 1;
         let pool_version = pool.version();
         // Twice a block's capacity, because the list can begin with transactions that were just executed.
-        let most = usize::try_from(head.gas_limit / MIN_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
+        let gas_limit = self.shared.chain.next_gas_limit(&head);
+        let most = usize::try_from(gas_limit / MIN_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
         // Read the pool before the parent block. A transaction that has left the pool is then in the parent's state.
         let ready = pool.ready(most);
         let previous = built.take().map(|built| built.block);

@@ -53,9 +53,10 @@ impl Api {
             let reason = format!("transaction index {index} out of range for block {}", block.record.hash);
             return Err(RpcError::server(reason));
         }
-        self.block_with_state(Some(parent.into()))?;
+        let env =
+            chain.with_byte_price(chain.env_of(header), &self.block_with_state(Some(parent.into()))?.header);
         let view = View::after(self.backend.as_ref(), parent, &self.budget(work));
-        let mut sandbox = Sandbox::new(chain, view, chain.env_of(header));
+        let mut sandbox = Sandbox::new(chain, view, env);
         sandbox.begin_block(header.parent_hash)?;
         for tx in &block.txs[..earlier] {
             let tx = Runnable::of(tx);

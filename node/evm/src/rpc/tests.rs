@@ -6,6 +6,7 @@ mod calls;
 mod events;
 mod extensions;
 mod external;
+mod fee_rules;
 mod fees;
 mod freshness;
 mod front;

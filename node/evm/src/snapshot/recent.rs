@@ -12,8 +12,8 @@ use baton_storage::{Backend, StoreError};
 use super::HISTORY;
 use crate::chain::Chain;
 use crate::history::checks::{self, require};
-use crate::state;
 use crate::tables::{BlockRecord, ReceiptRecord, damaged};
+use crate::{fees, state};
 
 /// The blocks of a snapshot that have arrived so far, oldest first. There are at most [`HISTORY`].
 #[derive(Debug, Default)]
@@ -104,6 +104,10 @@ impl Recent {
             "the state records another parent",
         )
         .map_err(refused(number))?;
+        // The next block takes its parameters from this header, which nothing else proves yet.
+        let announced = chain.extra_data(number, |slot| state::slot(store, fees::PRECOMPILE, slot))?;
+        require(last.header.extra_data == announced, "the state has other parameters")
+            .map_err(refused(number))?;
         Ok((lowest, last))
     }
 }

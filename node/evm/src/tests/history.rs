@@ -8,6 +8,7 @@ use baton_messages::types::StateRoot;
 use baton_storage::{Backend, Direction, Family, Record};
 
 use super::*;
+use crate::fees::Parameters;
 use crate::history::WireRecord;
 use crate::tables::{self, BlockRecord, Key as StoreKey, ReceiptRecord};
 
@@ -216,6 +217,44 @@ fn snapshots_and_history_follow_the_extensions() {
     }
     let (disk, mut engine) = snapshot.import_into(from(3)).unwrap();
     assert_eq!(fill(&mut engine, &served(&rig, 5, 1)), Ok(1));
+    assert_eq!(records(&disk), records(&rig.disk));
+}
+
+#[test]
+fn snapshots_and_history_follow_an_admins_changes() {
+    use extensions::fees::{MINIMUM, owned_by, set};
+    use extensions::{SINK, extended, single};
+    let chain = extended(owned_by(Key::of(0).address()));
+    let new =
+        Parameters { gas_limit: 9_000_000, min_base_fee: 2 * MINIMUM, gas_per_byte: 7, fee_recipient: SINK };
+    let mut rig = Rig::of(Arc::clone(&chain));
+    for txs in [vec![], vec![single(0, 0, set(new.into()))], vec![], vec![]] {
+        rig.execute(txs);
+    }
+    let snapshot = Snapshot::of(&mut rig);
+    type Forge = fn(&mut alloy_consensus::Header);
+    let cases: [(&str, Forge); 5] = [
+        ("does not follow from the parent", |header| header.gas_limit += 1),
+        ("does not follow from the parent", |header| header.beneficiary = Address::ZERO),
+        ("does not follow from the parent", |header| header.base_fee_per_gas = Some(MINIMUM)),
+        ("it announces no valid parameters", |header| header.extra_data.clear()),
+        ("the state has other parameters", |header| {
+            header.extra_data = [&header.extra_data[..31], &[0]].concat().into()
+        }),
+    ];
+    for (reason, forge) in cases {
+        let mut forged = snapshot.clone();
+        forged.edit(StoreKey::Block(4), |block: &mut BlockRecord| {
+            forge(&mut block.header);
+            block.hash = block.header.hash_slow();
+        });
+        let error = forged.import_into(Arc::clone(&chain)).err().unwrap().to_string();
+        assert!(error.contains(reason), "{reason}: {error}");
+    }
+    let (disk, mut engine) = snapshot.import_into(chain).unwrap();
+    assert_eq!(fill(&mut engine, &served(&rig, 4, 1)), Ok(1));
+    let executed = rig.execute(vec![single(1, 0, extensions::pay(1))]);
+    assert_eq!(now(engine.execute_block(Arc::clone(&rig.blocks[4]))), Ok(executed));
     assert_eq!(records(&disk), records(&rig.disk));
 }
 

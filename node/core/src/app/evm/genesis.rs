@@ -3,14 +3,14 @@
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
+use alloy_primitives::Address;
 use baton_actors::signer::files::{Overwrite, write_private};
 use baton_evm::chain::Reading;
-use baton_evm::genesis::{self, Fund};
 use baton_evm::{Chain, GenesisError, execution};
-use baton_messages::types::Hash;
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
+use super::new_genesis;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -46,10 +46,10 @@ pub(super) fn read(path: &Path) -> Result<Chain, ExitError> {
 }
 
 /// Reads the genesis file for `baton config check`, and prints the result.
-pub(super) fn check(path: &Path) -> Result<(), ExitError> {
+pub(super) fn check(path: &Path, settings: &Settings) -> Result<(), ExitError> {
     let reading = read_with(path, Reading::for_existing_chain)?;
     note(&format!("read the Ethereum genesis {}", path.display()));
-    show(&reading);
+    show(&reading, settings);
     Ok(())
 }
 
@@ -78,9 +78,12 @@ fn read_with(path: &Path, reader: fn(&str) -> Result<Reading, GenesisError>) -> 
 }
 
 /// Prints the result of reading a genesis file.
-fn show(reading: &Reading) {
+fn show(reading: &Reading, settings: &Settings) {
     note(&format!("  {}", reading.chain.summary()));
-    reading.warnings.iter().for_each(|warning| note(&format!("  warning: {warning}")));
+    // An admin can change the recipient, so only a running node knows it.
+    let is_fixed = reading.chain.fee_rules().is_none_or(|rules| rules.value.admin.is_none());
+    let unused = unused_recipient(settings, reading.chain.fee_recipient_at(u64::MAX)).filter(|_| is_fixed);
+    reading.warnings.iter().chain(&unused).for_each(|warning| note(&format!("  warning: {warning}")));
 }
 
 /// Checks, copies or creates the genesis file of a new home.
@@ -88,8 +91,9 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     let path = path(files, settings);
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
+        refuse_unused_flags(&path, settings, args)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
-        show(&reading);
+        show(&reading, settings);
         return Ok(());
     }
     let write = |bytes: &[u8]| write_private(&path, bytes, Overwrite::Refuse).map_err(KeysError::from);
@@ -103,38 +107,70 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
             ))
         })?;
         let reading = read_with(&other, Reading::for_empty_store)?;
+        refuse_unused_flags(&other, settings, args)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
-        show(&reading);
+        show(&reading, settings);
         return Ok(());
     }
-    let mut funds = args
-        .fund
-        .iter()
-        .map(|fund| fund.parse::<Fund>())
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| ExitError::usage(format!("--fund: {error}")))?;
-    if args.fund_dev_accounts {
-        funds.extend(genesis::dev_accounts());
-    }
-    if funds.is_empty() {
-        return Err(ExitError::usage(
-            "no account has ether, so no transaction could be paid for: set --fund ADDRESS=ETHER, once per account, or \
-             --fund-dev-accounts for the known accounts of development tools",
-        ));
-    }
-    // Transaction signatures are bound to the Ethereum chain id. Derive the default id from the chain's
-    // name, so that a transaction for one chain is not valid on another.
-    let name = args.chain_id.as_deref().unwrap_or("baton");
-    let of_name = Hash::of(name.as_bytes()).0;
-    let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
-    let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
-    let text = genesis::new(id, &funds);
+    let text = new_genesis::text(settings, args)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
-    note(&format!("created {} with Ethereum chain id {id}", path.display()));
-    show(&reading);
+    note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
+    show(&reading, settings);
+    missing_fees(&reading.chain).for_each(|warning| note(&format!("warning: {warning}")));
     Ok(())
+}
+
+/// Refuses flags for a new genesis if the home takes the file `other`, unless they describe that file. An
+/// interrupted command can then be repeated.
+fn refuse_unused_flags(other: &Path, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
+    let is_described = || {
+        new_genesis::text(settings, args)
+            .is_ok_and(|text| std::fs::read_to_string(other).is_ok_and(|old| old == text))
+    };
+    if !args.ethereum.is_given() || is_described() {
+        return Ok(());
+    }
+    Err(ExitError::usage(format!(
+        "the flags for fees, rules and imported accounts apply to a new Ethereum genesis, but this home uses {}: remove \
+         the flags, and edit that file if its chain has not begun",
+        other.display()
+    )))
+}
+
+/// Describes the fee rules that a new chain lacks.
+fn missing_fees(chain: &Chain) -> impl Iterator<Item = String> {
+    let rules = chain.fee_rules_at(0).unwrap_or_default();
+    let missing = [
+        (
+            chain.fee_recipient_at(0).is_zero(),
+            "no fee recipient, so base fees are burnt and tips go to the zero address",
+            ("--fee-recipient", "feeRecipient"),
+        ),
+        (
+            rules.min_base_fee == 0,
+            "no minimum base fee, so transactions become almost free while the operator pays for their DA",
+            ("--min-base-fee", "minBaseFee"),
+        ),
+    ];
+    missing.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, effect, (flag, key))| {
+        format!(
+            "the chain has {effect}: create it with {flag}, or set config.evolve.{key} before its first start \
+             (docs/guides/ethereum-fees.md)"
+        )
+    })
+}
+
+/// Returns a warning if `evm.fee_recipient` names another account than the one that the chain pays.
+pub(super) fn unused_recipient(settings: &Settings, paid: Address) -> Option<String> {
+    let is_paid = |configured: Option<Address>| configured.is_none_or(|address| address == paid);
+    (!new_genesis::configured_recipient(settings).is_ok_and(is_paid)).then(|| {
+        format!(
+            "evm.fee_recipient has no effect on an existing chain with engine.kind evm, which pays {paid}: remove the \
+             setting, and use `baton chain set --fee-recipient` or config.evolve.feeRecipient in the Ethereum genesis"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -142,7 +178,7 @@ mod tests {
     use std::sync::Arc;
 
     use baton_actors::engine::Execution;
-    use baton_evm::{Config, Evm, EvmHandle};
+    use baton_evm::{Config, Evm, EvmHandle, genesis};
     use baton_messages::engine::InitChain;
     use baton_messages::types::{Height, Timestamp};
     use baton_storage::Batch;

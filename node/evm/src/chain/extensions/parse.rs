@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{Extensions, Scheduled};
 use crate::chain::GenesisError;
 use crate::chain::json::Field;
+use crate::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
 
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
@@ -37,6 +38,7 @@ pub(in crate::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisErr
     let mut keys = Keys { left, known: Vec::new(), from: 0 };
     keys.from = keys.value("activationHeight", Field::number)?.unwrap_or(0);
     let params = base_fee_params(&mut keys)?;
+    let fees = fee_rules(&mut keys)?;
     let extensions = Extensions {
         from: keys.from,
         initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
@@ -55,6 +57,7 @@ pub(in crate::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisErr
             .filter(|admin| !admin.value.is_zero()),
         strict_precompiles: keys.switch("strictPrecompiles", "strictPrecompilesActivationHeight")?,
         ev_reth_05_batches: keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?,
+        fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
     };
     keys.finish().map(|()| extensions)
 }
@@ -76,6 +79,27 @@ fn base_fee_params(keys: &mut Keys<'_>) -> Result<Option<BaseFeeParams>, Genesis
         elasticity.unwrap_or(ethereum.elasticity_multiplier),
     );
     Ok((params != ethereum).then_some(params))
+}
+
+/// Reads the keys of the fee rules. A zero counts as absent.
+fn fee_rules(keys: &mut Keys<'_>) -> Result<Option<FeeRules>, GenesisError> {
+    let at_most = |limit: u64, bound: OutOfBounds| {
+        move |field: &Field<'_>| match field.number::<u64>()? {
+            number if number > limit => Err(field.invalid(bound.to_string())),
+            number => Ok(number),
+        }
+    };
+    let rules = FeeRules {
+        min_base_fee: keys
+            .value("minBaseFee", at_most(MAX_MIN_BASE_FEE, OutOfBounds::MinBaseFee))?
+            .unwrap_or(0),
+        gas_per_byte: keys
+            .value("gasPerByte", at_most(MAX_GAS_PER_BYTE, OutOfBounds::GasPerByte))?
+            .unwrap_or(0),
+        fee_recipient: keys.value("feeRecipient", address)?.filter(|account| !account.is_zero()),
+        admin: keys.value("parameterAdmin", address)?.filter(|account| !account.is_zero()),
+    };
+    Ok((rules != FeeRules::default()).then_some(rules))
 }
 
 fn deployers(field: &Field<'_>) -> Result<Vec<Address>, GenesisError> {

@@ -18,13 +18,14 @@ use revm::database::AccountState;
 use serde_json::Value;
 
 use super::NextBlock;
+use crate::fees::PRECOMPILE;
 use crate::rpc::budget::{Budget, Work};
 use crate::rpc::error::RpcError;
 use crate::rpc::shapes::{Block, Transaction};
 use crate::rpc::simulate::roots::{Change, Roots};
 use crate::rpc::table::{Answer, to_raw};
 use crate::rpc::{Api, to_json};
-use crate::state::AccountChange;
+use crate::state::{AccountChange, slot_at};
 use crate::tables::{Account, BlockRecord};
 use crate::tx::Sent;
 
@@ -77,7 +78,13 @@ impl Api {
         }
         let env = &block.env.block_env;
         let txs: Vec<_> = block.txs.iter().map(|tx| tx.inner()).collect();
+        let extra_data = self.shared.chain.extra_data(block.parent.number + 1, |slot| {
+            let known = block.state.accounts.get(&PRECOMPILE).and_then(|account| account.storage.get(&slot));
+            let stored = || slot_at(self.backend.as_ref(), PRECOMPILE, slot, block.parent.number);
+            known.map_or_else(stored, |value| Ok(*value))
+        })?;
         let header = Header {
+            extra_data,
             parent_hash: block.parent_hash,
             beneficiary: env.beneficiary,
             state_root: block.roots(self.backend.as_ref(), &self.budget(Work::Call))?.1,

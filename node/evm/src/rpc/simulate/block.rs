@@ -30,6 +30,7 @@ use super::logs::Logs;
 use super::plan::Planned;
 use super::roots::Change;
 use crate::envelope::TxType;
+use crate::fees::PRECOMPILE;
 use crate::machine::Machine;
 use crate::receipt::{Receipt, Receipts};
 use crate::rpc::budget::Metered;
@@ -138,7 +139,12 @@ impl Simulation<'_> {
         let (_, ended) = executor.finish().map_err(internal)?;
         change.accounts = crate::block::changes(self.take_bundle()).0;
         let state_root = self.roots.next(change)?;
-        let header = self.header(&env, state_root, beacon_root, &withdrawals, &ended, &done);
+        let extra_data = self.chain.extra_data(planned.number, |slot| {
+            self.state.basic(PRECOMPILE)?;
+            self.state.storage(PRECOMPILE, slot)
+        })?;
+        let header =
+            Header { extra_data, ..self.header(&env, state_root, beacon_root, &withdrawals, &ended, &done) };
         let (hash, number) = (header.hash_slow(), header.number);
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
@@ -163,15 +169,16 @@ impl Simulation<'_> {
     fn env(&self, planned: &Planned) -> EvmEnv {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
         // Block 0 and the blocks before an activation can have another recipient than their child.
-        let recipient = match parent.beneficiary == chain.fee_recipient() {
-            true => chain.fee_recipient_at(parent.number + 1),
+        let has_rule = chain.fee_rules_at(parent.number + 1).is_some_and(|rules| rules.has_recipient());
+        let recipient = match has_rule || parent.beneficiary == chain.fee_recipient() {
+            true => chain.next_fee_recipient(parent),
             false => parent.beneficiary,
         };
         let attributes = NextEvmEnvAttributes {
             timestamp: planned.time,
             suggested_fee_recipient: overrides.coinbase.unwrap_or(recipient),
             prev_randao: overrides.random.unwrap_or_default(),
-            gas_limit: overrides.gas_limit.unwrap_or(parent.gas_limit),
+            gas_limit: overrides.gas_limit.unwrap_or_else(|| chain.next_gas_limit(parent)),
             slot_number: None,
         };
         let base_fee = match overrides.base_fee {
@@ -180,14 +187,8 @@ impl Simulation<'_> {
             None => 0,
         };
         let blobs = Some(chain.blob_params(planned.time));
-        let mut env = chain.extended(EvmEnv::for_eth_next_block(
-            parent,
-            attributes,
-            base_fee,
-            chain,
-            chain.id(),
-            blobs,
-        ));
+        let env = EvmEnv::for_eth_next_block(parent, attributes, base_fee, chain, chain.id(), blobs);
+        let mut env = chain.with_byte_price(chain.extended(env), parent);
         if let (Some(fee), Some(blobs)) =
             (overrides.blob_base_fee, &mut env.block_env.blob_excess_gas_and_price)
         {

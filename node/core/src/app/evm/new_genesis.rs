@@ -1,0 +1,256 @@
+//! Turns the flags of `baton init` into the text of an Ethereum genesis.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::Address;
+use baton_actors::signer::files::{read_public, utf8};
+use baton_evm::chain::ImportedAccounts;
+use baton_evm::fees::units::{GWEI, parse_address, parse_fee};
+use baton_evm::fees::{Change, DEFAULT_GAS_PER_BYTE};
+use baton_evm::genesis::{self, Fund};
+use baton_messages::types::Hash;
+use serde_json::{Map, Value, json};
+
+use crate::config::{Settings, table};
+use crate::exit::ExitError;
+use crate::init::args::InitArgs;
+use crate::init::ethereum::EthereumArgs;
+use crate::logging::note;
+
+/// Maximum size of a file of accounts, in bytes.
+const MAX_IMPORT_BYTES: u64 = 256 << 20;
+
+/// Returns the genesis that the flags describe.
+pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitError> {
+    let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
+    let mut funds = funds.map_err(invalid("--fund"))?;
+    if args.fund_dev_accounts {
+        funds.extend(genesis::dev_accounts());
+    }
+    // Transaction signatures are bound to the Ethereum chain id. Derive the default id from the chain's
+    // name, so that a transaction for one chain is not valid on another.
+    let name = args.chain_id.as_deref().unwrap_or("baton");
+    let of_name = Hash::of(name.as_bytes()).0;
+    let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
+    let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
+    let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
+    let has_imported_funds = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
+    if funds.is_empty() && !has_imported_funds {
+        return Err(ExitError::usage(
+            "no account has ether, so no transaction could be paid for: set --fund ADDRESS=ETHER, once per account, or \
+             --fund-dev-accounts for the known accounts of development tools",
+        ));
+    }
+    add_rules(&mut file, &args.ethereum, configured_recipient(settings).map_err(ExitError::config)?)?;
+    Ok(serde_json::to_string_pretty(&file).map_err(ExitError::other)? + "\n")
+}
+
+/// Returns the value of `evm.fee_recipient`, unless it is empty or zero.
+pub(super) fn configured_recipient(settings: &Settings) -> Result<Option<Address>, String> {
+    let text = settings.non_empty(table::EVM_FEE_RECIPIENT);
+    let address = text.as_deref().map(parse_address).transpose();
+    Ok(address
+        .map_err(|error| format!("{}: {error}", table::EVM_FEE_RECIPIENT))?
+        .filter(|one| !one.is_zero()))
+}
+
+fn invalid(flag: &'static str) -> impl Fn(String) -> ExitError {
+    move |error| ExitError::usage(format!("{flag}: {error}"))
+}
+
+/// Parses an account. The zero address would switch the rule off.
+fn account(flag: &'static str, text: &str) -> Result<Address, ExitError> {
+    match parse_address(text).map_err(invalid(flag))? {
+        Address::ZERO => Err(invalid(flag)("it must not be the zero address".to_owned())),
+        address => Ok(address),
+    }
+}
+
+fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>) -> Result<(), ExitError> {
+    let fee = |flag, text: &Option<String>| text.as_deref().map(parse_fee).transpose().map_err(invalid(flag));
+    let optional = |flag, text: &Option<String>| text.as_deref().map(|text| account(flag, text)).transpose();
+    let min_base_fee = fee("--min-base-fee", &args.min_base_fee)?;
+    let gas_per_byte = args.gas_per_byte.or(min_base_fee.map(|_| DEFAULT_GAS_PER_BYTE));
+    let (admin, sink) = (
+        optional("--parameter-admin", &args.parameter_admin)?,
+        optional("--base-fee-sink", &args.base_fee_sink)?,
+    );
+    let fee_recipient =
+        optional("--fee-recipient", &args.fee_recipient)?.or(configured.filter(|_| sink.is_none()));
+    // Only a gas limit that the admin can change has these bounds.
+    let gas_limit = args.gas_limit.filter(|_| admin.is_some());
+    Change { gas_limit, min_base_fee, gas_per_byte, fee_recipient }.check().map_err(ExitError::usage)?;
+    if let Some(gas) = args.gas_limit {
+        file["gasLimit"] = json!(format!("{gas:#x}"));
+    }
+    if let Some(fee) =
+        fee("--initial-base-fee", &args.initial_base_fee)?.or(min_base_fee.filter(|fee| *fee > GWEI))
+    {
+        file["baseFeePerGas"] = json!(format!("{fee:#x}"));
+    }
+    let deployers = args.deploy_allowlist.iter().map(|text| account("--deploy-allowlist", text));
+    let deployers = Some(deployers.collect::<Result<Vec<_>, _>>()?).filter(|list| !list.is_empty());
+    let rules = [
+        ("minBaseFee", json!(min_base_fee)),
+        ("gasPerByte", json!(gas_per_byte)),
+        ("feeRecipient", json!(fee_recipient)),
+        ("parameterAdmin", json!(admin)),
+        ("baseFeeSink", json!(sink)),
+        ("baseFeeMaxChangeDenominator", json!(args.base_fee_max_change_denominator)),
+        ("baseFeeElasticityMultiplier", json!(args.base_fee_elasticity_multiplier)),
+        ("contractSizeLimit", json!(args.contract_size_limit)),
+        ("deployAllowlist", json!(deployers)),
+        ("mintAdmin", json!(optional("--mint-admin", &args.mint_admin)?)),
+    ];
+    let given = rules.into_iter().filter(|(_, value)| !value.is_null());
+    let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
+    if args.evolve || !evolve.is_empty() {
+        evolve.insert("strictPrecompiles".to_owned(), json!(true));
+        file["config"]["evolve"] = evolve.into();
+    }
+    Ok(())
+}
+
+/// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
+fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, ExitError> {
+    let (mut seen, mut has_funds) = (BTreeMap::new(), false);
+    for path in paths {
+        let refuse = |why: String| ExitError::usage(format!("--import-accounts {}: {why}", path.display()));
+        for (address, mut account) in read_accounts(path).map_err(refuse)?.accounts {
+            if let Some(fund) = funds.iter().rfind(|fund| fund.address == address) {
+                account.balance = fund.balance;
+            }
+            has_funds |= !account.balance.is_zero();
+            let (entry, account) = (&mut alloc[address.to_string()], json!(account));
+            if let Some(other) = seen.insert(address, path).filter(|_| *entry != account) {
+                return Err(refuse(format!("account {address} differs from that in {}", other.display())));
+            }
+            if entry.get("code").is_some_and(|code| *code != account["code"]) {
+                return Err(refuse(format!("account {address} is a preinstalled contract with other code")));
+            }
+            *entry = account;
+        }
+    }
+    Ok(has_funds)
+}
+
+fn read_accounts(path: &Path) -> Result<ImportedAccounts, String> {
+    let bytes = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?.into());
+    let text = std::str::from_utf8(&bytes).map_err(|error| error.to_string())?;
+    let imported = ImportedAccounts::read(text).map_err(|error| error.to_string())?;
+    if imported.accounts.is_empty() {
+        return Err("the file has no accounts".to_owned());
+    }
+    note(&format!("read {} accounts from {}", imported.accounts.len(), path.display()));
+    if let Some(first) = imported.ignored.first() {
+        note(&format!("  warning: ignored {} fields, such as {first}", imported.ignored.len()));
+    }
+    Ok(imported)
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_evm::Chain;
+    use baton_evm::fees::FeeRules;
+    use clap::Parser;
+
+    use super::*;
+    use crate::config::Env;
+
+    const ONE: Address = Address::repeat_byte(0x11);
+
+    #[derive(Parser)]
+    struct Init {
+        #[command(flatten)]
+        args: InitArgs,
+    }
+
+    fn created(flags: &str) -> Result<String, String> {
+        let args = Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace()).args;
+        let settings = Settings::gather(None, &args.node.flags, &Env::default()).unwrap();
+        text(&settings, &args).map_err(|error| error.message)
+    }
+
+    fn chain(flags: &str) -> Chain {
+        Chain::read(&created(flags).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn without_the_flags_the_genesis_is_plain_ethereum() {
+        assert_eq!(created("--fund-dev-accounts"), Ok(genesis::new(7, &genesis::dev_accounts())));
+    }
+
+    #[test]
+    fn every_flag_writes_a_key_that_the_chain_reads() {
+        let flags = format!(
+            "--fund {ONE} --min-base-fee 2gwei --parameter-admin {ONE} --gas-limit 9000000 --base-fee-sink {ONE} \
+             --base-fee-max-change-denominator 50 --base-fee-elasticity-multiplier 4 --contract-size-limit 50000 \
+             --deploy-allowlist {ONE} --mint-admin {ONE}"
+        );
+        let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
+        let evolve = json!({
+            "minBaseFee": 2 * GWEI, "gasPerByte": 100, "parameterAdmin": ONE, "baseFeeSink": ONE, "mintAdmin": ONE,
+            "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
+            "deployAllowlist": [ONE], "strictPrecompiles": true,
+        });
+        assert_eq!(file["config"]["evolve"], evolve);
+        let first = chain(&flags).first_header(Default::default());
+        assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));
+    }
+
+    #[test]
+    fn the_setting_is_the_default_fee_recipient() {
+        let rules = chain(&format!("--fund {ONE} --evm.fee_recipient {ONE}")).fee_rules_at(0);
+        assert_eq!(rules, Some(FeeRules { fee_recipient: Some(ONE), ..FeeRules::default() }));
+    }
+
+    #[test]
+    fn an_invalid_value_names_its_flag() {
+        for (flags, reason) in [
+            ("--min-base-fee 0.5".to_owned(), "--min-base-fee: "),
+            ("--gas-per-byte 1001".to_owned(), "at most 1000"),
+            (format!("--parameter-admin {}", Address::ZERO), "--parameter-admin: "),
+            (format!("--parameter-admin {ONE} --gas-limit 100000"), "the gas limit must be from"),
+            ("--evm.fee_recipient owner".to_owned(), "evm.fee_recipient: "),
+        ] {
+            let error = created(&format!("--fund {ONE} {flags}")).unwrap_err();
+            assert!(error.contains(reason), "{flags}: {error}");
+        }
+    }
+
+    #[test]
+    fn accounts_are_imported_unless_they_conflict() {
+        let directory = tempfile::tempdir().unwrap();
+        let flag = |name: &str, text: String| {
+            std::fs::write(directory.path().join(name), text).unwrap();
+            format!("--import-accounts {}", directory.path().join(name).display())
+        };
+        let account = json!({ "balance": "5", "code": "0x00", "storage": { "0x1": "0x2" }, "secretKey": Hash::of(b"").to_string() });
+        let bare = flag("bare", format!("\u{feff}{}\r\n", json!({ ONE.to_string(): account })));
+        let dump = flag("dump", json!({ "accounts": { ONE.to_string(): account } }).to_string());
+        let whole = flag("whole", genesis::new(1, &genesis::dev_accounts()));
+        let imported = chain(&format!("{bare} {dump} {whole}"));
+        let (alloc, plain) = (&imported.genesis().alloc, chain("--fund-dev-accounts"));
+        assert_eq!(alloc.len(), plain.genesis().alloc.len() + 1);
+        assert_eq!((alloc[&ONE].balance.to::<u64>(), alloc[&ONE].storage_slots().count()), (5, 1));
+        assert_eq!(alloc[&ONE].private_key, None);
+        let funded = chain(&format!("{bare} --fund {ONE}=0"));
+        assert!(
+            funded.genesis().alloc[&ONE].balance.is_zero() && funded.genesis().alloc[&ONE].code.is_some()
+        );
+
+        let poor = flag("poor", json!({ ONE.to_string(): { "balance": "0" } }).to_string());
+        let factory = json!({ "0x4e59b44847b379578588920cA78FbF26c0B4956C": account });
+        for (flags, reason) in [
+            (format!("{bare} {poor}"), "differs from that in"),
+            (poor, "no account has ether"),
+            (flag("factory", factory.to_string()), "preinstalled contract"),
+            (flag("address", json!({ "0x12": account }).to_string()), "40 hex digits"),
+            (flag("empty", "{}".to_owned()), "no accounts"),
+        ] {
+            let error = created(&flags).unwrap_err();
+            assert!(error.contains(reason), "{flags}: {error}");
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! `baton chain set`: turns flags into a call of the parameters' precompile, and prints or sends it.
+
+use std::path::Path;
+
+use alloy_primitives::{B256, Bytes};
+use baton_actors::signer::files::utf8;
+use baton_evm::dev::Key;
+use baton_evm::fees::units::{parse_address, parse_fee};
+use baton_evm::fees::{Change, PRECOMPILE, Report, abi};
+
+use super::{ChainArgs, SetArgs, send, show};
+use crate::exit::ExitError;
+use crate::keys;
+use crate::logging::{note, print};
+
+/// The call that the flags describe.
+#[derive(Debug, PartialEq, Eq)]
+enum Wanted {
+    Call(Bytes),
+    /// Two or three values. The call must repeat the current values of the others.
+    Several(Change),
+}
+
+pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitError> {
+    let wanted = wanted(args)?;
+    let key = args.key_file.as_deref().map(read_key).transpose()?;
+    if let (Wanted::Call(data), None) = (&wanted, &key) {
+        return print_call(data);
+    }
+    let node = show::client(chain)?;
+    let report = show::report(&node).await?;
+    check_admin(&report)?;
+    let data = match wanted {
+        Wanted::Call(data) => data,
+        Wanted::Several(change) => {
+            let all = Change::from(change.applied_to(report.parameters()));
+            all.calldata().expect("all four values have a call")
+        }
+    };
+    let Some(key) = key else {
+        note("the call sets all four parameters: those without a flag get the values that they have now");
+        return print_call(&data);
+    };
+    send::call(&node, &report, &key, data, args.timeout).await?;
+    // The change is made, so a failure to show it is not an error.
+    match show::report(&node).await {
+        Ok(report) => print(&show::text(&report)),
+        Err(error) => {
+            note(&format!("warning: cannot show the new values: {error}"));
+            Ok(())
+        }
+    }
+}
+
+fn wanted(args: &SetArgs) -> Result<Wanted, ExitError> {
+    let invalid = |flag: &'static str| move |error: String| ExitError::usage(format!("{flag}: {error}"));
+    if args.accept_admin {
+        return Ok(Wanted::Call(abi::accept_admin()));
+    }
+    if let Some(admin) = &args.propose_admin {
+        return Ok(Wanted::Call(abi::propose_admin(
+            parse_address(admin).map_err(invalid("--propose-admin"))?,
+        )));
+    }
+    let min_base_fee = args.min_base_fee.as_deref().map(parse_fee).transpose();
+    let fee_recipient = args.fee_recipient.as_deref().map(parse_address).transpose();
+    let change = Change {
+        gas_limit: args.gas_limit,
+        min_base_fee: min_base_fee.map_err(invalid("--min-base-fee"))?,
+        gas_per_byte: args.gas_per_byte,
+        fee_recipient: fee_recipient.map_err(invalid("--fee-recipient"))?,
+    };
+    change.check().map_err(ExitError::usage)?;
+    Ok(change.calldata().map_or(Wanted::Several(change), Wanted::Call))
+}
+
+/// Refuses a chain without the precompile, where the call would succeed and change nothing.
+fn check_admin(report: &Report) -> Result<(), ExitError> {
+    match (report.admin, report.fee_rules_from.filter(|from| *from > report.block_number)) {
+        (Some(_), _) => Ok(()),
+        (None, Some(from)) => Err(ExitError::other(format!("the chain's fee rules begin with block {from}"))),
+        (None, None) => Err(ExitError::other(
+            "the chain has no admin, so its parameters are fixed: see config.evolve.parameterAdmin in \
+             docs/guides/ethereum-fees.md",
+        )),
+    }
+}
+
+fn read_key(file: &Path) -> Result<Key, ExitError> {
+    let bytes = utf8(keys::read_private_hex(file)?);
+    let key =
+        std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().parse::<B256>().ok()).and_then(Key::new);
+    key.ok_or_else(|| {
+        ExitError::usage(format!("--key-file {}: expected a private key of 64 hex digits", file.display()))
+    })
+}
+
+fn print_call(data: &Bytes) -> Result<(), ExitError> {
+    note(&format!("send this calldata to {PRECOMPILE}, as a plain call without value"));
+    print(&format!("{data}\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Set {
+        #[command(flatten)]
+        args: SetArgs,
+    }
+
+    fn parsed(flags: &str) -> Result<Wanted, String> {
+        let set =
+            Set::try_parse_from(format!("set {flags}").split(' ')).map_err(|error| error.to_string())?;
+        wanted(&set.args).map_err(|error| error.message)
+    }
+
+    #[test]
+    fn only_two_or_three_values_need_a_node() {
+        let fee = Change { min_base_fee: Some(500_000_000), ..Change::default() };
+        assert_eq!(parsed("--calldata --min-base-fee 0.5gwei"), Ok(Wanted::Call(fee.calldata().unwrap())));
+        let both = parsed("--calldata --min-base-fee 0.5gwei --gas-per-byte 0");
+        assert_eq!(both, Ok(Wanted::Several(Change { gas_per_byte: Some(0), ..fee })));
+        assert_eq!(parsed("--key-file - --accept-admin"), Ok(Wanted::Call(abi::accept_admin())));
+    }
+
+    #[test]
+    fn invalid_flags_are_refused_before_any_request() {
+        for (flags, reason) in [
+            ("--calldata", "--gas-limit"),
+            ("--gas-limit 9000000", "--key-file"),
+            ("--gas-limit 9000000 --calldata --key-file x", "cannot be used with"),
+            ("--gas-limit 9000000 --calldata --accept-admin", "cannot be used with"),
+            ("--gas-limit 21000 --calldata", "the gas limit must be from 5000000"),
+            ("--min-base-fee 0.5 --calldata", "--min-base-fee: "),
+            ("--fee-recipient 0x12 --calldata", "--fee-recipient: "),
+        ] {
+            let error = parsed(flags).unwrap_err();
+            assert!(error.contains(reason), "{flags}: {error}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! `baton chain show`, and the connection to a node.
+
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use baton_evm::fees::Report;
+use baton_evm::fees::units::format_fee;
+use baton_evm::remote::client::{CallError, Client, code};
+
+use super::ChainArgs;
+use crate::config::value::reachable;
+use crate::config::{Flags, table};
+use crate::exit::ExitError;
+use crate::logging::print;
+use crate::place::{NodeArgs, StoppedNode};
+
+/// Timeout of one request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The JSON-RPC error of a node that cannot answer at the moment.
+const UNAVAILABLE: i64 = -32002;
+
+/// Creates a client for the given URL, or for the node in the home.
+pub(super) fn client(args: &ChainArgs) -> Result<Client, ExitError> {
+    let url = match &args.rpc_url {
+        Some(url) if url.starts_with("http://") || url.starts_with("https://") => url.clone(),
+        Some(_) => return Err(ExitError::usage("--rpc-url must begin with http:// or https://")),
+        None => {
+            let node = StoppedNode::of(&NodeArgs { home: args.home.clone(), flags: Flags::default() })?;
+            let has_server = node.settings.value(table::ENGINE_KIND) == "evm";
+            let address =
+                node.settings.non_empty(table::ETH_ADDRESS).filter(|_| has_server).ok_or_else(|| {
+                    let home = node.files.root().display();
+                    ExitError::usage(format!(
+                        "{home} is not the home of an evm node with eth.address: set --rpc-url"
+                    ))
+                })?;
+            format!("http://{}", reachable(&address))
+        }
+    };
+    Client::new(&url, None, REQUEST_TIMEOUT).map_err(ExitError::other)
+}
+
+/// Returns whether a request may succeed if it is repeated.
+pub(super) fn is_temporary(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::NoAnswer { .. }
+            | CallError::Http { status: 429 | 500.., .. }
+            | CallError::Rpc { code: UNAVAILABLE, .. }
+    )
+}
+
+/// Converts a failed request into the command's error.
+pub(super) fn failed(error: CallError) -> ExitError {
+    match &error {
+        CallError::Rpc { code: code::NO_METHOD, .. } => ExitError::other(format!(
+            "{error}; use a node of this version with engine.kind evm, whose eth.namespaces include eth and baton"
+        )),
+        // The error's own advice is about the Engine API.
+        CallError::Http { url, status: status @ ..429, .. } => {
+            ExitError::other(format!("{url} replies with HTTP status {status}"))
+        }
+        _ if is_temporary(&error) => ExitError::retry_later(error),
+        _ => ExitError::other(error),
+    }
+}
+
+pub(super) async fn report(node: &Client) -> Result<Report, ExitError> {
+    node.call("baton_getChainParameters", [(); 0]).await.map_err(failed)
+}
+
+pub(super) async fn run(args: &ChainArgs, is_json: bool) -> Result<(), ExitError> {
+    let report = report(&client(args)?).await?;
+    match is_json {
+        true => print(&(serde_json::to_string_pretty(&report).map_err(ExitError::other)? + "\n")),
+        false => print(&text(&report)),
+    }
+}
+
+/// Formats a report as a table.
+pub(super) fn text(report: &Report) -> String {
+    let account =
+        |address: Option<Address>, none: &str| address.map_or_else(|| none.to_owned(), |one| one.to_string());
+    let fee = |wei| format!("{} ({wei} wei)", format_fee(wei));
+    let mut rows = vec![
+        ("chain id", report.chain_id.to_string()),
+        ("next block", report.block_number.to_string()),
+        ("gas limit", report.gas_limit.to_string()),
+        ("base fee", fee(report.base_fee)),
+        ("minimum base fee", fee(report.min_base_fee)),
+        ("gas per byte", report.gas_per_byte.to_string()),
+        ("tips to", report.fee_recipient.to_string()),
+        ("base fees to", account(report.base_fee_recipient, "none: they are burnt")),
+        ("admin", account(report.admin, "none: the values are fixed")),
+    ];
+    rows.extend(report.pending_admin.map(|admin| ("proposed admin", admin.to_string())));
+    let scheduled = report.fee_rules_from.filter(|from| *from > report.block_number);
+    rows.extend(scheduled.map(|from| ("fee rules", format!("from block {from}"))));
+    rows.iter().map(|(name, value)| format!("{name:<17} {value}\n")).collect::<Vec<_>>().concat()
+}

@@ -1,0 +1,76 @@
+//! The flags of `baton init` that set the rules and accounts of a new Ethereum chain.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// The heading of these flags in `--help`.
+const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
+
+/// Values for a new Ethereum genesis.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct EthereumArgs {
+    /// The minimum base fee, in wei or like `0.45gwei`. Without it, the base fee of an idle chain falls to 7 wei.
+    #[arg(long, value_name = "FEE", help_heading = HEADING)]
+    pub min_base_fee: Option<String>,
+
+    /// The least gas that a transaction pays for each byte of its data [default: 100 with `--min-base-fee`].
+    #[arg(long, value_name = "GAS", help_heading = HEADING)]
+    pub gas_per_byte: Option<u64>,
+
+    /// The account that receives base fees and tips [default: `evm.fee_recipient`].
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
+    pub fee_recipient: Option<String>,
+
+    /// The account or multisig that may change the gas limit and the three values above with `baton chain set`.
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
+    pub parameter_admin: Option<String>,
+
+    /// The gas limit of a block [default: 60000000].
+    #[arg(long, value_name = "GAS", help_heading = HEADING)]
+    pub gas_limit: Option<u64>,
+
+    /// The base fee of block 0 [default: 1 gwei, or the minimum base fee if that is higher].
+    #[arg(long, value_name = "FEE", help_heading = HEADING)]
+    pub initial_base_fee: Option<String>,
+
+    /// The base fee changes by at most one part in this many per block [default: 8].
+    #[arg(long, value_name = "N", help_heading = HEADING, value_parser = clap::value_parser!(u64).range(1..))]
+    pub base_fee_max_change_denominator: Option<u64>,
+
+    /// The base fee rises when a block uses more than one part in this many of its gas limit [default: 2].
+    #[arg(long, value_name = "N", help_heading = HEADING, value_parser = clap::value_parser!(u64).range(1..))]
+    pub base_fee_elasticity_multiplier: Option<u64>,
+
+    /// ev-reth's form of `--fee-recipient`, for a genesis that ev-reth can run.
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING, conflicts_with = "fee_recipient")]
+    pub base_fee_sink: Option<String>,
+
+    /// The maximum size of a contract's code [default: 24576].
+    #[arg(long, value_name = "BYTES", help_heading = HEADING, value_parser = clap::value_parser!(u64).range(1..))]
+    pub contract_size_limit: Option<u64>,
+
+    /// An account that may send contract creations; may be repeated [default: every account].
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING, value_delimiter = ',')]
+    pub deploy_allowlist: Vec<String>,
+
+    /// The account that may mint and burn the native coin, and allow others to do so, such as a bridge.
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
+    pub mint_admin: Option<String>,
+
+    /// Allow batched and sponsored transactions (type 0x76). Every other rule under `config.evolve` implies this.
+    #[arg(long, help_heading = HEADING)]
+    pub evolve: bool,
+
+    /// Add the accounts in this JSON file: a genesis, its `alloc` object, or a state dump; may be repeated.
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    pub import_accounts: Vec<PathBuf>,
+}
+
+impl EthereumArgs {
+    /// Returns whether any of the flags is given.
+    #[must_use]
+    pub fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
+}
