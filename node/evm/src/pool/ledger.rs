@@ -178,9 +178,6 @@ impl Ledger for StoreLedger {
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
         admission::check_size(&tx.raw)?;
         match tx.decoded.as_deref() {
-            Some(sent) if sent.chain_id().is_none() && self.signatures != Signatures::Any => {
-                Err(Refusal::Unprotected)
-            }
             Some(sent) => {
                 tx::check(&self.chain, head, sent).or_else(|refusal| self.unless_mined(tx, refusal))
             }
@@ -188,8 +185,13 @@ impl Ledger for StoreLedger {
         }
     }
 
-    /// Refuses a fee cap below the minimum base fee. Unlike one below the base fee, it would wait in vain.
+    /// Refuses a signature without a chain id unless this node's settings allow it, and a fee cap below the minimum
+    /// base fee. Unlike a fee cap below the base fee, that one would wait in vain.
     fn check_new(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        let is_unprotected = tx.decoded.as_deref().is_some_and(|sent| sent.chain_id().is_none());
+        if is_unprotected && self.signatures != Signatures::Any {
+            return Err(Refusal::Unprotected);
+        }
         self.check(head, tx)?;
         if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
             return Ok(());

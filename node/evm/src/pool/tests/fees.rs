@@ -87,5 +87,6 @@ fn a_tx_without_a_chain_id_needs_the_switch() {
     let tx = admission::read(&shared.senders, &Tx(raw.0)).unwrap();
     let head = shared.chain.first_header(Default::default());
     assert_eq!(ledger.check_new(&head, &tx), Err(Refusal::Unprotected));
+    assert_eq!(ledger.check(&head, &tx), Ok(()), "another member has acknowledged it");
     assert_eq!(ledger.accepting(Signatures::Any).check_new(&head, &tx), Ok(()));
 }
