@@ -81,7 +81,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
     }
     let text = error.to_string();
     let cause = text.lines().find_map(|line| line.strip_prefix("error: ")).unwrap_or("no command given");
-    note(&format!("baton: {cause}; run `baton --help`"));
+    note(&format!("baton: {}; run `baton --help`", cause.trim_end_matches(':')));
     ExitCode::Usage
 }
 

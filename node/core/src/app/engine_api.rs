@@ -110,7 +110,7 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
 fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitError> {
     let key = table::ETH_ADDRESS;
     let address = match settings.setting(key).is_set() {
-        true => settings.value(key),
+        true => text::bindable(settings.value(key)),
         false => ADDRESS.to_owned(),
     };
     let host = eth_url.split("://").last().unwrap_or_default().split('/').next().unwrap_or_default();

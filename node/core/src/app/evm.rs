@@ -23,6 +23,7 @@ use baton_storage::{Backend, Reader};
 use self::explorer::Accounts;
 use super::{Admit, App, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::clock::SystemClock;
+use crate::config::text::bindable;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -51,7 +52,7 @@ impl App for EvmApp {
     }
 
     fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {
-        Some((table::ETH_ADDRESS.name, settings.non_empty(table::ETH_ADDRESS)?))
+        Some((table::ETH_ADDRESS.name, server_address(settings)?))
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
@@ -131,7 +132,7 @@ impl App for EvmApp {
                     .map_err(|refused| refused.to_string())
             })
         };
-        let server = settings.non_empty(table::ETH_ADDRESS);
+        let server = server_address(settings);
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             Box::new(move |intake| {
@@ -208,5 +209,23 @@ fn refusal(path: &Path, error: OpenError) -> ExitError {
         OpenError::OtherChain(_) | OpenError::Rules(_) => {
             ExitError::config(format!("{}: {error}", path.display()))
         }
+    }
+}
+
+/// Returns the address on which the JSON-RPC server listens, or `None` if the server is off.
+fn server_address(settings: &Settings) -> Option<String> {
+    settings.non_empty(table::ETH_ADDRESS).map(bindable)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Env, Flags};
+
+    #[test]
+    fn a_port_alone_means_all_interfaces() {
+        let flags = Flags([(table::ETH_ADDRESS.name, ":8545".to_owned())].into_iter().collect());
+        let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
+        assert_eq!(server_address(&settings).as_deref(), Some("0.0.0.0:8545"));
     }
 }

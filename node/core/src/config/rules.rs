@@ -465,7 +465,7 @@ fn check_security(config: &Config) -> Result<(), ConfigError> {
 fn check_addresses(config: &Config) -> Result<(), ConfigError> {
     let metrics = config.metrics.as_ref().map(|metrics| metrics.address.as_str());
     let cluster = config.raft.cluster.as_ref().map(|cluster| cluster.listen.as_str());
-    let eth = config.settings.value(table::ETH_ADDRESS);
+    let eth = bindable(config.settings.value(table::ETH_ADDRESS));
     let serves_eth = match config.engine.kind {
         EngineKind::App("evm") => !eth.is_empty(),
         EngineKind::App("engine-api") => {
