@@ -1,5 +1,7 @@
 //! Tests a cluster's status page in a real browser, with failovers, a lost quorum, and markup in user data.
 
+mod wallets;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -43,6 +45,7 @@ const DA: &str = "da";
 /// A devnet and its processes.
 struct Net {
     devnet: Devnet,
+    one_url: String,
     /// The nodes and the DA server, by name.
     processes: BTreeMap<String, Value>,
     again: Vec<Child>,
@@ -60,9 +63,10 @@ impl Net {
             let process = devnet.listening().await;
             processes.insert(process["name"].as_str().expect("it has a name").to_owned(), process);
         }
+        let one_url = devnet.event("url").await["url"].as_str().expect("a devnet has a URL").to_owned();
         devnet.event("producing").await;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client");
-        Self { devnet, processes, again: vec![], http, home }
+        Self { devnet, one_url, processes, again: vec![], http, home }
     }
 
     fn nodes(&self) -> Vec<String> {

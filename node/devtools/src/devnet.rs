@@ -240,7 +240,7 @@ pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
 /// Validates the arguments and ports before any file is created or any process is started.
 fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
     let options = wish(args, engines)?;
-    let members = plan::members(&options)?;
+    let mut members = plan::members(&options)?;
     check_chain_id(&options, &members)?;
     check_ports(&members)?;
     let executable = std::env::current_exe()
@@ -249,6 +249,7 @@ fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
     let nodes = members.iter().filter(|member| member.role == Role::Node).map(|node| node.ports).collect();
     let front = Front::start(options.base_port + 1, nodes)
         .map_err(|source| Error::System { what: "cannot open the devnet's URL", source })?;
+    members.iter_mut().for_each(|member| member.offer_to_wallets(&http_url(front.port)));
     let mut printer = Printer::new(args.json);
     let ws = (options.engine == plan::EVM).then(|| format!("ws://{}", loopback(front.port)));
     printer.event("url", "devnet", Detail::Url { url: http_url(front.port), ws });

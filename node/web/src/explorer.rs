@@ -6,6 +6,7 @@
 
 mod chain;
 pub mod kv;
+mod minute;
 mod routes;
 mod search;
 
@@ -15,7 +16,7 @@ use actix::Recipient;
 use baton_messages::chain::Block;
 use baton_messages::engine::GetPosition;
 use baton_messages::sequencer::{AwaitTx, CheckQueued};
-use baton_messages::types::{Height, Timestamp, Tx};
+use baton_messages::types::{Hash, Height, Timestamp, Tx};
 use baton_storage::Reader;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
@@ -36,9 +37,17 @@ pub trait Explorer: Send + Sync + 'static {
     }
 
     /// Describes a transaction and its result. `height` is the block that contains it, if any.
+    ///
+    /// Leading fields that have a [`State`] are shown as the transaction's result, above all others.
     fn tx<'a>(&'a self, height: Option<Height>, tx: &'a Tx) -> BoxFuture<'a, Part> {
         let _ = (height, tx);
         ready(Part::default()).boxed()
+    }
+
+    /// Looks up a transaction by the hash that the app's users know, if that is not its hash in the queue.
+    fn locate(&self, hash: Hash) -> BoxFuture<'_, Option<Located>> {
+        let _ = hash;
+        ready(None).boxed()
     }
 
     /// Resolves a search term, such as an address, to the path of a sheet.
@@ -52,6 +61,33 @@ pub trait Explorer: Send + Sync + 'static {
         let _ = path;
         ready(None).boxed()
     }
+
+    /// Returns the settings with which an Ethereum wallet connects to the chain.
+    fn wallet(&self) -> Option<Wallet> {
+        None
+    }
+}
+
+/// The result of looking up a transaction by the app's hash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Located {
+    /// The transaction is at this index of the block's transactions.
+    InBlock(Height, usize),
+    /// The transaction is in no stored block. The sheet describes its state.
+    Elsewhere(Sheet),
+}
+
+/// The chain's settings for an Ethereum wallet (EIP-3085).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Wallet {
+    /// The chain id in hex, because it may exceed the integers of JavaScript.
+    pub chain_id: String,
+    /// The symbol of the native coin.
+    pub symbol: String,
+    /// The JSON-RPC URL. Without it, the page uses its own host with `port`.
+    pub url: Option<String>,
+    /// The node's JSON-RPC port.
+    pub port: Option<u16>,
 }
 
 /// The explorer's data sources.

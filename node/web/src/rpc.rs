@@ -191,7 +191,6 @@ fn router(parts: Parts) -> Router {
     let chain_id = chain.genesis.chain_id.as_str().into();
     let state = StatusState { node: node.into(), chain_id, condition, about };
     let routes = Router::new()
-        .route("/", get(page::page))
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
         .route("/health/leader", get(is_leader))
@@ -199,6 +198,7 @@ fn router(parts: Parts) -> Router {
         .route("/raft/node", get(raft_node))
         .route("/status", get(status))
         .with_state(state)
+        .merge(page::router())
         .merge(explorer)
         .merge(visualiser)
         .merge(metrics.router());

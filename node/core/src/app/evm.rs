@@ -20,7 +20,7 @@ use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
 use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 
-use self::explorer::Accounts;
+use self::explorer::{Accounts, Network};
 use super::{Admit, App, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::clock::SystemClock;
 use crate::config::text::bindable;
@@ -135,10 +135,11 @@ impl App for EvmApp {
         let server = server_address(settings);
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
+            let network = Network::of(chain.id(), settings);
             Box::new(move |intake| {
                 let reader = intake.reader.clone();
                 let api = Api::new(rpc, shared, store, reader.clone(), Submission::Queue);
-                Arc::new(Accounts { api, reader })
+                Arc::new(Accounts::new(api, reader, network))
             })
         };
         let serve = |store: Arc<dyn Backend>| -> Serve {

@@ -177,6 +177,8 @@ settings! {
     ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down.");
     // eth
     ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
+    ETH_PUBLIC_URL = own("eth.public_url", Text, "").rule(Rule::Url).doc("JSON-RPC URL that the page's *Add to wallet* publishes, with `evm`; empty: the page's host with the port of `eth.address`.");
+    ETH_COIN_SYMBOL = own("eth.coin_symbol", Text, "ETH").rule(Rule::NotEmpty).doc("Symbol of the native coin, for the explorer and *Add to wallet*, with `evm`.");
     ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");

@@ -36,6 +36,9 @@ const LOST_AFTER_MISSES: u8 = 3;
 /// The first path segments that a node serves on its RPC port, besides the page and ev-node's services.
 const RPC_SEGMENTS: [&str; 6] = ["status", "explorer", "health", "raft", "metrics", "da"];
 
+/// The first path segments of wallets' links, which the page serves.
+const LINK_SEGMENTS: [&str; 4] = ["tx", "address", "token", "block"];
+
 /// A node's state, from the most to the least preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
@@ -109,11 +112,17 @@ impl Drop for Front {
 
 /// Returns the node's port that serves a request.
 fn port_for(request: &Parts, node: Ports) -> u16 {
-    let segment = request.uri.path().split('/').nth(1).unwrap_or_default();
+    let mut segments = request.uri.path().split('/').skip(1);
+    let segment = segments.next().unwrap_or_default();
+    // Other apps may have routes of their own with these names. A link continues with `0x…` or a height.
+    let is_link = node.eth.is_some()
+        && LINK_SEGMENTS.contains(&segment)
+        && segments.next().is_some_and(|id| id.starts_with(|first: char| first.is_ascii_digit()));
     let is_page = request.method == Method::GET && !request.headers.contains_key(header::UPGRADE);
     let port = match segment {
         "" if is_page => None,
         "" => node.eth.or(node.kv),
+        _ if is_link => None,
         _ if RPC_SEGMENTS.contains(&segment) || segment.starts_with("evnode.v1.") => None,
         _ => node.kv,
     };
@@ -230,6 +239,10 @@ mod tests {
             (Request::options("/"), 14, true),
             (Request::get("/").header("upgrade", "websocket"), 14, true),
             (Request::post("/tx?wait=executed"), 11, true),
+            (Request::post("/tx/batch"), 11, false),
+            (Request::get("/tx/0xab"), 10, true),
+            (Request::get("/address/0xAb"), 10, true),
+            (Request::get("/block/7"), 10, true),
             (Request::get("/kv?key=a"), 11, true),
             (Request::post("/own"), 11, false),
         ] {

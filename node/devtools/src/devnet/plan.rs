@@ -88,6 +88,13 @@ pub struct TlsPlace {
 }
 
 impl Member {
+    /// Makes an Ethereum node's page offer `url` to wallets, unless the user's flags name another URL.
+    pub fn offer_to_wallets(&mut self, url: &str) {
+        if self.ports.eth.is_some() {
+            self.args.splice(1..1, ["--eth.public_url", url].map(str::to_owned));
+        }
+    }
+
     /// Returns a shell command that starts this process.
     pub fn command_line(&self, executable: &Path) -> String {
         command_line(executable, &self.args)

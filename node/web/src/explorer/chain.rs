@@ -11,7 +11,7 @@ use baton_messages::types::{DaHeight, Hash, Height, Place, Tx};
 use baton_storage::{Reader, StoreError};
 
 use super::search::hash;
-use super::{Cell, Part, Sheet, Source, State, Table, short, shown};
+use super::{Cell, Located, Part, Sheet, Source, State, Table, short, shown};
 
 /// Number of blocks in the overview.
 const LATEST: u64 = 8;
@@ -80,13 +80,14 @@ impl Source {
             (["blocks", before], _) => self.blocks(height(before), LISTED).await.map(Some),
             (["block", which, rest @ ..], _) => {
                 let from = rest.first().and_then(|from| from.parse().ok()).unwrap_or(0);
-                match height(which) {
-                    Some(height) => self.block(height, from).await,
-                    None => Ok(None),
+                match (hash(which), height(which)) {
+                    (Some(_), _) => self.find(which, None).await.map(Some),
+                    (None, Some(height)) => self.block(height, from).await,
+                    (None, None) => Ok(None),
                 }
             }
             (["tx", which], _) => match hash(which) {
-                Some(hash) => Ok(Some(self.queued(hash).await)),
+                Some(hash) => self.tx_by_hash(hash).await,
                 None => Ok(None),
             },
             (["tx", at, index], _) => match (height(at), index.parse().ok()) {
@@ -150,8 +151,22 @@ impl Source {
         let Some(found) = self.found(height).await? else { return Ok(None) };
         let Header { time, app_hash, proposer_address, .. } = &found.header;
         let field = |name: &str, cell: Cell| (name.to_owned(), cell);
-        let mut fields =
-            vec![field("Time", Cell::time(*time)), field("Hash", Cell::code(found.hash.to_string()))];
+        let (mut fields, mut tables) = (vec![field("Time", Cell::time(*time))], vec![]);
+        if let Some(block) = &found.block {
+            let size = format!("{}, {} bytes", block.txs().len(), block.tx_bytes());
+            fields.push(field("Transactions", Cell::text(size)));
+            let part = match &self.app {
+                Some(app) => app.block(block, from).await,
+                None => None,
+            };
+            let part = part.unwrap_or_else(|| plain(block, from));
+            fields.splice(..0, part.fields);
+            tables = part.tables;
+            let next = from.saturating_add(TXS);
+            if let Some(table) = tables.last_mut().filter(|_| next < block.txs().len()) {
+                table.more = Some(Cell::text("Further transactions").to(format!("block/{height}/{next}")));
+            }
+        }
         if height > self.reader.initial_height() {
             let before = height.previous();
             fields.push(field("Block before", Cell::text(before.to_string()).to(format!("block/{before}"))));
@@ -160,6 +175,8 @@ impl Source {
             let next = height.next();
             fields.push(field("Next block", Cell::text(next.to_string()).to(format!("block/{next}"))));
         }
+        // The page shows the fields from `Hash` on below the tables.
+        fields.push(field("Hash", Cell::code(found.hash.to_string())));
         fields.push(field(
             "Signed by",
             match found.is_signed {
@@ -170,27 +187,23 @@ impl Source {
         fields.push(field("State root before it", Cell::code(hex::encode(app_hash))));
         fields.extend(found.on_da());
         let is_final = height <= self.reader.da_progress().included;
-        let mut tables = vec![];
-        if let Some(block) = &found.block {
-            let size = format!("{}, {} bytes", block.txs().len(), block.tx_bytes());
-            fields.push(field("Transactions", Cell::text(size)));
-            let part = match &self.app {
-                Some(app) => app.block(block, from).await,
-                None => None,
-            };
-            let Part { fields: more, tables: shown } = part.unwrap_or_else(|| plain(block, from));
-            fields.extend(more);
-            tables = shown;
-            let next = from + TXS;
-            if next < block.txs().len() {
-                let more = Cell::text("Further transactions").to(format!("block/{height}/{next}"));
-                tables.last_mut().into_iter().for_each(|table| table.more = Some(more.clone()));
-            }
-        }
         Ok(Some(Sheet { title: format!("Block {height}"), live: !is_final, fields, tables, go: None }))
     }
 
-    /// Builds the sheet of a committed transaction.
+    /// Builds the sheet for the app's hash of a transaction, or for its hash in the queue.
+    async fn tx_by_hash(&self, hash: Hash) -> Result<Option<Sheet>, StoreError> {
+        let located = match &self.app {
+            Some(app) => app.locate(hash).await,
+            None => None,
+        };
+        match located {
+            Some(Located::InBlock(height, index)) => self.tx(height, index).await,
+            Some(Located::Elsewhere(sheet)) => Ok(Some(sheet)),
+            None => Ok(Some(self.queued(hash).await)),
+        }
+    }
+
+    /// Builds the sheet of a committed transaction: its result, its content, and then its progress.
     async fn tx(&self, height: Height, index: usize) -> Result<Option<Sheet>, StoreError> {
         let Some(found) = self.found(height).await? else { return Ok(None) };
         let Some(tx) = found.block.as_ref().and_then(|block| block.txs().get(index)).cloned() else {
@@ -209,26 +222,31 @@ impl Source {
             true => Cell::text(text).state(State::Done),
             false => Cell::text("not yet").state(State::Waits),
         };
-        let execution = match &result {
-            Some(TxResult::Skipped(reason)) => Cell::text(format!("skipped: {reason}")).state(State::Failed),
-            Some(TxResult::Applied(_)) | None => step(is_executed, "yes"),
-        };
-        let committed =
-            Cell::text(format!("block {height}")).to(format!("block/{height}")).state(State::Done);
+        let Part { mut fields, tables } = self.describe(height, &tx).await;
+        let mut results = fields.iter().take_while(|(_, cell)| cell.state.is_some()).count();
+        let mut execution = step(is_executed, "yes");
+        if let Some(TxResult::Skipped(reason)) = result {
+            execution = Cell::text(format!("skipped: {reason}")).state(State::Failed);
+            fields.splice(..results, [("Result".to_owned(), execution.clone())]);
+            results = 1;
+        }
+        let link = format!("block/{height}");
+        let block = ("Block".to_owned(), Cell::text(height.to_string()).to(&link));
+        fields.splice(results..results, [block, ("Time".to_owned(), Cell::time(found.header.time))]);
         let [_, data] = found.on_da();
-        let mut fields = vec![
+        // The page shows the fields from `Accepted` on below the tables.
+        fields.extend([
             ("Accepted".to_owned(), step(true, "yes")),
-            ("Committed".to_owned(), committed),
+            ("Committed".to_owned(), step(true, &format!("block {height}")).to(link)),
             ("Executed".to_owned(), execution),
             data,
             ("Final".to_owned(), step(is_included && is_executed, "yes: cannot be undone")),
-            ("Time".to_owned(), Cell::time(found.header.time)),
-        ];
-        let part = self.describe(Some(height), &tx).await;
-        fields.extend(part.fields);
+            ("Bytes".to_owned(), Cell::text(tx.0.len().to_string())),
+            ("Hash in the queue".to_owned(), Cell::code(tx.hash().to_string())),
+        ]);
         let live = !(is_included && is_executed);
         let title = format!("Transaction {index} of block {height}");
-        Ok(Some(Sheet { title, live, fields, tables: part.tables, go: None }))
+        Ok(Some(Sheet { title, live, fields, tables, go: None }))
     }
 
     /// Builds the sheet for a transaction hash. If the transaction is in a recent block, the sheet only
@@ -246,25 +264,22 @@ impl Source {
                 ("Accepted".to_owned(), Cell::text("yes: it is stored here").state(State::Done)),
                 ("Committed".to_owned(), Cell::text("waiting for a block").state(State::Waits)),
             ],
-            false => {
-                vec![(
-                    "Accepted".to_owned(),
-                    Cell::text("not found in this node's queue or the newest blocks"),
-                )]
-            }
+            false => vec![
+                ("Accepted".to_owned(), Cell::text("not found in this node's queue or the newest blocks")),
+                ("Older blocks".to_owned(), Cell::text("search them").to(format!("find/{hash}"))),
+            ],
         });
-        Sheet { title, live: waits, fields, ..Sheet::default() }
+        // A link can be opened before the transaction has reached this node.
+        Sheet { title, live: true, fields, ..Sheet::default() }
     }
 
-    /// Returns the app's description of a transaction, followed by the generic fields.
-    async fn describe(&self, height: Option<Height>, tx: &Tx) -> Part {
+    /// Returns the app's description of a transaction, or else its raw content.
+    async fn describe(&self, height: Height, tx: &Tx) -> Part {
         let mut part = match &self.app {
-            Some(app) => app.tx(height, tx).await,
+            Some(app) => app.tx(Some(height), tx).await,
             None => Part::default(),
         };
-        part.fields.push(("Hash in the queue".to_owned(), Cell::code(tx.hash().to_string())));
-        part.fields.push(("Bytes".to_owned(), Cell::text(tx.0.len().to_string())));
-        if part.fields.len() == 2 {
+        if part.fields.is_empty() {
             part.fields.push(("Content".to_owned(), shown(&tx.0, 2_000)));
         }
         part

@@ -1,4 +1,4 @@
-//! `GET /explorer/…`: serves the explorer's views (sheets) as JSON.
+//! `GET /explorer/…`: serves the explorer's views (sheets), and the data of the overview's chart, as JSON.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use axum::{Json, Router};
 use percent_encoding::percent_decode_str;
 use tokio::sync::Semaphore;
 
-use super::Source;
+use super::minute::Minute;
+use super::{Source, reading};
 
 /// Maximum number of sheets built concurrently. Further requests wait for their turn, or until they time out.
 const MAX_CONCURRENT_SHEETS: usize = 2;
@@ -35,8 +36,17 @@ async fn answer(State(state): State<ExplorerState>, uri: Uri) -> Response {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     let fresh = (header::CACHE_CONTROL, "no-store");
-    match state.source.sheet(&path).await {
-        Ok(Some(sheet)) => ([fresh], Json(sheet)).into_response(),
+    let second = uri.path().strip_prefix("/explorer/latest/since/").and_then(|second| second.parse().ok());
+    let found = match second {
+        Some(second) => {
+            let reader = state.source.reader.clone();
+            let minute = reading(move || Minute::read(&reader, second)).await;
+            minute.map(|minute| Some(Json(minute).into_response()))
+        }
+        None => state.source.sheet(&path).await.map(|sheet| sheet.map(|sheet| Json(sheet).into_response())),
+    };
+    match found {
+        Ok(Some(body)) => ([fresh], body).into_response(),
         Ok(None) => (StatusCode::NOT_FOUND, [fresh], "not found\n").into_response(),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, [fresh], format!("{error}\n")).into_response(),
     }

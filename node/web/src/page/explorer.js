@@ -3,12 +3,21 @@
 /** Milliseconds between two requests for a sheet that still changes. */
 const AGAIN = 1000;
 
+/** The field at which the sequencer's details begin, by kind of sheet. They follow the tables. */
+const DETAILS = new Map([['tx', 'Accepted'], ['block', 'Hash']]);
+
+// A wallet's link, such as `/tx/0x…`, names the sheet with the same path.
+if (location.pathname !== '/') history.replaceState(null, '', `/#${location.pathname.replace(/\/+$/, '')}`);
+
 const path = () => (location.hash.startsWith('#/') ? location.hash.slice(2) : '');
 let again = 0;
 
 async function ask(wanted) {
+  if (wanted === 'wallet' && known.status?.app === 'evm') return walletSheet(known.status);
   const answer = await fetch(`/explorer/${wanted}`, { cache: 'no-store', signal: AbortSignal.timeout(10000) });
-  return answer.ok ? answer.json() : { title: answer.status === 404 ? 'Nothing is here' : 'The node cannot say', fields: [], tables: [] };
+  if (answer.ok) return answer.json();
+  const isMissing = answer.status === 404;
+  return { title: isMissing ? 'Nothing is here' : 'The node cannot say', live: !isMissing, fields: [], tables: [] };
 }
 
 function heads(place, names) {
@@ -37,17 +46,18 @@ function tables(place, list) {
     put(title, wanted.title);
     title.hidden = !wanted.title;
     heads(table.tHead, wanted.columns);
-    rows(table.tBodies[0], wanted.rows);
+    rows(table.tBodies[0], wanted.rows, wanted.columns);
+    attribute(table, 'class', wanted.columns.length ? 'list' : 'pairs');
+    attribute(scroll, 'data-empty', wanted.rows.length ? null : 'none');
     more.hidden = !wanted.more;
     if (wanted.more) fill(more, wanted.more);
   });
 }
 
-function show(sheet) {
-  put($('sheet-title'), sheet.title);
-  const list = $('sheet-fields');
-  while (list.children.length > sheet.fields.length) list.lastElementChild.remove();
-  sheet.fields.forEach(([name, cell], at) => {
+/** Makes a description list show labelled cells. */
+function fields(list, wanted) {
+  while (list.children.length > wanted.length) list.lastElementChild.remove();
+  wanted.forEach(([name, cell], at) => {
     let row = list.children[at];
     if (!row) {
       row = document.createElement('div');
@@ -57,7 +67,29 @@ function show(sheet) {
     put(row.children[0], name);
     fill(row.children[1], cell);
   });
-  tables($('sheet-tables'), sheet.tables);
+  list.hidden = wanted.length === 0;
+}
+
+/** Shows a sheet. Its leading fields that have a state are its result. */
+function show(sheet, kind) {
+  const all = sheet.fields;
+  const plain = all.findIndex(([, cell]) => !cell.state);
+  const results = plain < 0 ? all.length : plain;
+  const found = all.findLastIndex(([name]) => name === DETAILS.get(kind));
+  const details = found > 1 ? found : all.length;
+  attribute($('sheet'), 'data-kind', kind);
+  put($('sheet-title'), sheet.title);
+  fields($('sheet-result'), all.slice(0, results));
+  attribute($('sheet-result'), 'data-state', all[0]?.[1].state);
+  fields($('sheet-fields'), all.slice(results, details));
+  // A transaction's token transfers belong to its result.
+  const transfers = kind === 'tx' && sheet.tables[0]?.title.startsWith('Token transfers') ? 1 : 0;
+  tables($('sheet-transfers'), sheet.tables.slice(0, transfers));
+  tables($('sheet-tables'), sheet.tables.slice(transfers));
+  fields($('sheet-details'), all.slice(details));
+  $('sequencing').hidden = details === all.length;
+  $('wallet').hidden = kind !== 'wallet' || !known.status?.wallet;
+  if (!$('wallet').hidden) walletButtons();
 }
 
 /** Shows what the address names; `isNew`: the reader has just come there. */
@@ -66,6 +98,7 @@ async function explore(isNew) {
   const wanted = path();
   $('live').hidden = wanted !== '';
   $('sheet').hidden = wanted === '';
+  document.body.classList.toggle('exploring', wanted !== '');
   const isSeen = !document.hidden && !isOld();
   let sheet = null;
   try {
@@ -78,9 +111,13 @@ async function explore(isNew) {
     location.replace(`#/${sheet.go}`);
     return;
   }
-  if (sheet && wanted) show(sheet);
+  if (sheet && wanted) show(sheet, wanted.split('/')[0]);
   else if (sheet) tables($('latest'), sheet.tables.map((table) => ({ ...table, more: null })));
-  if (isNew && wanted) $('sheet-title').focus();
+  if (isNew && wanted) {
+    $('sheet-title').focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }
+  clearTimeout(again);
   if (!sheet || sheet.live) again = setTimeout(explore, AGAIN);
 }
 
@@ -93,5 +130,7 @@ addEventListener('hashchange', () => explore(true));
 document.addEventListener('visibilitychange', () => document.hidden || poll());
 
 setInterval(render, 250);
-poll();
-explore(path() !== '');
+// The settings for wallets come with the first answer.
+const first = poll();
+if (path() === 'wallet') first.then(() => explore(true));
+else explore(path() !== '');

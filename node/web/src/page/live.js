@@ -22,7 +22,6 @@ async function poll() {
     take(await answer.json());
   } catch {
     known.isRefused = true;
-    chart(0);
   }
   // A request that began when the page was shown again may have ended first.
   clearTimeout(timer);
@@ -31,45 +30,23 @@ async function poll() {
 }
 
 function take(status) {
-  const before = known.status?.tip.height ?? status.tip.height;
   node.now = status.now / 1e6;
   node.at = moment();
   known.isRefused = false;
   known.submissions = status.da.submissions ?? known.submissions;
   known.events = status.events ?? known.events;
   known.status = status;
-  chart(status.tip.height - before);
+  chart();
 }
 
 const isOld = () => known.isRefused || since(node.at) > SILENT;
 
-// The last minute: a bar for each answer, as high as there are new blocks, in the colour of the leader.
-const bars = Array.from({ length: 120 }, (_, at) => {
-  const bar = document.createElementNS('http://www.w3.org/2000/svg', 'rect');
-  bar.setAttribute('x', at + 0.1);
-  bar.setAttribute('width', 0.8);
-  $('minute').append(bar);
-  return { bar, height: 0, name: '' };
-});
-
-function chart(height) {
-  bars.forEach((one, at) => Object.assign(one, bars[at + 1] && { height: bars[at + 1].height, name: bars[at + 1].name }));
-  Object.assign(bars.at(-1), { height, name: colour(known.status?.raft?.leader?.id) });
-  const most = Math.max(...bars.map((one) => one.height), 1);
-  for (const { bar, height: blocks, name } of bars) {
-    const high = (blocks / most) * 19;
-    attribute(bar, 'y', 20 - high);
-    attribute(bar, 'height', high);
-    attribute(bar, 'class', name);
-  }
-}
-
 /** A member's name: before the membership is known, a leader is recorded by its id. */
 const called = (id) => known.status.cluster?.members.find((member) => member.id === id)?.name ?? id;
 
-/** Each member has its colour, the same on every page. */
-function colour(id) {
-  const at = (known.status?.cluster?.members ?? []).findIndex((member) => member.id === id);
+/** Returns a member's colour, by its id or name. It is the same on every page. */
+function colour(key) {
+  const at = (known.status?.cluster?.members ?? []).findIndex((member) => member.id === key || member.name === key);
   return at < 0 ? '' : `m${at % 7}`;
 }
 
@@ -88,15 +65,16 @@ function render() {
   attribute($('icon'), 'href', `data:image/svg+xml,<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 9 9'><circle cx='4.5' cy='4.5' r='4' fill='${sign}'/></svg>`);
   document.querySelectorAll('[data-time]').forEach(age);
   if (!s) return;
-  document.title = `${said.spoken.split(/[.:]/)[0]} · ${s.chain_id}`;
+  document.title = `${$('sheet').hidden ? said.spoken.split(/[.:]/)[0] : $('sheet-title').textContent} · ${s.chain_id}`;
   put($('where'), `${s.chain_id}, as ${s.node_id} sees it (Baton ${s.version}), ${span(since(node.at))} ago`);
+  $('to-wallet').hidden = !s.wallet;
   if (isOld()) return;
   leads(s);
   spare(s);
   cluster(s);
   da(s);
   own(s);
-  rows($('happened'), known.events.map((event) => [{ time: event.time }, { text: told(event) }]));
+  happened();
 }
 
 function sentence(s) {
@@ -222,20 +200,4 @@ function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
   fill($('node-certificate'), { text: certificate ? `expires in ${days} days` : 'none', name: certificate && days < 30 ? 'odd' : '' });
   const room = disk.free_bytes - disk.min_free_bytes;
   fill($('node-disk'), { text: `${bytes(disk.free_bytes)} free, ${bytes(disk.min_free_bytes)} needed`, name: room < disk.min_free_bytes ? 'odd' : '' });
-}
-
-/** An event in words. */
-function told(event) {
-  const names = (list) => list.toSorted().join(', ') || 'none';
-  switch (event.event) {
-    case 'leadership': {
-      const why = { 'hand-off': 'it was handed over', lost: 'the leader before was lost', silent: 'the leader before had no quorum', start: 'this node had just started' }[event.cause];
-      return `${called(event.leader)} leads in term ${event.term}${why ? `: ${why}` : ''}`;
-    }
-    case 'members': return `Members are ${event.joint ? 'changing' : 'set'}: voters ${names(event.voters)}; learners ${names(event.learners)}`;
-    case 'command': return `Command ${event.command}: ${event.outcome}`;
-    case 'handshake_refused': return `Refused a connection of ${event.name || 'an unknown node'}: ${event.reason}`;
-    case 'fork': return `Two chains from block ${event.height} on: ${event.reason}`;
-    default: return event.event;
-  }
 }

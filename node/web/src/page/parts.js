@@ -30,13 +30,17 @@ function fill(place, cell) {
   if (place.className !== names) place.className = names;
 }
 
-/** Makes a table's body show these rows of cells. */
-function rows(body, list) {
+/** Makes a table's body show these rows of cells. On a phone, the names of the `columns` label the cells. */
+function rows(body, list, columns = []) {
   while (body.rows.length > list.length) body.deleteRow(-1);
   list.forEach((cells, at) => {
     const row = body.rows[at] ?? body.insertRow();
     while (row.cells.length > cells.length) row.deleteCell(-1);
-    cells.forEach((cell, column) => fill(row.cells[column] ?? row.insertCell(), cell));
+    cells.forEach((cell, column) => {
+      fill(row.cells[column] ?? row.insertCell(), cell);
+      attribute(row.cells[column], 'data-label', columns[column]);
+      attribute(row.cells[column], 'data-short', String(cell.text).length <= 24 ? '' : null);
+    });
   });
 }
 
@@ -67,9 +71,10 @@ const since = (then) => Math.max(performance.now() - then.steady, Date.now() - t
 const node = { now: Date.now(), at: moment() };
 const nodeNow = () => node.now + since(node.at);
 
-/** Shows how long ago the time of an element was. */
+/** Shows how long ago the time of an element was. A labelled value also shows the date. */
 function age(place) {
   const time = Number(place.dataset.time);
-  put(place, `${span(nodeNow() - time)} ago`);
+  const date = place.closest('dd') ? ` (${new Date(time).toISOString().slice(0, 19).replace('T', ' ')} UTC)` : '';
+  put(place, `${span(nodeNow() - time)} ago${date}`);
   attribute(place, 'title', new Date(time).toLocaleString());
 }

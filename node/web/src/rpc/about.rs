@@ -91,6 +91,7 @@ impl About {
             left => json!({ "seconds_left": left }),
         };
         body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
+        body["wallet"] = json!(self.explorer.as_ref().and_then(|explorer| explorer.wallet()));
         body["history"] = json!(status.history);
         let da = &mut body["da"];
         da["backlog"] = json!(status.tip.height.0.saturating_sub(status.da.included.0));

@@ -1,4 +1,4 @@
-//! `GET /`: the status page, a live view of the cluster.
+//! `GET /`: the status page, a live view of the cluster. The explorer links of wallets get the same document.
 //!
 //! The files in `node/web/src/page` are combined into one document. Its content security policy allows only
 //! the page's own script and style, which are identified by their hashes. The policy also restricts the
@@ -6,18 +6,23 @@
 
 use std::sync::LazyLock;
 
+use axum::Router;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::{Html, IntoResponse, Response};
+use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use baton_messages::types::Hash;
 
 const DOCUMENT: &str = include_str!("../page/index.html");
 const STYLE: &str = include_str!("../page/style.css");
-const SCRIPTS: [&str; 4] = [
+const SCRIPTS: [&str; 7] = [
     include_str!("../page/parts.js"),
     include_str!("../page/judge.js"),
+    include_str!("../page/chart.js"),
+    include_str!("../page/events.js"),
     include_str!("../page/live.js"),
+    include_str!("../page/wallet.js"),
     include_str!("../page/explorer.js"),
 ];
 
@@ -60,7 +65,13 @@ static PAGE: LazyLock<Page> = LazyLock::new(|| {
     Page { body, headers }
 });
 
-pub(super) async fn page() -> Response {
+/// Builds the routes of the page and of wallets' links (EIP-3091). The page's script reads the path.
+pub(super) fn router() -> Router {
+    let paths = ["/", "/tx/{*hash}", "/address/{*address}", "/token/{*address}", "/block/{*block}"];
+    paths.into_iter().fold(Router::new(), |routes, path| routes.route(path, get(page)))
+}
+
+async fn page() -> Response {
     (PAGE.headers.clone(), Html(PAGE.body.as_str())).into_response()
 }
 

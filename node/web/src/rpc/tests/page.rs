@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::node::{Node, Setup, blocks, log};
+use super::node::{Node, START, Setup, blocks, log};
 
 async fn sheet(node: &Node, path: &str) -> Value {
     let (status, body) = node.get(&format!("/explorer/{path}")).await;
@@ -47,6 +47,35 @@ async fn a_block_and_its_transaction_have_sheets() {
             for nothing in ["block/9", "block/x", "tx/2/7", "tx/9/0", "tx/zz", "nothing", "block"] {
                 assert_eq!(node.get(&format!("/explorer/{nothing}")).await.0, 404, "{nothing}");
             }
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn wallets_links_get_the_page() {
+    Setup::new(log())
+        .run(async |node| {
+            let page = node.get("/").await;
+            for link in ["/tx/0xAb", "/address/0xAb", "/token/0xAb?a=0xCd", "/block/2", "/block/2/"] {
+                assert_eq!(node.get(link).await, page, "{link}");
+            }
+            assert_eq!(node.get("/tx").await.0, 404);
+            let by_hash = sheet(&node, &format!("block/0x{}", blocks()[1].hash())).await;
+            assert_eq!(by_hash["go"], "block/2");
+            let unknown = sheet(&node, &format!("tx/0x{}", "7".repeat(64))).await;
+            assert_eq!(unknown["live"], true, "the transaction may still arrive");
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn the_chart_gets_the_blocks_of_past_seconds() {
+    Setup::new(log())
+        .run(async |node| {
+            let first = START / 1_000_000_000 - 1;
+            let minute = sheet(&node, &format!("latest/since/{first}")).await;
+            assert_eq!(minute, json!({ "first": first, "blocks": [0, 1, 1, 1] }));
+            assert_eq!(node.get("/explorer/latest/since/x").await.0, 404);
         })
         .await;
 }

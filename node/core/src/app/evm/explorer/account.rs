@@ -1,0 +1,186 @@
+//! An account's sheet. Its transactions are searched from the newest block down, a part of the chain per request.
+
+use std::cmp::Reverse;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use alloy_primitives::{Address, Bytes, U64, U256, keccak256};
+use baton_evm::rpc::error::RpcError;
+use baton_messages::types::Height;
+use baton_storage::{Reader, StoreError};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::Accounts;
+use super::answers::{Log, Transaction};
+use super::cells::{account, block_link, brief, field, tx_link, unreadable};
+use super::logs::named_values;
+use crate::explorer::{Cell, Sheet, Table, reading};
+
+/// Maximum time that one request spends searching for an account's transactions.
+const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);
+/// Number of an account's transactions, and of its token transfers, per page.
+const ROWS: usize = 25;
+/// The start of the code of an account that delegates to a contract (EIP-7702).
+const DELEGATION: [u8; 3] = [0xef, 0x01, 0x00];
+
+/// The position at which a search continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Cursor {
+    /// The search starts in the block below this height.
+    below: Height,
+    /// Number of the account's transactions in that block that earlier pages have shown.
+    shown: usize,
+}
+
+impl Cursor {
+    /// Parses the path segments after the address.
+    pub(super) fn parse(words: &[&str]) -> Option<Self> {
+        let (below, shown) = match words {
+            [] => (u64::MAX, 0),
+            [below] => (below.parse().ok()?, 0),
+            [below, shown] => (below.parse().ok()?, shown.parse().ok()?),
+            _ => return None,
+        };
+        Some(Self { below: Height(below), shown })
+    }
+}
+
+/// The result of one request's search.
+struct Searched {
+    rows: Vec<Vec<Cell>>,
+    /// The lowest and highest block with transactions that no earlier page has reached.
+    busy: Option<RangeInclusive<u64>>,
+    next: Cursor,
+}
+
+impl Accounts {
+    pub(super) async fn account(&self, address: Address, cursor: Cursor) -> Result<Sheet, RpcError> {
+        let head = Height(self.query::<U64>("eth_blockNumber", json!([])).await?.to());
+        let at = || json!([address, "latest"]);
+        let balance: U256 = self.query("eth_getBalance", at()).await?;
+        let nonce: U64 = self.query("eth_getTransactionCount", at()).await?;
+        let code: Bytes = self.query("eth_getCode", at()).await?;
+        let delegate = code.strip_prefix(&DELEGATION).and_then(|rest| Address::try_from(rest).ok());
+        let mut fields = vec![
+            field("Address", Cell::code(address.to_string())),
+            field("Balance", Cell::text(self.network.coin.format(balance))),
+            field("Transactions sent", Cell::text(nonce.to_string())),
+            match (delegate, code.len()) {
+                (Some(delegate), _) => field("Delegates to", account(delegate)),
+                (None, 0) => field("Code", Cell::text("none: no contract")),
+                (None, bytes) => field("Code", Cell::text(format!("{bytes} bytes"))),
+            },
+        ];
+        let is_contract = !code.is_empty() && delegate.is_none();
+        if is_contract {
+            fields.extend(self.token_fields(address).await?);
+        }
+        let start = Cursor { below: cursor.below.min(head.next()), ..cursor };
+        let Searched { rows, busy, next } = self.search(address, start).await?;
+        let more = (next.below > self.oldest()).then(|| {
+            Cell::text("Older transactions").to(format!("account/{address}/{}/{}", next.below, next.shown))
+        });
+        let lowest = if next.shown > 0 { next.below.previous() } else { next.below };
+        let title = format!("Transactions in blocks {lowest} to {}", start.below.previous());
+        let columns = vec!["Block", "Hash", "From", "To", "Amount", "What"];
+        let mut tables = vec![Table { title, columns, rows, more }];
+        if let Some(blocks) = busy {
+            tables.extend(self.token_tables(address, blocks).await.unwrap_or_else(|error| {
+                vec![named_values("Token transfers".to_owned(), vec![field("Error", unreadable(&error))])]
+            }));
+        }
+        let title = if is_contract { "Contract" } else { "Account" };
+        Ok(Sheet { title: title.to_owned(), fields, tables, live: false, go: None })
+    }
+
+    /// Returns the lowest height at which the node has a block.
+    fn oldest(&self) -> Height {
+        self.reader.first_height_with_body().max(self.reader.initial_height())
+    }
+
+    /// Searches for transactions from or to `address`, newest first.
+    async fn search(&self, address: Address, mut next: Cursor) -> Result<Searched, RpcError> {
+        let (until, oldest) = (Instant::now() + SEARCH_TIME_LIMIT, self.oldest());
+        let involves =
+            |tx: &Transaction| tx.from == address || tx.calls().iter().any(|call| call.to == Some(address));
+        let (mut rows, mut busy) = (vec![], None::<RangeInclusive<u64>>);
+        while next.below > oldest {
+            let reader = self.reader.clone();
+            let height = reading(move || next_non_empty(&reader, next.below, oldest, until)).await?;
+            let mut txs = self.block_at(height).await?.map(|block| block.transactions).unwrap_or_default();
+            if next.shown == 0 && !txs.is_empty() {
+                busy = Some(height.0..=busy.map_or(height.0, |busy| *busy.end()));
+            }
+            txs.retain(involves);
+            let left = txs.len().saturating_sub(next.shown);
+            let taken = left.min(ROWS - rows.len());
+            for tx in txs[left - taken..left].iter().rev() {
+                rows.push([block_link(height.0)].into_iter().chain(self.summary(tx).await?).collect());
+            }
+            next = match taken < left {
+                true => Cursor { below: height.next(), shown: next.shown + taken },
+                false => Cursor { below: height, shown: 0 },
+            };
+            if rows.len() == ROWS || Instant::now() >= until {
+                break;
+            }
+        }
+        Ok(Searched { rows, busy, next })
+    }
+
+    /// Returns the tables of an account's newest token transfers in `blocks`, and of its balances of those tokens.
+    async fn token_tables(
+        &self,
+        address: Address,
+        blocks: RangeInclusive<u64>,
+    ) -> Result<Vec<Table>, RpcError> {
+        let (transfer, party) = (keccak256("Transfer(address,address,uint256)"), address.into_word());
+        let (from, to) = (U64::from(*blocks.start()), U64::from(*blocks.end()));
+        let mut logs: Vec<Log> = vec![];
+        for topics in [json!([transfer, party]), json!([transfer, null, party])] {
+            let filter = json!([{ "fromBlock": from, "toBlock": to, "topics": topics }]);
+            logs.extend(self.query::<Vec<Log>>("eth_getLogs", filter).await?);
+        }
+        logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
+        logs.dedup_by_key(|log| (log.block_number, log.log_index));
+        let title = match logs.len() {
+            0 => return Ok(vec![]),
+            1..=ROWS => "Token transfers in these blocks".to_owned(),
+            count => format!("Token transfers in these blocks: the newest {ROWS} of {count}"),
+        };
+        logs.truncate(ROWS);
+        let tokens = self.tokens(logs.iter().map(|log| log.address).collect()).await;
+        let balances = self.balances(&tokens, address).await?;
+        let row = |log: &Log| {
+            let place = [block_link(log.block_number.to()), brief(tx_link(log.transaction_hash))];
+            Some(place.into_iter().chain(tokens.transfer(log)?).collect())
+        };
+        let columns = vec!["Block", "Hash", "Token", "From", "To", "Amount"];
+        let mut tables =
+            vec![Table { title, columns, rows: logs.iter().filter_map(row).collect(), more: None }];
+        if !balances.is_empty() {
+            let title = "Balances of these tokens".to_owned();
+            tables.push(Table { title, columns: vec!["Token", "Balance"], rows: balances, more: None });
+        }
+        Ok(tables)
+    }
+}
+
+/// Returns the highest block under `below` that has transactions. At `oldest` or at the deadline, it returns the
+/// last block that it has read.
+fn next_non_empty(
+    reader: &Reader,
+    below: Height,
+    oldest: Height,
+    until: Instant,
+) -> Result<Height, StoreError> {
+    let mut height = below.previous();
+    while height > oldest
+        && Instant::now() < until
+        && reader.block(height)?.is_some_and(|block| block.txs().is_empty())
+    {
+        height = height.previous();
+    }
+    Ok(height)
+}

@@ -1,0 +1,71 @@
+//! The description of a block, and the rows by which lists show transactions.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::{B256, U64, U256, keccak256};
+use baton_evm::rpc::error::RpcError;
+use baton_messages::chain::Block;
+use baton_messages::types::Height;
+use serde_json::json;
+
+use super::Accounts;
+use super::abi::function;
+use super::answers::{FullBlock, Transaction};
+use super::cells::{account, brief, field, price, tx_link};
+use crate::explorer::{Cell, Part, State, TXS, Table};
+
+impl Accounts {
+    /// Returns a block with its transactions, or `None` until it is executed.
+    pub(super) async fn block_at(&self, height: Height) -> Result<Option<FullBlock>, RpcError> {
+        self.query("eth_getBlockByNumber", json!([U64::from(height.0), true])).await
+    }
+
+    /// Describes a block and its transactions from the index `from` on. Returns `None` until it is executed.
+    pub(super) async fn block_part(&self, block: &Block, from: usize) -> Result<Option<Part>, RpcError> {
+        let Some(shown) = self.block_at(block.height()).await? else { return Ok(None) };
+        let executed: BTreeMap<B256, &Transaction> =
+            shown.transactions.iter().map(|tx| (tx.hash, tx)).collect();
+        let mut rows = vec![];
+        for (index, tx) in block.txs().iter().enumerate().skip(from).take(TXS) {
+            let (hash, link) = (keccak256(&tx.0), format!("tx/{}/{index}", block.height()));
+            let mut row = vec![Cell::text(index.to_string()).to(&link)];
+            match executed.get(&hash) {
+                Some(tx) => row.extend(self.summary(tx).await?),
+                None => {
+                    row.push(brief(tx_link(hash)).to(link));
+                    row.resize(5, Cell::default());
+                    row.push(Cell::text("skipped: invalid").state(State::Failed));
+                }
+            }
+            rows.push(row);
+        }
+        let mut fields = vec![
+            field("Ethereum hash", Cell::code(shown.hash.to_string())),
+            field("Gas used", Cell::text(format!("{} of {}", shown.gas_used, shown.gas_limit))),
+        ];
+        fields.extend(shown.base_fee_per_gas.map(|wei| field("Base fee", Cell::text(price(wei)))));
+        fields.push(field("Fee recipient", account(shown.miner)));
+        let columns = vec!["#", "Hash", "From", "To", "Amount", "What"];
+        let table = Table { title: "Transactions".to_owned(), columns, rows, more: None };
+        Ok(Some(Part { fields, tables: if table.rows.is_empty() { vec![] } else { vec![table] } }))
+    }
+
+    /// Returns the cells for an executed transaction's hash, sender, recipient, amount and kind.
+    pub(super) async fn summary(&self, tx: &Transaction) -> Result<[Cell; 5], RpcError> {
+        let (to, what) = match tx.calls() {
+            [call] if call.to.is_none() => (None, "new contract".to_owned()),
+            [call] if call.input.is_empty() => (call.to, "transfer".to_owned()),
+            [call] => (call.to, format!("call {}", function(&call.input))),
+            calls => (None, format!("{} calls", calls.len())),
+        };
+        let what = match self.receipt(tx.hash).await? {
+            Some(receipt) if receipt.has_failed() => {
+                Cell::text(format!("reverted: {what}")).state(State::Failed)
+            }
+            _ => Cell::text(what),
+        };
+        let value = tx.calls().iter().fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
+        let (from, to) = (brief(account(tx.from)), to.map(account).map(brief).unwrap_or_default());
+        Ok([brief(tx_link(tx.hash)), from, to, Cell::text(self.network.coin.format(value)), what])
+    }
+}
