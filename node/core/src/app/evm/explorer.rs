@@ -77,7 +77,7 @@ impl Accounts {
         if let Ok(Some(Header { number, .. })) = self.query("eth_getHeaderByHash", json!([hash])).await {
             return Some(format!("block/{number}"));
         }
-        self.locate(Hash(hash.0)).await.map(|_| format!("tx/{hash}"))
+        self.lookup(hash).await.ok()?.map(|_| format!("tx/{hash}"))
     }
 
     /// Returns the sheet at a path, or `None` if the path is malformed.

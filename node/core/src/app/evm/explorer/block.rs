@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{B256, U64, U256, keccak256};
+use alloy_primitives::{B256, U64, U256};
+use baton_evm::ev_tx::hash_of;
 use baton_evm::rpc::error::RpcError;
 use baton_messages::chain::Block;
 use baton_messages::types::Height;
@@ -27,7 +28,7 @@ impl Accounts {
             shown.transactions.iter().map(|tx| (tx.hash, tx)).collect();
         let mut rows = vec![];
         for (index, tx) in block.txs().iter().enumerate().skip(from).take(TXS) {
-            let (hash, link) = (keccak256(&tx.0), format!("tx/{}/{index}", block.height()));
+            let (hash, link) = (hash_of(&tx.0), format!("tx/{}/{index}", block.height()));
             let mut row = vec![Cell::text(index.to_string()).to(&link)];
             match executed.get(&hash) {
                 Some(tx) => row.extend(self.summary(tx).await?),

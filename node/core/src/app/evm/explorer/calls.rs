@@ -31,6 +31,10 @@ impl Accounts {
                 cause(&self.trace(receipt.transaction_hash, json!({})).await.unwrap_or(top))
             }
             Ok(top) => cause(&top),
+            // A live sheet would repeat a trace that has timed out at every refresh.
+            Err(error) if error.code == RpcError::server("").code => {
+                format!("not available on this node: {error}")
+            }
             Err(error) => return unreadable(&error),
         };
         self.reasons.insert(key, reason.clone());

@@ -1,6 +1,7 @@
 //! Looks up a transaction by its Ethereum hash. If it is not mined, its sheet shows why it waits or was dropped.
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::B256;
+use baton_evm::ev_tx::hash_of;
 use baton_evm::rpc::error::RpcError;
 use baton_messages::types::Height;
 use serde_json::json;
@@ -19,7 +20,7 @@ impl Accounts {
             // The index counts skipped transactions too, unlike `transactionIndex`.
             let index = reading(move || {
                 let block = reader.block(height)?;
-                Ok(block.and_then(|block| block.txs().iter().position(|tx| keccak256(&tx.0) == hash)))
+                Ok(block.and_then(|block| block.txs().iter().position(|tx| hash_of(&tx.0) == hash)))
             });
             if let Some(index) = index.await? {
                 return Ok(Some(Located::InBlock(height, index)));

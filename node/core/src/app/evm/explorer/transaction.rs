@@ -1,6 +1,7 @@
 //! The description of a transaction: its result first, then its content, its cost, and its logs.
 
-use alloy_primitives::{B256, U256, keccak256};
+use alloy_primitives::{B256, U256};
+use baton_evm::ev_tx::hash_of;
 use baton_evm::rpc::error::RpcError;
 use baton_messages::types::{Height, Tx};
 use serde_json::json;
@@ -22,7 +23,7 @@ impl Accounts {
 
     /// Describes a transaction of the block at `height`.
     pub(super) async fn tx_part(&self, height: Option<Height>, raw: &Tx) -> Result<Part, RpcError> {
-        let hash = keccak256(&raw.0);
+        let hash = hash_of(&raw.0);
         // Read the head first. If the block is executed by then, a missing receipt means a skipped transaction.
         let head: U256 = self.query("eth_blockNumber", json!([])).await?;
         let is_executed = height.is_some_and(|height| U256::from(height.0) <= head);
