@@ -33,7 +33,8 @@ docs() { RUSTDOCFLAGS="-D warnings" scripts/cargo.sh doc --locked --workspace --
 # A file of tests that no program names would never run.
 tests_check() {
     local manifest package file name status=0
-    for manifest in $(grep -l '^autotests = false' ./*/Cargo.toml); do
+    for manifest in ./*/Cargo.toml; do
+        grep -q '^autotests = false' "$manifest" || continue
         package=$(dirname "$manifest")
         for file in "$package"/tests/*.rs "$package"/tests/*/mod.rs; do
             [ -e "$file" ] || continue

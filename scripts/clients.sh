@@ -18,6 +18,7 @@ from=$root/tests/clients
 # Each set of client versions has its own directory.
 place=$cache/clients-$(cat "$from/package.json" "$from/requirements.txt" | sha256sum | cut -c 1-12)
 
+# shellcheck disable=SC2317  # called by step
 install() {
     rm -rf "$place.new"
     mkdir -p "$place.new"
@@ -37,8 +38,9 @@ fi
 # Node.js resolves packages relative to the script, so scripts and packages need a common directory.
 work=$(mktemp -d)
 devnet=
+# shellcheck disable=SC2317  # called by the trap
 stop() {
-    if [ -n "$devnet" ]; then kill "$devnet" && wait "$devnet" || true; fi
+    if [ -n "$devnet" ] && kill "$devnet"; then wait "$devnet" || true; fi
     rm -rf "$work"
 }
 trap stop EXIT

@@ -29,7 +29,7 @@ if [ $# = 0 ] && [ ! -d "$place" ]; then
     step "fetch the tests into $place" fetch ||
         die "the tests cannot be fetched. Unpack $address elsewhere, and name the directory"
 fi
-[ -d "$place/state_tests" ] && [ -d "$place/blockchain_tests" ] || die "$place has no state_tests or no blockchain_tests"
+[[ -d $place/state_tests && -d $place/blockchain_tests ]] || die "$place has no state_tests or no blockchain_tests"
 place=$(cd "$place" && pwd)
 
 # Use the same flags as scripts/test.sh to reuse its build.

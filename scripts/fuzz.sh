@@ -14,12 +14,12 @@ targets=(wire codec text exchange gossip)
 fuzz=$root/messages/fuzz
 out=${CARGO_TARGET_DIR:-$root/target}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
-coverage="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters
-    -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares"
+coverage="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters"
+coverage+=" -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares"
 
 # Use the same dependency versions as the node.
 [ -f "$fuzz/Cargo.lock" ] || cp "$root/Cargo.lock" "$fuzz/Cargo.lock"
-RUSTFLAGS="--cfg fuzzing $(echo $coverage) -Ccodegen-units=1 -Cdebug-assertions -Coverflow-checks" \
+RUSTFLAGS="--cfg fuzzing $coverage -Ccodegen-units=1 -Cdebug-assertions -Coverflow-checks" \
     step "building the fuzz targets" \
     cargo build --manifest-path "$fuzz/Cargo.toml" --release --target "$host" --target-dir "$out"
 
