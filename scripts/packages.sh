@@ -12,8 +12,6 @@ umask 022
 
 read -r -a archs <<<"${ARCHS:-x86_64 aarch64}"
 profile=${PROFILE:-release}
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
-export SOURCE_DATE_EPOCH
 
 tools=(python3:python3 jq:jq readelf:binutils dpkg-deb:dpkg buildah:buildah
     /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring)
@@ -68,6 +66,10 @@ for arch in "${archs[@]}"; do
     programs[$arch]=${!prebuilt:-$(step "build for $arch" scripts/packages/build.sh "$arch" "$profile")}
     [ -f "${programs[$arch]}" ] || die "there is no program at ${programs[$arch]}"
 done
+
+# This is set after the builds, because a new value recompiles every crate with C code.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
 
 # The packages of the last run stay until all new ones exist.
 output=$staging/output
