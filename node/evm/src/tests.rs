@@ -342,7 +342,6 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
         ("terminalTotalDifficulty", serde_json::json!(1)),
         ("cancunTime", serde_json::json!(99)),
         ("amsterdamTime", serde_json::json!(99)),
-        ("evolve", serde_json::json!({ "mintAdmin": "0x0" })),
     ] {
         let mut bad = good.clone();
         bad["config"][field] = value;
@@ -353,6 +352,10 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
             "{refused}"
         );
     }
+    let mut bad = good.clone();
+    bad["config"]["evolve"] = serde_json::json!({ "mintAdmin": "0x0" });
+    let refused = Chain::read(&bad.to_string()).unwrap_err().to_string();
+    assert!(refused.starts_with("config.evolve.mintAdmin: "), "{refused}");
     let mut bad = good.clone();
     bad["alloc"][Address::ZERO.to_string()] =
         serde_json::json!({ "balance": "0x1", "storage": { "0x01": "0x01" } });
