@@ -17,6 +17,7 @@ die() {
     echo "install.sh: $1" >&2
     exit 78
 }
+has_systemd() { [ -d /run/systemd/system ]; }
 
 from=$(cd "$(dirname "$0")" && pwd)
 home=/var/lib/baton
@@ -59,9 +60,9 @@ if [ -e "$from/passphrase" ]; then same "$passphrase" "$from/passphrase"; fi
 if [ -n "$system" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
     if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
-    install -m 644 "$from/baton.service" /etc/systemd/system/baton.service
+    install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
-    systemctl daemon-reload
+    if has_systemd; then systemctl daemon-reload; fi
     # The commands below need the node's DA token and file limit.
     token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
     if [ -n "$token" ]; then export BATON_DA_AUTH_TOKEN="$token"; fi
@@ -112,8 +113,11 @@ else
     as_node "$baton" "$@" --home "$home"
     key=''
 fi
-if [ -n "$system" ]; then
+if [ -n "$system" ] && has_systemd; then
     echo "installed; start the node with \`systemctl enable --now baton\`, or restart it"
+elif [ -n "$system" ]; then
+    start="setpriv --reuid baton --regid baton --init-groups $baton start --home $home"
+    echo "installed; systemd is not running, so start the node with \`$start${key:+ --signer.passphrase_file - <$passphrase}\`"
 else
     echo "installed; start the node with \`baton start --home $home$key\`"
 fi

@@ -76,14 +76,15 @@ impl Site {
         Settings::gather(Some(&file), &Flags::default(), &Env::default()).unwrap().get(key).value.to_string()
     }
 
-    /// Checks that a plan is refused with all of `words`, and that no file changes.
+    /// Checks that a plan is refused with all of `words`, and that no file or directory changes.
     #[track_caller]
     fn refuses(&self, plan: &str, words: &[&str]) {
         self.write(plan);
-        let before = self.files(".");
+        let state = || (self.files("."), self.run("find", &[".", "-type", "d"]));
+        let before = state();
         let message = self.plan(plan).expect_err(plan);
         assert!(words.iter().all(|word| message.contains(word)), "{plan}: {message}");
-        assert!(self.files(".") == before, "{plan} changed files");
+        assert!(state() == before, "{plan} changed files");
     }
 }
 
@@ -113,6 +114,7 @@ fn each_role_gets_its_files_and_no_guard_or_store() {
     assert_eq!(fs::metadata(site.path("out")).unwrap().permissions().mode() & 0o777, 0o700);
     assert_eq!(site.setting("out/hosts/a/home", "raft.join"), "10.0.0.2:5001,10.0.0.3:5001");
     assert_eq!(site.setting("out/hosts/a/home", "sequencer.acknowledge"), "quorum");
+    assert_eq!(site.setting("out/hosts/a/home", "da.batch_max_delay"), "30s");
     assert!(site.setting("out/hosts/a/home", "p2p.peers").contains("/dns/f.example/tcp/7676/p2p/12D3"));
     assert_eq!(site.setting("out/hosts/f/home", "rpc.address"), "0.0.0.0:7331");
 }
@@ -193,7 +195,7 @@ fn unknown_keys_and_contradictions_are_refused_by_name() {
         ("rpc.address: 10.0.0.1:80", &["hosts.b", "rpc.address", "like a"]),
         ("raft.raft_addr: 127.0.0.1:1", &["hosts.a", "cannot reach"]),
         ("node.archive: true", &["w: ", "node.archive", "raft.witness"]),
-        ("engine: cobol", &["engine.kind"]),
+        ("engine: cobol", &["engine.kind", "\"cobol\"", "out.yaml:8"]),
         ("balancer: { listen: 'a\"b:1' }", &["balancer.listen"]),
         ("balancer: { addresses: [near] }", &["balancer", "addresses"]),
         ("operators: { eve: root }", &["operators", "eve", "break-glass"]),
@@ -259,6 +261,13 @@ fn an_ethereum_plan_connects_balancer_members_and_full_nodes() {
     let site = Site::new();
     site.refuses(&plan(""), &["chain.fund", "missing"]);
     site.refuses(&plan("fund: [nobody=1]"), &["chain.fund", "nobody"]);
+    fs::create_dir(site.path("mine")).unwrap();
+    for out in ["mine", "mine/new/out"] {
+        site.run(BATON, &["cluster", "plan", "out.yaml", "--out", out]).unwrap_err();
+        assert_eq!(site.run("find", &["mine"]).unwrap(), "mine\n");
+    }
+    site.refuses(&plan("eth_genesis: none.json"), &["none.json"]);
+    site.refuses(&plan(fund).replace("evm", "emv"), &["\"emv\"", "must be one of", "evm"]);
     site.plan(&plan(&format!("{fund}\n  eth_chain_id: 77"))).unwrap();
     site.install("f", "f", &[]).unwrap();
     assert_eq!(site.setting("f", "eth.forward"), "http://10.0.0.1:8545,http://10.0.0.2:8545");

@@ -8,7 +8,7 @@
 # /usr/local/bin. `ssh`, `scp` and `systemctl` are the stand-ins in this directory. A `yaml` block is saved as cluster.yaml.
 #
 # Hooks in DIRECTORY: HOST.env is added to the environment of that host's node. `before.sh` and `after.sh` are sourced
-# around the guide.
+# around the guide. With `language=bash` in `before.sh`, the `bash` blocks run in place of the `sh` blocks.
 set -euo pipefail
 [ $$ = 1 ] || { echo "run.sh: this is not a new PID namespace" >&2; exit 64; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -45,7 +45,7 @@ ip link set br0 up
 make_host() { # name
     local root=$STAGE/$1 name pid
     mkdir -m 755 "$root" "$root"/{etc,run,var,bin,root}
-    mkdir -p "$root"/{etc/{systemd/system,haproxy,prometheus},var/{lib,backups}}
+    mkdir -p "$root"/{etc/{systemd/system,haproxy,prometheus},run/systemd/system,var/{lib,backups}}
     for name in alternatives ld.so.cache login.defs; do
         if [ -e "/etc/$name" ]; then cp -a "/etc/$name" "$root/etc"; fi
     done
@@ -74,13 +74,14 @@ until_true curl -s -o /dev/null "$DA"
 
 # Called at each heading of the guide.
 section() { :; }
+language="sh"
 # shellcheck source=/dev/null
 if [ -e "$STAGE/before.sh" ]; then . "$STAGE/before.sh"; fi
 
 # A command that fails in the middle of an `&&` list does not end a script, so the status of each block is checked.
-awk -v last="$last" '
-    /^```$/ { print (kind == "yaml" ? "END_OF_PLAN" : kind == "sh" ? "(($? == 0)) || exit 1" : ""); kind = ""; next }
-    kind == "sh" || kind == "yaml" { print; next }
+awk -v last="$last" -v language="$language" '
+    /^```$/ { print (kind == "yaml" ? "END_OF_PLAN" : kind == language ? "(($? == 0)) || exit 1" : ""); kind = ""; next }
+    kind == language || kind == "yaml" { print; next }
     /^```/ { kind = substr($0, 4); if (kind == "yaml") print "cat >cluster.yaml <<\"END_OF_PLAN\""; next }
     /^## / { if (last != "" && index($0, "## " last) == 1) exit; print "section \"" substr($0, 4) "\"" }
 ' "$guide" >"$STAGE/guide.sh"

@@ -46,6 +46,15 @@ equal "the home" "$(on stat -c '%U %a' /var/lib/baton)" "baton 700"
 equal "the service" "$(on systemctl is-enabled baton) $(on systemctl is-active baton)" "disabled inactive"
 on ls /usr/share/man/man1/baton{,-cluster-plan}.1.gz /usr/share/bash-completion/completions/baton >/dev/null
 
+# Checks that a start fails with an exit code, and that systemd schedules no restart.
+stays_failed() { # exit code, text in the journal
+    ! on systemctl start baton 2>>start.log || die "the service started"
+    equal "the service" "$(property SubState) $(property ExecMainStatus)" "failed $1"
+    until_true shell "journalctl --identifier baton --identifier systemd | grep -F '$2'"
+}
+property() { on systemctl show --value --property "$1" baton; }
+stays_failed 78 'baton init'
+
 # The commands of docs/guides/single-node.md.
 on baton da --listen 127.0.0.1:26658 >da.log 2>&1 &
 until_true curl -s http://127.0.0.1:26658
@@ -62,10 +71,16 @@ continues() {
 continues
 ok "the service produces blocks"
 
-main_pid() { on systemctl show --value --property MainPID baton; }
-pid=$(main_pid)
+shell 'systemctl stop baton && mv /etc/baton.passphrase /root'
+stays_failed 78 /etc/baton.passphrase
+shell 'mv /root/baton.passphrase /etc && chmod -x /usr/bin/baton'
+stays_failed 203 203/EXEC
+shell 'chmod +x /usr/bin/baton && systemctl start baton'
+ok "without home, passphrase or program, the service fails once"
+
+pid=$(property MainPID)
 on apt-get install --yes --no-install-recommends /root/next.deb >>apt.log 2>&1
-equal "the node's process after the upgrade" "$(main_pid)" "$pid"
+equal "the node's process after the upgrade" "$(property MainPID)" "$pid"
 grep -q ^BATON_LOG_FORMAT system/etc/baton.env || die "the upgrade replaced /etc/baton.env"
 on systemctl restart baton
 continues
@@ -86,7 +101,7 @@ shell 'systemctl disable --now baton && rm -r /etc/baton.passphrase /var/lib/bat
 cat >system/root/cluster.yaml <<END
 chain: { id: planned }
 da: { address: "http://127.0.0.1:26658", namespace: planned }
-hosts: { node1: 127.0.0.1, node2: 127.0.0.2, node3: 127.0.0.3 }
+hosts: { node1: 127.0.0.1, node2: 127.0.0.2, node3: { address: 127.0.0.3, role: witness } }
 END
 shell 'cd /root && baton cluster plan cluster.yaml && sh cluster/hosts/node1/install.sh --new-chain
     systemctl enable --now baton' >plan.log 2>&1
@@ -94,3 +109,20 @@ equal "the planned node" "$(curl -fsS http://127.0.0.1:7331/raft/node | jq -r .n
 on apt-get remove --yes baton >>apt.log 2>&1
 equal "the planned service after the removal" "$(on systemctl is-active baton)" inactive
 ok "install.sh of a plan uses the package's program"
+
+unit=system/etc/systemd/system/baton.service
+cp $unit planned.service
+on apt-get purge --yes baton >>apt.log 2>&1
+equal "the units after the purge" "$(find system/etc/systemd -name 'baton*')$(property LoadState)" not-found
+on apt-get install --yes --no-install-recommends /root/next.deb >>apt.log 2>&1
+for edit in 1d 's|/usr/bin/baton|/usr/local/bin/baton|'; do
+    sed "$edit" planned.service >$unit
+    on /var/lib/dpkg/info/baton.postrm purge >>apt.log
+    [ -e $unit ] || die "the purge removed a unit that is not the package's"
+done
+ok "a purge removes a plan's unit, and no other"
+
+shell 'rm -r /etc/baton.passphrase /var/lib/baton/* && sh /root/cluster/hosts/node3/install.sh --new-chain
+    rm /etc/systemd/system/baton.service && systemctl daemon-reload && systemctl start baton' >plan.log 2>&1
+equal "the witness" "$(curl -fsS http://127.0.0.3:7331/raft/node | jq -r .node_id)" node3
+ok "the package's unit runs a witness without a passphrase file"

@@ -11,6 +11,10 @@ need jq:jq curl:curl ip:iproute2
 isolate() {
     if [ -z "${BATON_ISOLATED:-}" ]; then
         (cd "$packages" && sha256sum --check --quiet SHA256SUMS) || die "the packages are missing or damaged: run \`make packages\`"
+        local file
+        for file in "$packages"/{baton[-_]*,compose.yaml,THIRD-PARTY-LICENSES.txt}; do
+            [ -d "$file" ] || grep -qF "  ${file##*/}" "$packages/SHA256SUMS" || die "SHA256SUMS lacks ${file##*/}"
+        done
         work=$(mktemp -d)
         trap 'rm -rf "$work"' EXIT
         chmod 755 "$work"

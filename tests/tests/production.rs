@@ -70,6 +70,19 @@ fn five_commands_give_three_hosts_a_cluster() {
 }
 
 #[test]
+fn five_commands_give_three_namespaces_a_cluster() {
+    if Apart::of("production::five_commands_give_three_namespaces_a_cluster") == Apart::Done {
+        return;
+    }
+    let stage = Stage::new();
+    stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/namespaces.sh'"));
+    stage.write("after.sh", "finish");
+    let shown = stage.follow("cluster-plan.md", "");
+    assert!(shown.contains("node3  witness  10.0.0.3:5001"), "{shown}");
+    assert!(stage.json("posted.json")["height"].as_u64() > Some(0));
+}
+
+#[test]
 fn the_production_guide_starts_five_members() {
     if Haproxy::program().is_none() {
         return skip("the_production_guide_starts_five_members", "haproxy", "haproxy is not installed");

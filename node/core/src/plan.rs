@@ -61,11 +61,14 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     let plan = Plan::read(&args.file)?;
     let out = output_directory(args)?;
     let nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
+    let created: Vec<_> = out.ancestors().take_while(|directory| !directory.exists()).collect();
     files::create_directory(&out).map_err(ExitError::other)?;
     let _lock = lock(&out)?;
     nodes.iter().try_for_each(hosts::check_role)?;
     certificates::check(&out, &nodes, &plan.operators)?;
-    let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)?;
+    // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
+    let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
+        .inspect_err(|_| drop(created.iter().try_for_each(std::fs::remove_dir)))?;
     certificates::provide(&out, &nodes, &plan.operators)?;
     plan.operators.write_environments(&out, &nodes)?;
     let mut peer_ids = PeerIds::new();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baton_actors::da::celestia::Celestia;
 use baton_actors::signer::key::FileKey;
+use baton_actors::signer::key_file::{KeyFileError, Passphrase};
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
@@ -88,9 +89,22 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
         return Ok(Start { config, genesis, key: None });
     }
     let passphrase_file = config.passphrase_file.as_deref().expect("check_start asks for it");
-    let key = keys::open(files, &keys::read_passphrase(passphrase_file)?)?;
+    let key = keys::open(files, &read_passphrase(passphrase_file)?)?;
     genesis::check_proposer(&files.genesis(), &genesis, &files.signer(), key.address())?;
     Ok(Start { config, genesis, key: Some(key) })
+}
+
+/// Reads the passphrase. `contrib/baton.service` provides an empty credential in place of a missing file.
+fn read_passphrase(file: &Path) -> Result<Passphrase, ExitError> {
+    keys::read_passphrase(file).map_err(|error| match error {
+        keys::KeysError::KeyFile(KeyFileError::EmptyPassphrase) if file.starts_with("/run/credentials") => {
+            ExitError::config(
+                "the service has no passphrase: write it to the file in the unit's LoadCredential, by default \
+                 /etc/baton.passphrase, with mode 0600",
+            )
+        }
+        error => error.into(),
+    })
 }
 
 /// Checks this node's TLS certificate at startup, so that a bad certificate is reported before other members
@@ -127,7 +141,7 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     // Do not check a passphrase on stdin. Stdin can be read only once, and `baton start` still needs to read
     // the passphrase.
     if let Some(file) = config.passphrase_file.as_deref().filter(|file| *file != Path::new("-")) {
-        keys::read_passphrase(file)?;
+        read_passphrase(file)?;
     }
     Ok(genesis)
 }

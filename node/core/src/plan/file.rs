@@ -191,6 +191,16 @@ impl Plan {
         ];
         let given: Vec<_> = ethereum.into_iter().filter_map(|(key, is_set)| is_set.then_some(key)).collect();
         let kind = self.settings.value(table::ENGINE_KIND);
+        // An unknown engine comes first, because the rules below would blame the chain's keys for it.
+        let engines = crate::engines::names();
+        if !engines.contains(&kind.as_str()) {
+            let rule = format!("is {kind:?}, but engine.kind must be one of {}", engines.join(", "));
+            return match &self.settings.setting(table::ENGINE_KIND).source {
+                // The short form `engine: NAME` has no line for `engine.kind`.
+                Source::File { path, line: None } if path == file.path => refuse("engine", &rule),
+                source => Err(refused(source, "engine", &rule)),
+            };
+        }
         match given[..] {
             [key, ..] if kind != "evm" => return refuse(key, &format!("needs the engine evm, not {kind}")),
             ["chain.eth_genesis", key, ..] => {

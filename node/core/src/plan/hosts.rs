@@ -75,7 +75,7 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
 /// Returns `contrib/baton.service` without its instructions, and without the passphrase on a host that has no key.
 fn unit(role: Role) -> String {
     let (_, unit) = UNIT.split_once("[Unit]").expect("the file is a unit");
-    let is_needed = |line: &&str| role == Role::Member || !line.starts_with("LoadCredential=");
+    let is_needed = |line: &&str| role == Role::Member || !line.contains("Credential=");
     let lines = unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| match role {
         Role::Member => line,
         Role::Witness | Role::Full => line.trim_end_matches(" --signer.passphrase_file %d/passphrase"),
