@@ -20,6 +20,14 @@ scripts_check() {
     fi
 }
 
+workflows() {
+    if command -v actionlint >/dev/null; then
+        actionlint .github/workflows/*.yml
+    else
+        say "note: actionlint is not installed, the release workflow was not checked"
+    fi
+}
+
 deny() {
     if ! command -v cargo-deny >/dev/null; then
         say "note: cargo-deny is not installed, licences and sources were not checked (deny.toml)"
@@ -60,6 +68,8 @@ check "test files" tests_check
 check "outside crates" outside_check
 check "licences and sources" deny
 check "scripts" scripts_check
+check "workflows" workflows
+check "chart settings" scripts/chart/settings.sh --check
 check "hazards" scripts/check-hazards.sh
 
 if ((${#failed[@]} > 0)); then

@@ -84,11 +84,7 @@ for arch in "${archs[@]}"; do
     scripts/packages/image.sh "$arch" "$output/$(basename "$(image_of "$arch")")"
 done
 cp contrib/compose.yaml "$output"
-if command -v helm >/dev/null; then
-    helm package contrib/helm/baton --version "$version" --app-version "$version" --destination "$output" >/dev/null
-else
-    say "note: helm is not installed, so the chart was not packed"
-fi
+scripts/packages/chart.sh "$output/baton-$version.tgz"
 (cd "$output" && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .)
 
 mkdir -p "$packages"

@@ -23,12 +23,10 @@ jobs:
           . scripts/packages/lib.sh
           [ "$GITHUB_REF_NAME" = "v$version" ] || die "Cargo.toml has version $version"
       - uses: mamba-org/setup-micromamba@v2
-      - name: Install Rust and Helm
+      - name: Install Rust
         run: |
           rustup toolchain install stable --profile minimal
           rustup default stable
-          micromamba create --yes --prefix "$RUNNER_TEMP/helm" --override-channels --channel conda-forge kubernetes-helm
-          echo "$RUNNER_TEMP/helm/bin" >>"$GITHUB_PATH"
       - run: make packages
       - name: Install and run each package
         run: |

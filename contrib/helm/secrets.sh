@@ -28,9 +28,15 @@ else
     existing=$(kubectl get --namespace "$namespace" secret "$name-key" --ignore-not-found --output name)
     [ -z "$existing" ] || die 78 "$existing holds a key, but $directory has no chain: name the directory of the first run"
     [ $# -gt 0 ] || die 64 "$directory has no chain: to create one, add flags such as --chain_id my-chain"
-    mkdir -p "$directory"
+    # A refused flag leaves no new directory behind. Nothing in it has been uploaded yet.
+    mkdir -p "$(dirname "$directory")"
+    if [ ! -d "$directory" ]; then
+        mkdir "$directory"
+        trap 'rm -r "$directory"' EXIT
+    fi
     [ -e "$directory/passphrase" ] || head -c 32 /dev/urandom | base64 >"$directory/passphrase"
     quietly baton init --home "$directory" --signer.passphrase_file "$directory/passphrase" "$@"
+    trap - EXIT
     # With a store and a guard, this directory could be started as a second sequencer.
     rm -r "$directory/data" "$config"/guard*
     echo "created a chain in $directory: keep this directory secret, and keep a copy" >&2

@@ -28,14 +28,44 @@ trials=(
 )
 
 bad_values_are_refused() {
-    local render=(helm template baton "$chart" --set "image.repository=r,settings.da.address=http://da")
-    helm lint --quiet --strict "${render[@]:3}" --set fullNodes.replicas=1,lease.enabled=true,serviceMonitor.enabled=true
+    SOURCE_DATE_EPOCH=0 "${root:?}/scripts/packages/chart.sh" "$work/baton.tgz"
+    local render=(helm template baton "$work/baton.tgz" --set "image.repository=r,settings.da.address=http://da")
+    helm lint --quiet --strict "${render[@]:3}" --set fullNodes.replicas=1,members.replicas=2,lease.enabled=true,serviceMonitor.enabled=true
     refused image.repository "${render[@]}" --set image.repository=
     refused settings.da.address "${render[@]}" --set settings.da.address=
     refused lease.enabled "${render[@]}" --set members.replicas=2
     refused replica "${render[@]}" --set members.replica=5
     refused existing.daToken "${render[@]}" --set settings.da.auth_token=secret
     refused 'sets raft.peers itself' "${render[@]}" --set members.settings.raft.peers=a@b:1
+    local values message
+    while read -r values message; do refused "$message" "${render[@]}" --set "$values"; done <<END
+settings.node.blok_time=1s unknown setting node.blok_time
+members.settings.nod.block_time=1s unknown setting nod.block_time
+fullNodes.replicas=1,fullNodes.settings.log=debug unknown setting log
+settings.node.block_time=500 must be a duration
+settings.node.lazy_mode=maybe must be true or false
+settings.queue.max_txs=-1 must be a whole number
+settings.disk.min_free=1Gi must be a number of bytes
+settings.da.address=da:26658 must be an http
+settings.engine=evm pass --engine.kind to secrets.sh
+settings.engine.kind=emv pass --engine.kind to secrets.sh
+image.repository=host:5000/baton:1.0 move it to image.tag
+image.repository=baton@sha256:00 move it to image.digest
+image.repository=https://host/baton without a scheme
+image.tag=baton:1.0 must be a tag
+fullNodes.imageTag=a/b must be a tag
+members.replicas=1 must be 3, 5 or 7
+members.replicas=4 no more failures than 3
+members.replicas=6 no more failures than 5
+members.replicas=9 must be 3, 5 or 7
+lease.enabled=true third vote of two members
+apiPort=80 members.service.port sets
+apiPort=7331 uses for status and metrics
+settings.control.address=:8545 uses for apiPort
+apiPort=26660,settings.instrumentation.prometheus=true uses for apiPort
+END
+    mentions '"host:5000/a/baton:v1"' "${render[@]}" --set image.repository=host:5000/a/baton,image.tag=v1 \
+        --set settings.node.block_time=1m1.5s,settings.disk.min_free=1GiB,settings.control.address=:7332
     mentions '"r:old"' "${render[@]}" --set fullNodes.replicas=1,fullNodes.imageTag=old
     mentions '"BATON_ETH_KEEP_STATES", value: "2000000"' "${render[@]}" --set-json 'settings={"eth.keep_states":2e6}'
 }
@@ -54,6 +84,8 @@ spec:
     - { name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object, x-kubernetes-preserve-unknown-fields: true } } }
 END
     new_namespace three --engine.kind evm --fund-dev-accounts
+    refused 'must be one of' sh "$chart/../secrets.sh" three other "$work/mistyped" --chain_id other --engine.kind emv
+    [ ! -e "$work/mistyped" ] || die "a refused chain left its directory"
     kubectl create secret generic da --from-literal token=the-token-of-da
     install_chart --set fullNodes.replicas=1,serviceMonitor.enabled=true,existing.daToken=da
     no_chain_starts
@@ -132,7 +164,7 @@ leads_instead_of() { # former leader, pod to ask
 an_upgrade_fails_no_request() {
     local url client generation
     generation=$(field statefulset/baton .metadata.generation)
-    refused BATON_NODE_BLOK_TIME upgrade_chart --set settings.node.blok_time=2s
+    refused BATON_NODE_BLOCK_TIME upgrade_chart --set settings.node.block_time=0s
     prints "$generation" field statefulset/baton .metadata.generation
 
     url=$(service_url baton)
@@ -142,7 +174,7 @@ an_upgrade_fails_no_request() {
     done >"$work/answers" &
     client=$!
     # Five members on three nodes, further down, need `preferred`.
-    upgrade_chart --set settings.node.blok_time=null,settings.eth.sender_txs=77,members.antiAffinity=preferred
+    upgrade_chart --set settings.node.block_time=null,settings.eth.sender_txs=77,members.antiAffinity=preferred
     await_voters 3
     touch "$work/upgraded"
     wait "$client"

@@ -35,6 +35,7 @@ settings:
     heartbeat_timeout: 2s
 
 # The container's port for clients: Ethereum's JSON-RPC, or the HTTP API of another engine.
+# From 1024, except 5001, 7331 and 7676.
 apiPort: 8545
 
 members:

@@ -1,11 +1,11 @@
 {{/* The fields that all containers share. Takes `root` and `group`. */}}
 {{- define "baton.image" -}}
 {{- $image := .root.Values.image -}}
-{{- $repository := required "image.repository is required: push Baton's image to your registry, and name it here" $image.repository -}}
+{{- include "baton.checkImage" .root -}}
 {{- if and $image.digest (not .group.imageTag) -}}
-image: {{ printf "%s@%s" $repository $image.digest | quote }}
+image: {{ printf "%s@%s" $image.repository $image.digest | quote }}
 {{- else -}}
-image: {{ printf "%s:%s" $repository (coalesce .group.imageTag $image.tag .root.Chart.AppVersion) | quote }}
+image: {{ printf "%s:%s" $image.repository (coalesce .group.imageTag $image.tag .root.Chart.AppVersion) | quote }}
 {{- end }}
 imagePullPolicy: {{ $image.pullPolicy }}
 securityContext: {{ toJson .root.Values.securityContext }}

@@ -30,12 +30,14 @@
 {{- range $key, $_ := $given -}}
   {{- if eq $key "da.auth_token" -}}
     {{- fail "da.auth_token does not belong in values: name a Secret in existing.daToken" -}}
-  {{- else if regexMatch `^(engine\.kind|da\.(data_)?namespace)$` $key -}}
-    {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting" $key) -}}
+  {{- else if regexMatch `^(engine(\.kind)?|da\.(data_)?namespace)$` $key -}}
+    {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting, and pass --%s to secrets.sh for a new chain" $key (eq $key "engine" | ternary "engine.kind" $key)) -}}
   {{- else if regexMatch `^(db_path|node\.(aggregator|light|catchup_timeout)|signer\..*|(rpc|eth)\.address|kv\.listen|p2p\.listen_address|raft\.(enable|node_id|raft_addr|advertise|peers|join|witness|tls\..*|record\..*))$` $key -}}
     {{- fail (printf "the chart sets %s itself: remove the setting" $key) -}}
   {{- end -}}
 {{- end -}}
+{{- include "baton.checkSettings" (dict "root" .root "settings" $given) -}}
+{{- include "baton.checkPorts" (dict "root" .root "settings" $given) -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
 - { name: POD_NAMESPACE, value: {{ .root.Release.Namespace | quote }} }

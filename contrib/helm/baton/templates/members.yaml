@@ -1,6 +1,4 @@
-{{- if and (eq (int .Values.members.replicas) 2) (not .Values.lease.enabled) }}
-{{- fail "two members stop when either fails: set lease.enabled, or members.replicas to 3" }}
-{{- end }}
+{{- include "baton.checkVoters" . }}
 {{- include "baton.nodes" (dict "root" . "role" "member" "group" .Values.members "suffix" "") }}
 ---
 apiVersion: v1
