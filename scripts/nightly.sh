@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
-# at the end. Arguments select steps: histories seeds mutations kills memory wallets app from-git blocks ethereum fuzz genesis rpc
-# record geth abuse blue-green elections disks lease production upgrade packages tarball deb image compose chart.
+# at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
+# app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease production upgrade
+# packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -26,6 +27,9 @@ night blue-green run processes control::blue_green:: --ignored
 night elections run processes elections:: --ignored --test-threads 1
 BATON_BIN=${CARGO_TARGET_DIR:-target}/ci/baton night memory scripts/soak.sh
 night wallets scripts/clients.sh --devnet
+night contracts scripts/contracts.sh
+night tools scripts/tools.sh
+BATON_BIN=${BATON_BIN:-${CARGO_TARGET_DIR:-target}/ci/baton} night bridge scripts/bridge.sh
 your_app() { BATON_YOUR_APP=$(scripts/your-app.sh) run processes your_app::; }
 night app your_app
 night from-git scripts/from-git.sh

@@ -59,6 +59,10 @@ pub struct Args {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub eth_chain_id: Option<u64>,
 
+    /// With `--engine evm`: a file from which a new devnet gets Multicall3 and Permit2, as with `baton init`.
+    #[arg(long, value_name = "FILE")]
+    pub standard_contracts: Option<PathBuf>,
+
     /// Use TLS between nodes, with certificates made for this devnet.
     #[arg(long)]
     pub tls: bool,
@@ -118,8 +122,8 @@ pub enum Error {
         /// Number of nodes.
         nodes: u16,
     },
-    /// `--eth-chain-id` is set for another engine.
-    #[error("--eth-chain-id needs --engine evm")]
+    /// A flag for Ethereum is set for another engine.
+    #[error("--eth-chain-id and --standard-contracts need --engine evm")]
     NoEthereum,
     /// The devnet's directory holds a chain with another id than `--eth-chain-id`.
     #[error("--eth-chain-id is {requested}, but the chain in {home} has id {found}: choose another --home")]
@@ -289,7 +293,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
     if !engines.contains(&args.engine.as_str()) {
         return Err(Error::Engine { asked: args.engine.clone(), known: engines.join(", ") });
     }
-    if args.eth_chain_id.is_some() && args.engine != plan::EVM {
+    if (args.eth_chain_id.is_some() || args.standard_contracts.is_some()) && args.engine != plan::EVM {
         return Err(Error::NoEthereum);
     }
     let given = args.engine_options.len();
@@ -318,6 +322,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
         engine: args.engine.clone(),
         engine_options: args.engine_options.clone(),
         eth_chain_id: args.eth_chain_id,
+        standard_contracts: args.standard_contracts.clone(),
         node_flags: args.node_flags.clone(),
     })
 }

@@ -1,5 +1,7 @@
 //! Generates the Ethereum genesis file for a new chain.
 
+pub mod standard;
+
 use std::str::FromStr;
 
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251};

@@ -65,6 +65,14 @@ pub struct EthereumArgs {
     /// Add the accounts in this JSON file: a genesis, its `alloc` object, or a state dump; may be repeated.
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub import_accounts: Vec<PathBuf>,
+
+    /// Install Multicall3 and Permit2 from this text file, in which their code is recognised by its hash.
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    pub standard_contracts: Option<PathBuf>,
+
+    /// Leave out Safe's singleton factory and the wrapped coin.
+    #[arg(long, help_heading = HEADING, conflicts_with = "standard_contracts")]
+    pub no_standard_contracts: bool,
 }
 
 impl EthereumArgs {

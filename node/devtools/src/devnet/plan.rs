@@ -127,6 +127,8 @@ pub struct Options {
     pub engine_options: Vec<String>,
     /// The Ethereum chain id, or `None` for [`ETH_CHAIN_ID`].
     pub eth_chain_id: Option<u64>,
+    /// The file with the code of Multicall3 and Permit2, for a new Ethereum chain.
+    pub standard_contracts: Option<PathBuf>,
     /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
@@ -291,6 +293,9 @@ fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> 
         NAMESPACE.to_owned(),
         "--evnode.signer.passphrase_file".to_owned(),
         text(passphrase_file(home)),
+        // Quick finality matters more than cost here.
+        "--da.batching_strategy=immediate".to_owned(),
+        "--da.batch_max_delay=0s".to_owned(),
     ];
     if engine != KV {
         args.extend(["--engine.kind".to_owned(), engine.to_owned()]);
@@ -298,6 +303,9 @@ fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> 
     if engine == EVM && key_of.is_none() {
         let id = wish.eth_chain_id.unwrap_or(ETH_CHAIN_ID);
         args.extend(["--fund-dev-accounts".to_owned(), format!("--eth-chain-id={id}")]);
+        args.extend(
+            wish.standard_contracts.iter().map(|path| format!("--standard-contracts={}", path.display())),
+        );
     }
     match key_of {
         None => args.extend(["--chain_id".to_owned(), CHAIN_ID.to_owned()]),
@@ -360,6 +368,7 @@ mod tests {
             engine: KV.to_owned(),
             engine_options: vec![],
             eth_chain_id: None,
+            standard_contracts: None,
             node_flags: vec!["--evnode.log.level".to_owned(), "a $b".to_owned()],
         }
     }

@@ -4,6 +4,7 @@ mod batches;
 pub(crate) mod fees;
 mod minting;
 mod schedule;
+mod wrapped_coin;
 
 use std::time::Duration;
 

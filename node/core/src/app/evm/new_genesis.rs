@@ -8,6 +8,7 @@ use baton_actors::signer::files::{read_public, utf8};
 use baton_evm::chain::ImportedAccounts;
 use baton_evm::fees::units::{GWEI, parse_address, parse_fee};
 use baton_evm::fees::{Change, DEFAULT_GAS_PER_BYTE};
+use baton_evm::genesis::standard::{self, Contract};
 use baton_evm::genesis::{self, Fund};
 use baton_messages::types::Hash;
 use serde_json::{Map, Value, json};
@@ -41,6 +42,14 @@ pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitE
             "no account has ether, so no transaction could be paid for: set --fund ADDRESS=ETHER, once per account, or \
              --fund-dev-accounts for the known accounts of development tools",
         ));
+    }
+    if !args.ethereum.no_standard_contracts {
+        let supplied =
+            args.ethereum.standard_contracts.as_deref().map(|path| read_contracts(path, id)).transpose()?;
+        let built_in = standard::built_in(&settings.value(table::ETH_COIN_SYMBOL));
+        for contract in built_in.into_iter().chain(supplied.into_iter().flatten()) {
+            install(&mut file["alloc"], &contract);
+        }
     }
     add_rules(&mut file, &args.ethereum, configured_recipient(settings).map_err(ExitError::config)?)?;
     Ok(serde_json::to_string_pretty(&file).map_err(ExitError::other)? + "\n")
@@ -149,6 +158,31 @@ fn read_accounts(path: &Path) -> Result<ImportedAccounts, String> {
     Ok(imported)
 }
 
+fn read_contracts(path: &Path, chain_id: u64) -> Result<[Contract; 2], ExitError> {
+    let refuse = |why: String| ExitError::usage(format!("--standard-contracts {}: {why}", path.display()));
+    let text = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| refuse(error.to_string()))?.into());
+    standard::supplied(&text, chain_id).map_err(|error| {
+        refuse(format!(
+            "{error}; unpack it if it is an archive, or see docs/guides/ethereum-genesis.md for a source"
+        ))
+    })
+}
+
+/// Adds a contract to `alloc`, and keeps the account's balance. Imported code at its address takes precedence.
+fn install(alloc: &mut Value, Contract { name, address, account }: &Contract) {
+    let (entry, mut account) = (&mut alloc[address.to_string()], json!(account));
+    match entry.get("code").filter(|code| *code != "0x") {
+        Some(code) if *code == account["code"] => {}
+        Some(_) => note(&format!("warning: the imported contract at {address} takes the place of {name}")),
+        None => {
+            if let Some(balance) = entry.get("balance") {
+                account["balance"] = balance.clone();
+            }
+            *entry = account;
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use baton_evm::Chain;
@@ -178,7 +212,31 @@ mod tests {
 
     #[test]
     fn without_the_flags_the_genesis_is_plain_ethereum() {
-        assert_eq!(created("--fund-dev-accounts"), Ok(genesis::new(7, &genesis::dev_accounts())));
+        let plain = genesis::new(7, &genesis::dev_accounts());
+        let mut file: Value = serde_json::from_str(&plain).unwrap();
+        assert_eq!(created("--fund-dev-accounts --no-standard-contracts"), Ok(plain));
+        for contract in standard::built_in("ETH") {
+            file["alloc"][contract.address.to_string()] = json!(contract.account);
+        }
+        assert_eq!(serde_json::from_str::<Value>(&created("--fund-dev-accounts").unwrap()).unwrap(), file);
+    }
+
+    #[test]
+    fn a_standard_contract_replaces_no_balance_and_no_code() {
+        let coin = standard::WRAPPED_COIN;
+        let account = |flags: String| chain(&flags).genesis().alloc[&coin].clone();
+        let funded = account(format!("--fund {coin}=0.000000000000000005 --eth.coin_symbol TIA"));
+        assert_eq!(funded.balance.to::<u64>(), 5);
+        assert!(funded.storage.unwrap().values().any(|word| word.starts_with(b"WTIA")));
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, json!({ coin.to_string(): { "balance": "1", "code": "0x00" } }).to_string())
+            .unwrap();
+        let path = file.path().display();
+        let imported = account(format!("--import-accounts {path}"));
+        assert_eq!((imported.storage_slots().count(), imported.code.map(|code| code.len())), (0, Some(1)));
+        let error = created(&format!("--fund {ONE} --standard-contracts {path}")).unwrap_err();
+        assert!(error.contains("does not contain the deployed code of Multicall3"), "{error}");
     }
 
     #[test]
