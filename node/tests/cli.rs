@@ -106,6 +106,19 @@ fn replace(path: &Path, from: &str, to: &str) {
 }
 
 #[test]
+fn a_port_in_use_names_its_setting() {
+    let (node, taken) = (Node::made(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let address = taken.local_addr().unwrap();
+    for (setting, other) in [("kv.listen", "--p2p.listen_address="), ("rpc.address", "--kv.listen=")] {
+        let (code, _, message) = node.start(&[&format!("--{setting}={address}"), other]);
+        assert!(
+            code == 75 && message.contains(&format!("{setting}: {address} is in use")),
+            "{code}: {message}"
+        );
+    }
+}
+
+#[test]
 fn help_and_version_exit_0_and_usage_errors_exit_64() {
     for args in [&["--help"][..], &["--version"], &["version"], &["start", "-h"], &["init", "--help"]] {
         assert_eq!(run(args).0, 0, "{args:?}");

@@ -13,8 +13,8 @@ use tracing::{debug, info};
 
 use super::ports::{Servers, bind_on_own_threads};
 use crate::admin::answer::AdminService;
-use crate::config::Config;
 use crate::config::control::Control;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::metrics;
 use crate::rpc::handshake::{Handshake, Stream};
@@ -53,8 +53,14 @@ impl ControlPort {
         let metrics = Metrics::default();
         metrics.register(registry.registry());
         let Some((Control { address, access, rate_limit, .. }, tls)) = load(config)? else { return Ok(None) };
-        let (listener, threads) =
-            bind_on_own_threads("control", &address, control::limits(), metrics.connections.clone()).await?;
+        let (listener, threads) = bind_on_own_threads(
+            "control",
+            table::CONTROL_ADDRESS.name,
+            &address,
+            control::limits(),
+            metrics.connections.clone(),
+        )
+        .await?;
         let listener = listener.with_fair_shares().with_handshake(handshake(Arc::new(tls), metrics.clone()));
         let config = control::Config { access, rate_limit, version: crate::version(), refusals };
         Ok(Some(Self { config, listener, threads, metrics, now }))

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tracing::info;
 
 use crate::app::{Intake, Opened};
-use crate::config::Config;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::explorer::Queue;
 use crate::explorer::kv::Keys;
@@ -55,18 +55,21 @@ impl Ports {
         let (kv, metrics) = (rpc::serve::Metrics::default(), rpc::serve::Metrics::default());
         kv.register(registry.registry().sub_registry_with_prefix("kv_http"));
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
-        let later = |error: BindError| ExitError::retry_later(error);
         let kv = match &config.kv.listen {
-            Some(address) => Some(bind_on_own_threads("intake", address, limits, kv).await?),
+            Some(address) => {
+                Some(bind_on_own_threads("intake", table::KV_LISTEN.name, address, limits, kv).await?)
+            }
             None => None,
         };
-        let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections()).await.map_err(later)?;
+        let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections())
+            .await
+            .map_err(unbound(table::RPC_ADDRESS.name))?;
         let metrics = match &config.metrics {
             Some(endpoint) => {
                 let limits =
                     Limits { connections: endpoint.max_connections.min(limits.connections), ..limits };
                 let bound = rpc::Server::listen_for_metrics(&endpoint.address, limits, metrics).await;
-                Some((bound.map_err(later)?, limits))
+                Some((bound.map_err(unbound(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR.name))?, limits))
             }
             None => None,
         };
@@ -75,7 +78,10 @@ impl Ports {
         let app = match app.and_then(|app| app.server.as_ref()) {
             Some((address, _)) => {
                 let limits = Limits { answers: APP_ANSWER_BYTES, ..limits };
-                Some(bind_on_own_threads("app-server", address, limits, counted).await?)
+                let app = crate::app::find(&config.settings.value(table::ENGINE_KIND));
+                let listens = app.and_then(|app| app.listen_address(&config.settings));
+                let setting = listens.map_or("the app's address", |(setting, _)| setting);
+                Some(bind_on_own_threads("app-server", setting, address, limits, counted).await?)
             }
             None => None,
         };
@@ -133,6 +139,7 @@ impl Ports {
 /// requests cannot delay heartbeats.
 pub(super) async fn bind_on_own_threads(
     name: &str,
+    setting: &'static str,
     address: &str,
     limits: Limits,
     metrics: rpc::serve::Metrics,
@@ -144,7 +151,12 @@ pub(super) async fn bind_on_own_threads(
     // A socket belongs to the runtime that created it.
     let address = address.to_owned();
     let bound = threads.spawn(async move { Listener::bind(&address, limits, metrics).await });
-    Ok((bound.await.map_err(ExitError::other)?.map_err(ExitError::retry_later)?, threads))
+    Ok((bound.await.map_err(ExitError::other)?.map_err(unbound(setting))?, threads))
+}
+
+/// Converts a failure to bind the address in `setting`.
+fn unbound(setting: &'static str) -> impl Fn(BindError) -> ExitError {
+    move |error| ExitError::retry_later(format!("{setting}: {error}"))
 }
 
 /// The server tasks, which run until the node stops.
