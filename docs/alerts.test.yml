@@ -89,3 +89,21 @@ tests:
             exp_annotations:
               summary: "b cannot use the vote record"
               description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
+  - name: DA funds alert when they are low or fall fast, but not when they are ample or unknown
+    interval: 1m
+    input_series:
+      - { series: 'evnode_spending_da_days_left{instance="low"}', values: 6x8 stale 6x20 }
+      - { series: 'evnode_spending_da_days_left{instance="falling"}', values: 40x30 }
+      - { series: 'evnode_spending_da_balance_tia{instance="falling"}', values: 100-0.02x30 }
+      - { series: 'evnode_spending_da_days_left{instance="ample"}', values: 40x30 }
+      - { series: 'evnode_spending_da_balance_tia{instance="ample"}', values: 100-0.002x30 }
+      - { series: 'evnode_spending_da_tia_per_day{instance="unknown"}', values: 2.5x30 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: BatonDaFundsLow }
+      - eval_time: 20m
+        alertname: BatonDaFundsLow
+        exp_alerts:
+          - exp_labels: { instance: low, severity: ticket }
+            exp_annotations: { summary: "low: the DA funds last for less than a week" }
+          - exp_labels: { instance: falling, severity: ticket }
+            exp_annotations: { summary: "falling: the DA funds last for less than a week" }

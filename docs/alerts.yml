@@ -194,6 +194,15 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}: the DA layer fails; see `da_trouble` in /status"
+      - alert: BatonDaFundsLow
+        # The second condition needs no gas price, so it also holds when the DA node pays more than Baton assumes.
+        expr: >-
+          last_over_time(evnode_spending_da_days_left[10m]) < 7
+          or predict_linear(evnode_spending_da_balance_tia[1h], 7 * 86400) < 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the DA funds last for less than a week"
       - alert: BatonForcedInclusionBehind
         expr: evnode_forced_inclusion_behind == 1
         for: 1m

@@ -8,6 +8,8 @@
 //!
 //! The journal can miss blocks because of a restart or a full mailbox. It then *backfills* them: it writes
 //! their lines later, from the store. Such lines lack the log term and index.
+//!
+//! Most empty blocks can be omitted, because the hash in the next line depends on theirs.
 
 mod recent;
 
@@ -16,6 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
+use baton_messages::chain::Data;
 use baton_messages::cluster::{CommandAudited, HandshakeRefused, MembersChanged};
 use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
@@ -149,8 +152,11 @@ pub struct Journal {
     reader: Reader,
     now: Now,
     metrics: Metrics,
-    /// Highest block recorded in the file.
+    /// Highest block that is recorded in the file, or omitted on purpose.
     recorded: Height,
+    /// Term of the last block that Raft reported.
+    term: Option<Term>,
+    empty_blocks_per_line: u64,
     names: BTreeMap<MemberId, String>,
     members: Option<MembersChanged>,
     recent: Recent,
@@ -183,7 +189,31 @@ impl Journal {
         let recent = Recent::load(path, &reader, now())?;
         let file = RecordFile::open(path, rotation)?;
         let (names, members) = (BTreeMap::new(), None);
-        Ok(Self { file, reader, now, metrics, recorded, names, members, recent, failing: false })
+        Ok(Self {
+            file,
+            reader,
+            now,
+            metrics,
+            recorded,
+            term: None,
+            empty_blocks_per_line: 1,
+            names,
+            members,
+            recent,
+            failing: false,
+        })
+    }
+
+    /// Omits empty blocks, except the first block of a term and the heights that are multiples of `count`. Nodes
+    /// with the same `count` record the same heights, so their files can be compared.
+    #[must_use]
+    pub fn with_empty_blocks_per_line(self, count: u64) -> Self {
+        Self { empty_blocks_per_line: count, ..self }
+    }
+
+    fn omits(&self, height: Height) -> bool {
+        !height.0.is_multiple_of(self.empty_blocks_per_line)
+            && matches!(self.reader.header(height), Ok(Some(header)) if header.data_hash == Data::default().commitment().0[..])
     }
 
     /// Appends events to the file and returns whether the write succeeded.
@@ -226,7 +256,7 @@ impl Journal {
             return vec![unrecorded(next.previous())];
         }
         let mut events = vec![];
-        for height in (first.0..next.0).map(Height) {
+        for height in (first.0..next.0).map(Height).filter(|height| !self.omits(*height)) {
             match self.reader.hash(height) {
                 Ok(Some(hash)) => events.push(Event::Block { height, hash, term: None, index: None }),
                 // Headers can be missing after a snapshot was installed.
@@ -239,8 +269,8 @@ impl Journal {
 
     fn fill(&mut self, next: Height) {
         let events = self.gap(next);
-        if !events.is_empty() && self.record(events) {
-            self.recorded = next.previous();
+        if events.is_empty() || self.record(events) {
+            self.recorded = self.recorded.max(next.previous());
         }
     }
 
@@ -254,6 +284,9 @@ impl Journal {
             events.extend(self.gap(tip.height));
             self.recent.block(tip.term, tip.height, tip.time);
             self.recorded = tip.height;
+            if self.term.replace(tip.term) == Some(tip.term) && self.omits(tip.height) {
+                continue;
+            }
             let (term, index) = (Some(tip.term), Some(index));
             events.push(Event::Block { height: tip.height, hash: tip.hash, term, index });
         }
@@ -403,12 +436,13 @@ pub fn read(path: &Path) -> std::io::Result<Vec<Line>> {
 
 #[cfg(test)]
 mod tests {
-    use baton_messages::types::Member;
-    use baton_storage::Store;
+    use baton_messages::types::{Member, StateRoot, Tx};
     use baton_storage::memory::{Disk, options};
+    use baton_storage::{Completion, Store};
     use uuid::Uuid;
 
     use super::*;
+    use crate::test_chain::TestChain;
 
     fn reader() -> Reader {
         Store::create_in_memory(&Disk::new(), options("test-chain"), Uuid::from_u128(1)).unwrap().reader()
@@ -453,6 +487,29 @@ mod tests {
         journal(&path, Rotation::NEVER).blocks(vec![block(1), block(2), block(2)]);
         journal(&path, Rotation::NEVER).blocks(vec![block(2), block(3)]);
         assert_eq!(events(&path), [recorded(1), recorded(2), recorded(3)]);
+    }
+
+    #[test]
+    fn most_empty_blocks_are_omitted_also_after_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, chain) = (directory.path().join("events.jsonl"), TestChain::new(Completion::Inline));
+        let open = || {
+            let (reader, now) = (chain.store.reader(), Arc::new(|| Timestamp(0)));
+            let journal = Journal::open(&path, Rotation::NEVER, reader, now, Metrics::default());
+            journal.unwrap().with_empty_blocks_per_line(10)
+        };
+        let mut journal = open();
+        for height in 1..=35 {
+            let txs = if height % 13 == 0 { vec![Tx("a=1".into())] } else { vec![] };
+            chain.commit(&StateRoot(Hash([1; 32]).to_bytes()), txs);
+            if height < 25 {
+                let term = Term(1 + height / 17);
+                journal.blocks(vec![(LogIndex(height), Tip { term, ..chain.store.reader().tip() })]);
+            }
+        }
+        open().fill(Height(36));
+        let recorded: Vec<_> = heights(&std::fs::read(&path).unwrap()).collect();
+        assert_eq!(recorded, [1, 10, 13, 17, 20, 26, 30].map(Height));
     }
 
     #[test]

@@ -10,6 +10,7 @@ pub mod checker;
 pub mod child;
 pub mod da;
 pub mod da_backlog;
+pub mod da_cost;
 pub mod da_pace;
 pub mod da_retriever;
 pub mod da_submitter;

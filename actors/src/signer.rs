@@ -222,7 +222,12 @@ impl Signer {
         fail::fail_point!("signer.before_audit");
         // A signature is released only after it is in the audit log. If this write fails, a retry signs
         // again.
-        self.record(Event::Signed { height, hash, term: grant.term })?;
+        let line = Line { time: (self.parts.now)(), event: Event::Signed { height, hash, term: grant.term } };
+        let recorded = match block.txs() {
+            [] => self.parts.audit.record_empty_block(&line, &header.last_header_hash),
+            _ => self.parts.audit.record(&line),
+        };
+        recorded.map_err(|error| SignError::Guard(error.to_string()))?;
         fail::fail_point!("signer.after_audit");
         if let Some(record) = late {
             self.write_guard(*record)?;

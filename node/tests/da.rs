@@ -17,7 +17,7 @@ use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use baton::dev_da::{DevDaConfig, bind};
-use baton_actors::da::celestia::{AuthToken, Celestia, Config, DaEvent};
+use baton_actors::da::celestia::{AuthToken, BalanceError, Celestia, Config, DaEvent};
 use baton_actors::da::credentials::advice;
 use baton_actors::da::{self, Da, DaLayer, Proof};
 use baton_messages::da::{Blob, DaError, GetBlobs, GetDaHead, Namespace, SubmitBlobs, blob_commitment};
@@ -324,5 +324,35 @@ async fn a_cancelled_call_does_not_affect_the_next_call() {
         .await;
     }
     assert_eq!(client.submit(&[blob(1, b"one")]).await, Ok(DaHeight(1)));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_balance_is_that_of_the_accounts_that_pay() {
+    let server = run(DevDaConfig { balance_utia: 1_000, ..quiet() }).await;
+    let client = |options: &str, addresses: &[&str]| {
+        let submit_options = serde_json::from_str(options).unwrap();
+        let signing_addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
+        Celestia::new(Config {
+            submit_options,
+            signing_addresses,
+            ..Config::at(format!("ws://{}", server.address))
+        })
+        .unwrap()
+    };
+    // One share costs 79 796 gas, or 320 utia.
+    for (client, left) in [
+        (client("{}", &[]), Ok(680)),
+        (client(r#"{"fee_granter_address":"g"}"#, &["a", "b"]), Ok(680)),
+        (client("{}", &["a", "b", "a"]), Ok(1_680)),
+        (client(r#"{"signer_address":"c","gas_price":0.01,"is_gas_price_set":true}"#, &[]), Ok(202)),
+        (client(r#"{"key_name":"k"}"#, &[]), Err(BalanceError::NoAddress)),
+    ] {
+        client.submit(&[blob(1, b"x")]).await.unwrap();
+        assert_eq!(client.balance().await, left);
+    }
+    let poor = client("{}", &["c"]);
+    assert_eq!(poor.submit(&[blob(1, b"x")]).await.unwrap_err().reason(), "insufficient_funds");
+    assert_eq!((poor.balance().await, poor.head().await.unwrap().height), (Ok(202), DaHeight(5)));
     server.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Tests of the recommended Ethereum settings in `baton init` and `baton config check`.
+//! Tests of the recommended settings in `baton init` and `baton config check`.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -52,6 +52,10 @@ impl Homes {
         ["eth.order", "eth.min_tip", "eth.sender_txs"].map(|key| self.settings(home).get(key).shown())
     }
 
+    fn batching(&self, home: &str) -> [String; 2] {
+        ["da.batching_strategy", "da.batch_max_delay"].map(|key| self.settings(home).get(key).shown())
+    }
+
     /// Makes the file of `first` look like that of an earlier version.
     fn remove_recommended(&self) {
         let file = config_file(&self.0.path().join("first"));
@@ -91,7 +95,7 @@ fn a_member_of_an_older_cluster_keeps_its_order_and_tip() {
     assert!(stderr.contains("eth.order is arrival, as in "), "{stderr}");
     assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
     let unset: Vec<_> = unset(&homes.settings("member")).map(|one| one.key).collect();
-    assert_eq!(unset, ["eth.order", "eth.min_tip"]);
+    assert_eq!(unset, ["eth.order", "eth.min_tip", "da.batching_strategy", "da.batch_max_delay"]);
 }
 
 #[test]
@@ -125,4 +129,27 @@ fn init_leaves_an_existing_file_unchanged() {
     fs::copy(&from, &to).unwrap();
     homes.init("other", "--fund-dev-accounts", &[]);
     assert_eq!(fs::read(from).unwrap(), fs::read(to).unwrap());
+}
+
+#[test]
+fn members_of_a_new_chain_batch_unless_da_is_a_dev_server() {
+    for (flags, expected) in
+        [("--da.block_time 2600ms", ["adaptive", "30s"]), ("--da.block_time 1s", ["immediate", "0s"])]
+    {
+        let homes = Homes::with_first(flags, &[]);
+        homes.init("member", MEMBER, &[]);
+        assert_eq!([homes.batching("first"), homes.batching("member")], [expected; 2]);
+    }
+}
+
+#[test]
+fn a_restored_sequencer_assumes_that_the_lost_one_batches() {
+    let homes = Homes::with_first("", &[]);
+    fs::remove_file(config_file(&homes.0.path().join("first"))).unwrap();
+    homes.init(
+        "restored",
+        "--genesis first/config/genesis.json --signer-from first --node.catchup_timeout 5m",
+        &[],
+    );
+    assert_eq!(homes.batching("restored"), ["adaptive", "30s"]);
 }

@@ -190,7 +190,7 @@ fn all_are_well(status: &Value) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
-    let mut site = Site::start(&[]).await;
+    let mut site = Site::start(&["--", "--audit.empty_blocks_per_line=1"]).await;
     let first = site.leader().await;
     site.until_cluster(&first, "three voters that are well", all_are_well).await;
     for name in site.nodes.keys() {

@@ -44,6 +44,7 @@ mod operator;
 mod page;
 mod production;
 mod soak;
+mod spending;
 mod timing;
 mod two_machines;
 mod your_app;

@@ -5,6 +5,7 @@
 mod actors;
 mod catch_up;
 mod cluster;
+mod da_cost;
 mod engine_faults;
 mod evm;
 mod following;

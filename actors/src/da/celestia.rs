@@ -4,6 +4,8 @@
 //! WebSocket connection, and fall back to HTTP POST on the same endpoint while that connection is down (ADR
 //! 0005).
 
+mod balance;
+
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -29,7 +31,9 @@ use crate::da::json::{
 };
 use crate::da::socket::{Channel, DIAL_WITHIN, NoAnswer, Socket};
 use crate::da::{DaLayer, Proof, credentials, rpc};
+use crate::da_cost::Pricing;
 
+pub use self::balance::BalanceError;
 pub use crate::da::credentials::AuthToken;
 pub use crate::da::json::SubmitOptions;
 
@@ -98,6 +102,7 @@ pub struct Celestia {
     request_timeout: Duration,
     submit_options: SubmitOptions,
     payers: Payers,
+    funds: balance::Funds,
     max_answer: usize,
     last_id: AtomicU64,
     /// The subscription to new DA blocks. Opened by the first call to `announced`.
@@ -137,6 +142,7 @@ impl Celestia {
         let scheme = if matches!(url.scheme(), "https" | "wss") { "https" } else { "http" };
         url.set_scheme(scheme).expect("http and ws are both special schemes");
         Ok(Self {
+            funds: balance::Funds::of(&config),
             http: http_client(&url, authorization)?,
             auth_token: config.auth_token,
             url,
@@ -151,6 +157,12 @@ impl Celestia {
             last_id: AtomicU64::new(0),
             announcements: tokio::sync::Mutex::default(),
         })
+    }
+
+    /// Returns the gas price and gas limit of this client's submissions.
+    #[must_use]
+    pub fn pricing(&self) -> Pricing {
+        self.submit_options.pricing()
     }
 
     /// Subscribes to a namespace. Yields one event per DA block, even if the block has no blobs in the

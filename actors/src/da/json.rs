@@ -207,6 +207,17 @@ pub struct SubmitOptions {
     pub fee_granter_address: String,
 }
 
+impl SubmitOptions {
+    /// Returns the options that determine the fee.
+    #[must_use]
+    pub fn pricing(&self) -> crate::da_cost::Pricing {
+        crate::da_cost::Pricing {
+            gas_price: (self.is_gas_price_set && self.gas_price >= 0.0).then_some(self.gas_price),
+            gas_limit: (self.gas > 0).then_some(self.gas),
+        }
+    }
+}
+
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "the signature serde asks for")]
 fn is_zero(value: &f64) -> bool {
     *value == 0.0

@@ -111,13 +111,15 @@ impl Recent {
                     continue;
                 };
                 if let Some(before) = last.replace((term, height)).filter(|(before, _)| *before != term) {
-                    recent.load_block(reader, before);
+                    // The last block of the previous term has no line if it is empty.
+                    recent.load_block(reader, (before.0, height.previous()));
                     recent.load_block(reader, (term, height));
                 }
             }
         }
-        if let Some(last) = last {
-            recent.load_block(reader, last);
+        if let Some((term, height)) = last {
+            let tip = reader.tip();
+            recent.load_block(reader, (term, if tip.term == term { tip.height.max(height) } else { height }));
         }
         Ok(recent)
     }

@@ -7,6 +7,8 @@
 //! The file is rotated when it grows large. An operator may also move the file while the node is stopped, or
 //! copy and truncate it at any time.
 
+mod runs;
+
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -15,6 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use baton_messages::types::{Hash, Height, Term, Timestamp};
 use serde::{Deserialize, Serialize};
 
+pub use self::runs::RunAudit;
 use crate::record_file::{RecordFile, Rotation};
 use crate::serde_formats::{hex_hash, rfc3339};
 
@@ -108,6 +111,16 @@ pub trait Audit: Send + 'static {
     ///
     /// Returns an error if the line cannot be written. The signature must not be released in that case.
     fn record(&mut self, line: &Line) -> Result<(), AuditIo>;
+
+    /// Like `record`, for the signature of a block without transactions. `parent` is the previous header's hash.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of `record`.
+    fn record_empty_block(&mut self, line: &Line, parent: &[u8]) -> Result<(), AuditIo> {
+        let _ = parent;
+        self.record(line)
+    }
 }
 
 /// An audit log that appends to a file.
@@ -132,6 +145,13 @@ impl FileAudit {
     pub fn open_rotating(path: &Path, rotation: Rotation) -> Result<Self, AuditIo> {
         RecordFile::open(path, rotation).map(Self).map_err(|error| failure(path, &error))
     }
+
+    fn append(&mut self, line: &impl Serialize) -> Result<(), AuditIo> {
+        let Self(file) = self;
+        let mut bytes = serde_json::to_vec(line).map_err(|error| failure(file.path(), &error))?;
+        bytes.push(b'\n');
+        file.append(&bytes).map_err(|error| failure(file.path(), &error))
+    }
 }
 
 fn failure(path: &Path, error: &dyn std::error::Error) -> AuditIo {
@@ -140,15 +160,12 @@ fn failure(path: &Path, error: &dyn std::error::Error) -> AuditIo {
 
 impl Audit for FileAudit {
     fn record(&mut self, line: &Line) -> Result<(), AuditIo> {
-        let Self(file) = self;
-        let mut bytes = serde_json::to_vec(line).map_err(|error| failure(file.path(), &error))?;
-        bytes.push(b'\n');
-        file.append(&bytes).map_err(|error| failure(file.path(), &error))
+        self.append(line)
     }
 }
 
 /// Reads an audit log. Returns the valid lines and the number of invalid ones, such as truncated lines. A
-/// missing file counts as empty.
+/// missing file counts as empty. The line of an open run (see [`RunAudit`]) comes last.
 ///
 /// # Errors
 ///
@@ -168,6 +185,7 @@ pub fn read(path: &Path) -> Result<(Vec<Line>, usize), AuditIo> {
             Err(_) => unreadable += 1,
         }
     }
+    lines.extend(runs::read_open_run(path)?.map(|run| run.last));
     Ok((lines, unreadable))
 }
 

@@ -22,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use actix::Recipient;
 use axum::Router;
 pub use baton_actors::barrier::Reads;
+pub use baton_actors::da_cost::BlockFees;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 pub use baton_base::engines::KV;
@@ -219,6 +220,8 @@ pub struct Opened {
     pub pool: Option<Pool>,
     /// The pool's gauges, which the node's page and `baton cluster status` show.
     pub pool_gauges: Option<PoolGauges>,
+    /// The symbol of the chain's coin and the source of each block's fees, which the status shows beside the DA cost.
+    pub fees: Option<(String, BlockFees)>,
     /// A callback that registers the app's metrics.
     pub register: Option<Register>,
 }
@@ -256,6 +259,7 @@ impl Opened {
             has_pool: false,
             pool: None,
             pool_gauges: None,
+            fees: None,
             register: None,
         }
     }

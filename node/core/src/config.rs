@@ -209,9 +209,11 @@ pub struct SnapshotSettings {
     pub join_blocks: u64,
 }
 
-/// Rotation settings of the two audit files, for signatures and for events.
+/// Settings of the two audit files, for signatures and for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Audit {
+    /// Maximum number of consecutive empty blocks that share a line.
+    pub empty_blocks_per_line: u64,
     /// File size, in bytes, that triggers a rotation.
     pub max_bytes: u64,
     /// Number of rotated files to keep per audit file.

@@ -18,6 +18,7 @@ mod resources;
 mod settings;
 mod shutdown;
 mod snapshots;
+mod spending;
 
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
@@ -27,7 +28,7 @@ use actix::{Actor, Addr};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da::{self, DaLayer};
 use baton_actors::journal::{self, Journal};
-use baton_actors::signer::audit::FileAudit;
+use baton_actors::signer::audit::{FileAudit, RunAudit};
 use baton_actors::signer::guard::Progress;
 use baton_actors::signer::key::FileKey;
 use baton_actors::signer::{self, FileGuard};
@@ -128,6 +129,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         }
         false => None,
     };
+    let da = da.map(Rc::new);
     let store = Store::open(open_options(&config.files, &genesis))?;
     let begins_after = check_store(&store, &config).await?;
     failpoints::pass("node.store_opened");
@@ -167,7 +169,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         store: store.clone(),
         transport,
         execution: for_actors.execution,
-        da: da.map(|da| Rc::new(da) as Rc<dyn DaLayer>),
+        da: da.clone().map(|da| da as Rc<dyn DaLayer>),
         signer: signer_parts,
         progress: progress(&store.reader())?,
         threads: Threads::Dedicated,
@@ -186,6 +188,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.metrics.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
+    let spending = da.map(|da| spending::start(&mut outside, da, executed.clone()));
     let admin_metrics = admin::Metrics::default();
     let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;
     let (denials, now) = (journal.clone().recipient(), outside.now.clone());
@@ -211,9 +214,15 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         control: Some(Arc::new(Control::new(node.control.clone(), store.reader(), admin_metrics.forced))),
         ..admin_links(&node, board, journal, stop_requested.clone())
     };
-    let about = outside.about();
+    let about = rpc::About { spending: spending.clone(), ..outside.about() };
     let pool = about.pool.clone().map(|gauges| (gauges, about.block_time));
-    let desk = AdminService { node: config.raft.node_id.clone(), links, patience: Timeouts::default(), pool };
+    let desk = AdminService {
+        node: config.raft.node_id.clone(),
+        links,
+        patience: Timeouts::default(),
+        pool,
+        spending,
+    };
     let (desk, mut servers) = (Arc::new(desk), Servers::new());
     desk.serve_members();
     servers.add(|closed| socket.serve(desk.clone(), closed));
@@ -388,6 +397,7 @@ fn signer_parts(
     let guard = FileGuard::open(&config.files.guard()).map_err(ExitError::retry_later)?;
     let audit =
         FileAudit::open_rotating(&config.files.audit(), rotation(config)).map_err(ExitError::retry_later)?;
+    let audit = RunAudit::open(audit, config.audit.empty_blocks_per_line).map_err(ExitError::retry_later)?;
     Ok(signer::Parts { key: Box::new(key), guard: Box::new(guard), audit: Box::new(audit), now, metrics })
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Like ev-node's `local-da`, it accepts HTTP POST and WebSocket requests on any path, without
 //! authentication. Unlike `local-da`, it keeps blocks across restarts, stores each submission atomically,
-//! verifies commitments, and can inject delays and failures.
+//! verifies commitments, charges Celestia's fees, and can inject delays and failures.
 
 use std::future::Future;
 use std::io;
@@ -30,11 +30,13 @@ use tracing::{debug, info, warn};
 
 use crate::body::{Budget, Unread};
 
+use self::bank::Bank;
 use self::faults::Faults;
 use self::rpc::{Request, RpcError, response};
 use self::store::Store;
 use crate::exit::{ExitCode, ExitError};
 
+mod bank;
 mod faults;
 mod frame;
 mod methods;
@@ -42,6 +44,8 @@ mod rpc;
 mod socket;
 mod store;
 
+/// The default balance of each account: one million TIA.
+pub const DEFAULT_BALANCE_UTIA: u64 = 1_000_000_000_000;
 /// Maximum request size in bytes, the same as in go-jsonrpc.
 const MAX_REQUEST: usize = 100 << 20;
 /// Timeout for receiving a request.
@@ -76,6 +80,8 @@ pub struct DevDaConfig {
     pub error_rate: f64,
     /// The random seed. The same seed and request order produce the same delays and failures.
     pub seed: u64,
+    /// The balance of each account when the server starts.
+    pub balance_utia: u64,
 }
 
 impl Default for DevDaConfig {
@@ -88,6 +94,7 @@ impl Default for DevDaConfig {
             latency: Duration::ZERO,
             error_rate: 0.0,
             seed: 0,
+            balance_utia: DEFAULT_BALANCE_UTIA,
         }
     }
 }
@@ -163,6 +170,7 @@ pub struct DevDa {
 /// State shared by all requests.
 struct ServerState {
     store: Store,
+    bank: Bank,
     faults: Faults,
     max_blob_size: usize,
     bodies: Budget,
@@ -202,6 +210,7 @@ pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
     let (stop, stopped) = watch::channel(false);
     let shared = Arc::new(ServerState {
         store,
+        bank: Bank::new(config.balance_utia),
         faults: Faults::new(config.latency, config.error_rate, config.seed),
         max_blob_size: config.max_blob_size,
         bodies: Budget::new(MAX_BUFFERED_BODY_BYTES),
@@ -375,7 +384,7 @@ async fn answer(shared: &Arc<ServerState>, text: Bytes) -> (Option<Value>, Resul
     let text = text.clone();
     let done = shared.off_thread(move || {
         let request = Request::read(&text)?;
-        methods::call(&worker.store, worker.max_blob_size, now(), &request)
+        methods::call(&worker.store, &worker.bank, worker.max_blob_size, now(), &request)
     });
     let answer = done.await;
     match fate.failure {

@@ -6,12 +6,14 @@
 
 pub mod abi;
 pub(crate) mod admin;
+mod earned;
 pub(crate) mod floor;
 mod report;
 pub mod units;
 
 use alloy_primitives::{Address, B256, U256, address};
 
+pub use self::earned::earned;
 pub use self::report::Report;
 
 /// The address of the precompile that stores the parameters.

@@ -18,7 +18,7 @@ use crate::cli::profile::ProfileArgs;
 use crate::cli::queue::QueueArgs;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
-use crate::dev_da::DevDaConfig;
+use crate::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig};
 use crate::doctor::DoctorArgs;
 use crate::import::ImportArgs;
 use crate::init::InitArgs;
@@ -143,12 +143,26 @@ pub struct DaArgs {
     /// The seed for delays and failures; the same seed and order of requests repeats them.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub seed: u64,
+
+    /// The balance of each account at every start. Submissions cost as much as on Celestia.
+    #[arg(long, value_name = "UTIA", default_value_t = DEFAULT_BALANCE_UTIA)]
+    pub balance: u64,
 }
 
 impl From<DaArgs> for DevDaConfig {
     fn from(args: DaArgs) -> Self {
-        let DaArgs { command: _, listen, home, block_time, max_blob_size, latency, error_rate, seed } = args;
-        Self { listen, home, block_time, max_blob_size, latency, error_rate, seed }
+        let DaArgs {
+            command: _,
+            listen,
+            home,
+            block_time,
+            max_blob_size,
+            latency,
+            error_rate,
+            seed,
+            balance,
+        } = args;
+        Self { listen, home, block_time, max_blob_size, latency, error_rate, seed, balance_utia: balance }
     }
 }
 

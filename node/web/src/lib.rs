@@ -9,6 +9,7 @@ pub mod pool;
 pub mod reports;
 pub mod rpc;
 pub mod service;
+pub mod spending;
 pub mod status;
 
 use baton_base::{body, logging};

@@ -38,6 +38,17 @@ pub fn baton() -> PathBuf {
     path
 }
 
+/// Returns the environment of `baton init` for a test chain: blocks are posted at once, and each has its own audit
+/// lines. A test's flags override it.
+pub(super) fn init_env() -> Vec<(&'static str, String)> {
+    let values = [
+        ("BATON_DA_BATCHING_STRATEGY", "immediate"),
+        ("BATON_DA_BATCH_MAX_DELAY", "0s"),
+        ("BATON_AUDIT_EMPTY_BLOCKS_PER_LINE", "1"),
+    ];
+    values.map(|(name, value)| (name, value.to_owned())).into()
+}
+
 /// Finds `count` consecutive free ports and returns the first.
 ///
 /// The kernel picks the local ports of outgoing connections from the ephemeral range. The returned ports are

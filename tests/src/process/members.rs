@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::PATIENCE;
-use super::child::{Child, baton, free_ports};
+use super::child::{Child, baton, free_ports, init_env};
 use super::da_scan::{self, NAMESPACES};
 use super::link::{Link, Weather};
 use super::namespaces::Namespaces;
@@ -214,7 +214,9 @@ impl Members {
             }
         }
         let program = self.members[number].program.clone().unwrap_or_else(baton);
-        let mut init = Child::of(&program, "init", &args, &[], &self.log(number));
+        // An earlier release needs none of these settings, and does not know all of them.
+        let env = if program == baton() { init_env() } else { vec![] };
+        let mut init = Child::of(&program, "init", &args, &env, &self.log(number));
         let init = init.ended(PATIENCE).await;
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
@@ -237,7 +239,7 @@ impl Members {
         fs::copy(first.signer(), home.signer()).expect("the key is there");
         let mut args = self.args("init", number);
         args.extend(["--insecure-fast-kdf", "--new-chain"].map(str::to_owned));
-        let init = Child::start("init", &args, &[], &self.log(number)).ended(PATIENCE).await;
+        let init = Child::start("init", &args, &init_env(), &self.log(number)).ended(PATIENCE).await;
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
 

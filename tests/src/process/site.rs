@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::PATIENCE;
-use super::child::{Child, baton, free_ports};
+use super::child::{Child, baton, free_ports, init_env};
 use super::da_scan::{self, NAMESPACES};
 use super::scrape::Scrape;
 use crate::client::Oracle;
@@ -65,7 +65,7 @@ impl Site {
         let mut init = site.args("init");
         init.extend(["--insecure-fast-kdf", "--chain_id", "chaos"].map(str::to_owned));
         init.extend(of_init.iter().map(|&flag| flag.to_owned()));
-        let init = Child::start("init", &init, &[], &site.log()).ended(PATIENCE).await;
+        let init = Child::start("init", &init, &init_env(), &site.log()).ended(PATIENCE).await;
         assert!(init.is_some_and(|status| status.success()), "{}", site.tail());
         site.start_da(&[]).await;
         site

@@ -21,7 +21,7 @@ use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 
 use self::explorer::{Accounts, Network};
-use super::{Admit, App, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
+use super::{Admit, App, BlockFees, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::clock::SystemClock;
 use crate::config::text::bindable;
 use crate::config::{Settings, table};
@@ -32,6 +32,8 @@ use crate::profile::ChainFile;
 
 /// Maximum fee per gas of generated transactions, in wei.
 const MAX_FEE: u128 = 10_000_000_000;
+
+const WEI_PER_COIN: f64 = 1e18;
 
 /// The app for `engine.kind: evm`.
 #[derive(Clone, Copy, Debug)]
@@ -132,6 +134,14 @@ impl App for EvmApp {
                     .map_err(|refused| refused.to_string())
             })
         };
+        let fees: BlockFees = {
+            let (chain, store) = (Arc::clone(&chain), Arc::clone(store));
+            Arc::new(move |block| {
+                let wei = baton_evm::fees::earned(&chain, store.as_ref(), block.height().0, block.txs())?;
+                Ok(wei.map(|wei| wei as f64 / WEI_PER_COIN))
+            })
+        };
+        let fees = Some((settings.value(table::ETH_COIN_SYMBOL), fees));
         let server = server_address(settings);
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
@@ -162,7 +172,15 @@ impl App for EvmApp {
         let server = server.map(|address| (address, serve(Arc::clone(store))));
         let (admit, explorer) = (Some(admit), Some(explorer));
         Ok(pool::add(
-            Opened { server, agreement, rules: chain.rules(), admit, explorer, ..Opened::engine(engine) },
+            Opened {
+                server,
+                agreement,
+                rules: chain.rules(),
+                admit,
+                explorer,
+                fees,
+                ..Opened::engine(engine)
+            },
             pool,
             pool_ledger,
         ))

@@ -1,9 +1,10 @@
-//! The recommended settings of members and Ethereum nodes. `baton init` writes them, and `baton config check` names those that
+//! The recommended settings. `baton init` writes them, and `baton config check` names those that
 //! are unset.
 //!
-//! They are not the defaults, because an upgrade must not change the order, prices, limits or availability of a running chain.
+//! They are not the defaults, because an upgrade must not change the order, prices, limits, finality or availability of a running chain.
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::config::template::yaml;
 use crate::config::{Settings, table};
@@ -11,7 +12,7 @@ use crate::config::{Settings, table};
 /// The nodes that must agree on a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All nodes of the chain. Otherwise a failover changes the order or the price that users see.
+    /// All nodes of the chain. Otherwise a failover changes the order, the price or the finality that users see.
     Chain,
     /// Each node may have its own value.
     Node,
@@ -20,6 +21,9 @@ pub enum Scope {
 /// The nodes that use a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Nodes {
+    All,
+    /// The members that post to a public DA layer.
+    Payers,
     /// All members of a cluster, including a single sequencer and witnesses.
     Members,
     /// The nodes that run an engine with one of these values of `engine.kind`.
@@ -36,6 +40,9 @@ pub struct Recommendation {
     nodes: Nodes,
     reason: &'static str,
 }
+
+/// A DA layer with this block time or less is a development server, on which batching saves nothing.
+const DEV_DA_BLOCK_TIME: Duration = Duration::from_secs(1);
 
 const ETHEREUM: Nodes = Nodes::WithEngine(&["evm", "engine-api"]);
 
@@ -104,6 +111,27 @@ pub const RECOMMENDED: &[Recommendation] = &[
         nodes: Nodes::Members,
         reason: "no member answers from an older state than another has shown",
     },
+    Recommendation {
+        key: table::DA_BATCHING_STRATEGY.name,
+        value: "adaptive",
+        scope: Scope::Chain,
+        nodes: Nodes::Payers,
+        reason: "blocks share the fixed cost of a DA submission",
+    },
+    Recommendation {
+        key: table::DA_BATCH_MAX_DELAY.name,
+        value: "30s",
+        scope: Scope::Chain,
+        nodes: Nodes::Payers,
+        reason: "a quiet chain pays for few DA submissions; finality takes that much longer",
+    },
+    Recommendation {
+        key: table::AUDIT_EMPTY_BLOCKS_PER_LINE.name,
+        value: "100",
+        scope: Scope::Node,
+        nodes: Nodes::All,
+        reason: "empty blocks do not fill the audit files",
+    },
 ];
 
 impl Recommendation {
@@ -112,11 +140,23 @@ impl Recommendation {
     pub fn applies_to(&self, settings: &Settings) -> bool {
         let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
         match self.nodes {
+            Nodes::All => true,
+            Nodes::Payers => {
+                has_engine
+                    && settings.value(table::NODE_AGGREGATOR)
+                    && settings.value(table::DA_BLOCK_TIME) > DEV_DA_BLOCK_TIME
+            }
             Nodes::Members => settings.value(table::NODE_AGGREGATOR),
             Nodes::WithEngine(kinds) => {
                 has_engine && kinds.contains(&settings.value(table::ENGINE_KIND).as_str())
             }
         }
+    }
+
+    /// Returns whether the setting determines when blocks are posted to DA.
+    #[must_use]
+    pub fn is_batching(&self) -> bool {
+        self.nodes == Nodes::Payers
     }
 
     /// Returns the line of the configuration file, without its section.
@@ -175,7 +215,7 @@ mod tests {
         assert_eq!(unset(&given(&[evm, MEMBER])).count(), RECOMMENDED.len());
         assert!(unset(&given(&[("engine.kind", "engine-api")])).any(|one| one.key == "eth.order"));
         for other in [&[][..], &[evm, ("raft.witness", "true")], &[evm, ("node.light", "true")]] {
-            assert_eq!(unset(&given(other)).count(), 0, "{other:?}");
+            assert!(unset(&given(other)).all(|one| one.nodes == Nodes::All), "{other:?}");
         }
     }
 

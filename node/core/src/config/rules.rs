@@ -178,6 +178,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
         replay_window: s.value(table::SEQUENCER_REPLAY_WINDOW),
         max_block_bytes,
         audit: Audit {
+            empty_blocks_per_line: s.value(table::AUDIT_EMPTY_BLOCKS_PER_LINE),
             max_bytes: s.value(table::AUDIT_MAX_BYTES),
             keep: u32::try_from(s.value(table::AUDIT_KEEP)).unwrap_or(u32::MAX),
         },

@@ -130,12 +130,12 @@ settings! {
         "the default is `immediate`, not `time`, because blobs accumulate during each submission anyway. Every strategy posts once the backlog reaches half of `node.max_pending_headers_and_data`",
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
-    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`).");
+    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is 1s or less.");
     DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")
         .rule(Rule::Share)
         .doc("Batch size at which the strategies `size` and `adaptive` post, as a fraction of `da.max_blob_bytes`; 0: 0.8.");
     DA_BATCH_MAX_DELAY = same("da.batch_max_delay", Duration, "0s")
-        .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once.");
+        .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once. A longer time costs less, and delays finality.");
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
         .doc("First DA height to read.");
@@ -167,7 +167,7 @@ settings! {
     // kv
     KV_LISTEN = own("kv.listen", Text, "127.0.0.1:9090")
         .rule(Rule::ListenOrOff)
-        .doc("HTTP address of the key-value app; empty: off. Also `--kv-endpoint`.");
+        .doc("HTTP address for `POST /tx` with any engine, and of the key-value app; empty: off. Also `--kv-endpoint`.");
     KV_ADVERTISE = own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`.");
     // engine
     ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app.");
@@ -230,6 +230,7 @@ settings! {
     AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
     AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
     AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Number of renamed files to keep per audit file.");
+    AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "1").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files. `baton init` writes 100.");
     // instrumentation
     INSTRUMENTATION_PROMETHEUS = translated(
         "instrumentation.prometheus",

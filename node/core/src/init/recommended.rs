@@ -1,7 +1,7 @@
 //! Chooses the values of the recommended settings for a new home.
 //!
 //! A new chain gets all recommended values. A node of an existing chain gets the recommended limits, but copies the
-//! order and the minimum tip from the home that provides its genesis or key.
+//! order, the minimum tip and the DA batching from the home that provides its genesis or key.
 
 use crate::config::recommended::{self, Recommendation, Scope};
 use crate::config::{Config, Flags};
@@ -19,7 +19,16 @@ pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
         return flags;
     }
     let Some((path, chain)) = chain_settings(args) else {
-        for Recommendation { key, value, .. } in copied {
+        for one @ Recommendation { key, value, .. } in copied {
+            // A restored sequencer derives from these values how long the old one can run without posting. Too short
+            // a time would let both produce.
+            if one.is_batching() && config.node.catch_up.is_some() {
+                note(&format!(
+                    "{key} is {value}, as on a new chain: set it if the lost node had another value"
+                ));
+                flags.0.insert(key, (*value).to_owned());
+                continue;
+            }
             note(&format!(
                 "warning: {key} must have the chain's value, but there is no readable evnode.yaml beside the genesis or \
                  the key: it stays {}, and a new chain has {value}. Compare with `baton config show` on a member",

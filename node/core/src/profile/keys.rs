@@ -59,6 +59,7 @@ pub(crate) const KEYS: &[Key] = {
         key(&table::DA_BLOCK_TIME, Shared, READERS),
         key(&table::DA_MAX_BLOB_BYTES, Shared, READERS),
         key(&table::DA_BATCHING_STRATEGY, Shared, PRODUCERS),
+        key(&table::DA_BATCH_MAX_DELAY, Shared, PRODUCERS),
         key(&table::BLOCK_MAX_BYTES, Shared, READERS),
         key(&table::NODE_BLOCK_TIME, Shared, READERS),
         key(&table::NODE_LAZY_MODE, Shared, READERS),

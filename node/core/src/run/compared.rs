@@ -37,9 +37,9 @@ const WITH_ENGINE: [&str; 15] = [
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
     let with_engine = WITH_ENGINE.iter().filter(|_| !witness);
     // Members of earlier versions omit these settings, which does not count as a difference. They are not part of
-    // the settings hash either, because any order and any minimum tip produce valid blocks.
-    let ethereum = RECOMMENDED.iter().filter(|one| one.scope == Scope::Chain && one.applies_to(settings));
-    let names = EVERYWHERE.iter().chain(with_engine).chain(ethereum.map(|one| &one.key));
+    // the settings hash either, because any order, minimum tip and batch delay produce valid blocks.
+    let recommended = RECOMMENDED.iter().filter(|one| one.scope == Scope::Chain && one.applies_to(settings));
+    let names = EVERYWHERE.iter().chain(with_engine).chain(recommended.map(|one| &one.key));
     let shown = names.map(|name| ((*name).to_owned(), settings.get(name).shown()));
     shown.chain([("version".to_owned(), crate::version())]).collect()
 }

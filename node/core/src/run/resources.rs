@@ -30,7 +30,6 @@ use crate::app::{self, Intake, Opened};
 use crate::config::{Config, table};
 use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
-use crate::home::Home;
 use crate::kv_http::{self, KvHttp, PostBatcher};
 use crate::profile::publish::Publisher;
 use crate::reports::Reports;
@@ -115,8 +114,7 @@ impl Resources {
         };
         let now: journal::Now = Arc::new(move || clock.now());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
-        let (journal, journal_metrics) =
-            open_journal(&config.files, rotation(&config), store.reader(), now.clone())?;
+        let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
         let snapshots = match state_in_store && has_engine && !catches_up {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
@@ -267,17 +265,17 @@ async fn open_network(
 
 /// Opens the event journal and starts its actor on a dedicated thread.
 fn open_journal(
-    files: &Home,
-    rotation: Rotation,
+    config: &Config,
     reader: Reader,
     now: journal::Now,
 ) -> Result<(Addr<Journal>, journal::Metrics), ExitError> {
-    let (path, metrics) = (files.events(), journal::Metrics::default());
-    let journal = Journal::open(&path, rotation, reader, now, metrics.clone());
+    let (path, metrics) = (config.files.events(), journal::Metrics::default());
+    let journal = Journal::open(&path, rotation(config), reader, now, metrics.clone());
     let journal = journal.map_err(|error| ExitError::retry_later(format!("{}: {error}", path.display())))?;
-    let journal = Journal::start_in_arbiter(&actix_rt::Arbiter::new().handle(), |ctx| {
+    let blocks_per_line = config.audit.empty_blocks_per_line;
+    let journal = Journal::start_in_arbiter(&actix_rt::Arbiter::new().handle(), move |ctx| {
         ctx.set_mailbox_capacity(JOURNAL_MAILBOX);
-        journal
+        journal.with_empty_blocks_per_line(blocks_per_line)
     });
     Ok((journal, metrics))
 }

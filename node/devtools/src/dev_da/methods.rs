@@ -1,14 +1,15 @@
 //! The JSON-RPC methods of the dev DA server: Celestia's `blob.*` and `header.*` API, as implemented by
-//! ev-node's `local-da`.
+//! ev-node's `local-da`, and the balance methods of `state.*`.
 
 use std::io;
 
 use baton_actors::da::json::{BlobJson, CommitmentJson, NamespaceJson, SubmitOptions};
 use baton_messages::da::{Namespace, blob_commitment};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::warn;
 
+use super::bank::{Bank, DEFAULT_ACCOUNT};
 use super::frame::StoredBlob;
 use super::rpc::{self, Request, RpcError};
 use super::store::{NewBlock, Store};
@@ -25,12 +26,13 @@ pub fn submits(method: &str) -> bool {
 /// Executes a request and returns the result as JSON. Blocks on file I/O.
 pub fn call(
     store: &Store,
+    bank: &Bank,
     max_blob_size: usize,
     now: u64,
     request: &Request<'_>,
 ) -> Result<String, RpcError> {
     match request.method.as_str() {
-        "blob.Submit" => submit(store, max_blob_size, now, request),
+        "blob.Submit" => submit(store, bank, max_blob_size, now, request),
         "blob.GetAll" => get_all(store, request),
         "blob.Get" => {
             let (height, namespace, commitment) = request.params(3)?;
@@ -58,6 +60,14 @@ pub fn call(
             request.no_params()?;
             header(store, now, store.height())
         }
+        "state.Balance" => {
+            request.no_params()?;
+            Ok(bank.balance_json(DEFAULT_ACCOUNT))
+        }
+        "state.BalanceForAddress" => {
+            let (address,): (String,) = request.params(1)?;
+            Ok(bank.balance_json(&address))
+        }
         method => Err(RpcError::method_not_found(method)),
     }
 }
@@ -84,16 +94,20 @@ pub fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
     rpc::json(&Event { blobs, height: block.height })
 }
 
-fn submit(store: &Store, max_blob_size: usize, now: u64, request: &Request<'_>) -> Result<String, RpcError> {
-    /// The submit options are validated as on a real DA node, and then ignored.
-    #[derive(Deserialize)]
-    struct Params(Option<Vec<BlobJson>>, #[allow(dead_code, reason = "checked only")] Option<SubmitOptions>);
-    let Params(blobs, _) = request.params(2)?;
+fn submit(
+    store: &Store,
+    bank: &Bank,
+    max_blob_size: usize,
+    now: u64,
+    request: &Request<'_>,
+) -> Result<String, RpcError> {
+    let (blobs, options): (Option<Vec<BlobJson>>, Option<SubmitOptions>) = request.params(2)?;
     let blobs: Vec<StoredBlob> = blobs
         .unwrap_or_default()
         .into_iter()
         .map(|blob| admit(blob, max_blob_size))
         .collect::<Result<_, _>>()?;
+    bank.charge(&options.unwrap_or_default(), &blobs)?;
     store.append(now, &blobs).map(|height| height.to_string()).map_err(|error| failed(&error))
 }
 

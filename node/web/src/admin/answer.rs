@@ -23,6 +23,7 @@ use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
 use crate::logging;
 use crate::pool::PoolGauges;
+use crate::spending::SpendingFeed;
 
 /// Maximum length of a reason, name or address, in bytes.
 pub(super) const MAX_TEXT_BYTES: usize = 256;
@@ -107,6 +108,8 @@ pub struct AdminService {
     pub patience: Timeouts,
     /// The gauges of the app's pool, if it has one, and the chain's block time.
     pub pool: Option<(PoolGauges, Duration)>,
+    /// The DA cost, fees and DA balance. `None` on a witness.
+    pub spending: Option<SpendingFeed>,
 }
 
 #[doc(hidden)]
@@ -124,7 +127,8 @@ impl AdminService {
             Command::Status => {
                 let found = ask("the status board", node_status, GetNodeStatus, look).await?;
                 let pool = self.pool.as_ref().map(|(pool, block_time)| pool.read(&found, *block_time));
-                Ok(Answer::Status(Box::new(Status { pool, ..status(&self.node, &found) })))
+                let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
+                Ok(Answer::Status(Box::new(Status { pool, spending, ..status(&self.node, &found) })))
             }
             Command::Settings => Ok(Answer::Settings(ask("raft", settings, CompareSettings, look).await?)),
             Command::History => Ok(Answer::History(match &self.links.history {

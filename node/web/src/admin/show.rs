@@ -47,6 +47,7 @@ fn head(status: &Status) -> String {
     };
     let _ = writeln!(head, "leader   {leader}   term {term}");
     let _ = writeln!(head, "da       {}", da(&status.da));
+    head.extend(status.spending.as_ref().map(ToString::to_string));
     if let Some(PoolStatus { ready_txs, waiting_txs, oldest_ready_seconds, stuck_senders, .. }) = &status.pool
     {
         let ready = format!("{ready_txs} ready (oldest {oldest_ready_seconds} s)");
@@ -139,7 +140,7 @@ enum Note {
     #[error("commits are on one disk: the vote record stands in for the other machine")]
     OneDisk,
     #[error("{node}: {warning}")]
-    Pool { node: String, warning: String },
+    Warning { node: String, warning: String },
     #[error("{0}")]
     History(String),
     #[error("settings differ: {0}")]
@@ -180,7 +181,8 @@ fn notes(status: &Status) -> Vec<Note> {
     notes.extend(status.record_asked.then_some(Note::OneDisk));
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
-    notes.extend(warnings.map(|warning| Note::Pool { node: node(), warning: warning.clone() }));
+    let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
+    notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));
         return notes;

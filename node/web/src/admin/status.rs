@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
 use crate::pool::PoolStatus;
+use crate::spending::Spending;
 
 /// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +79,9 @@ pub struct Status {
     /// This node's pool, if its app has one. Filled in by the admin socket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolStatus>,
+    /// The DA cost, fees and this member's DA balance. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spending: Option<Spending>,
 }
 
 /// Progress of DA inclusion.
@@ -222,6 +226,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         histories: Histories::new(),
         differences: vec![],
         pool: None,
+        spending: None,
         spare_voters: spare_voters(&members, silent_after_ms(&view)),
         members,
         leader: leader.as_ref().map(Leader::from),

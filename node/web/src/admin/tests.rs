@@ -208,7 +208,13 @@ impl TestSocket {
             journal: Some(address.recipient()),
             control: None,
         };
-        let desk = AdminService { node: "n1".to_owned(), links, patience: Timeouts::default(), pool: None };
+        let desk = AdminService {
+            node: "n1".to_owned(),
+            links,
+            patience: Timeouts::default(),
+            pool: None,
+            spending: None,
+        };
         let (close, closed) = oneshot::channel();
         let admin = Admin::bind(config, Metrics::default()).unwrap();
         let served = tokio::spawn(admin.serve(desk.clone(), async {

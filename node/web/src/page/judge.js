@@ -47,7 +47,7 @@ function concern(s) {
   if (s.cluster?.record_asked) return 'Commits are on one disk: the other machine does not answer';
   if (s.cluster?.record_trouble) return 'The vote record gives no vote';
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
-  return poolConcern(s);
+  return s.spending?.warning ?? poolConcern(s);
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */

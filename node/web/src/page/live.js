@@ -73,6 +73,7 @@ function render() {
   spare(s);
   cluster(s);
   da(s);
+  spending(s.spending);
   own(s);
   happened();
 }
@@ -175,6 +176,22 @@ function da({ da: { backlog, max_backlog, trouble, headers, data, included }, ti
         : { text: `in DA block ${one.da_height}`, state: 'done' },
     ];
   }));
+}
+
+function spending(figures) {
+  $('da-cost').parentElement.hidden = $('da-funds').parentElement.hidden = !figures;
+  $('da-fees').parentElement.hidden = !figures?.coin;
+  if (!figures) return;
+  const { cost_tia_per_day, fees_per_day, balance_tia, balance_unknown, days_left } = figures;
+  const rounded = (value) => (value >= 100 ? count(Math.round(value)) : value.toLocaleString('en', { maximumSignificantDigits: 3 }));
+  const amount = (value, unit) => (value === null ? 'unknown' : `${rounded(value)} ${unit}`);
+  put($('da-cost'), amount(cost_tia_per_day, 'TIA'));
+  put($('da-fees'), amount(fees_per_day, figures.coin));
+  const left = days_left === null ? '' : `, ${amount(days_left, 'days')} left`;
+  fill($('da-funds'), { text: amount(balance_tia, 'TIA') + left, name: figures.warning ? 'odd' : '' });
+  const price = `${figures.gas_price_assumed ? 'an assumed ' : ''}${figures.gas_price_utia} utia per gas`;
+  const basis = cost_tia_per_day === null ? '' : `Computed from the last ${span(figures.window_seconds * 1000)}, at ${price}. `;
+  put($('da-basis'), basis + (balance_unknown ? `Funds unknown: ${balance_unknown}.` : ''));
 }
 
 function own({ reasons, reads, queue, pool, signer, certificate, disk }) {

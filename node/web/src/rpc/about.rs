@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::admin::status::da_trouble;
 use crate::explorer::{Explorer, Queue};
 use crate::pool::PoolGauges;
+use crate::spending::SpendingFeed;
 
 /// Timeout for the journal's reply. It is needed because the journal may be blocked on disk I/O.
 const JOURNAL_REPLIES_WITHIN: Duration = Duration::from_millis(250);
@@ -50,6 +51,8 @@ pub struct About {
     pub explorer: Option<Arc<dyn Explorer>>,
     /// The gauges of the app's pool, if it has one.
     pub pool: Option<PoolGauges>,
+    /// The DA cost, fees and DA balance. `None` on a node that never posts.
+    pub spending: Option<SpendingFeed>,
     /// The source of `/profile`.
     pub profile: Option<ProfileSource>,
 }
@@ -91,6 +94,7 @@ impl About {
             left => json!({ "seconds_left": left }),
         };
         body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
+        body["spending"] = json!(self.spending.as_ref().map(|feed| feed.borrow().clone()));
         body["wallet"] = json!(self.explorer.as_ref().and_then(|explorer| explorer.wallet()));
         body["history"] = json!(status.history);
         let da = &mut body["da"];

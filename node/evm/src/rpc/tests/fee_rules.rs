@@ -106,3 +106,16 @@ async fn a_chain_without_fee_rules_reports_ethereums() {
     assert_eq!((report.gas_limit, report.min_base_fee, report.gas_per_byte), (60_000_000, 0, 0));
     assert_eq!((report.admin, report.base_fee_recipient, report.fee_rules_from), (None, None, None));
 }
+
+#[tokio::test]
+async fn earned_fees_equal_the_recipients_gain() {
+    let (mut node, [change, zeros]) = (node(), change_and_zeros());
+    // The repeated transaction is skipped, and pays nothing.
+    let txs = vec![change.clone(), change, zeros];
+    node.execute(txs.clone());
+    let api = node.reads();
+    let earned = |block| crate::fees::earned(&api.shared.chain, api.backend.as_ref(), block, &txs).unwrap();
+    let balance = number(&get(&api, "eth_getBalance", json!([RECIPIENT, "latest"])).await);
+    assert!(balance > 0);
+    assert_eq!([earned(1), earned(2)], [Some(balance), None]);
+}
