@@ -366,7 +366,12 @@ impl DaSubmitter {
                 let has_advanced = to > std::mem::replace(&mut progress.searched, to);
                 if let Some(open) = progress.open.as_mut().filter(|_| missing) {
                     let longest = progress.copies.longest(head, block_time);
+                    let is_new = open.is_new();
                     if !open.is_over(head, to, longest, block_time) {
+                        if is_new {
+                            info!(%lane, da_height = head.0,
+                                "a submission may still be in DA's mempool: waiting up to da.mempool_ttl DA blocks before repeating it");
+                        }
                         // Search again at once only if this search advanced and has not reached the DA head.
                         // A search can stall below the head: the DA address may serve several DA nodes, and
                         // some of them may lag.

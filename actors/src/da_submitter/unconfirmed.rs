@@ -32,6 +32,11 @@ impl Unconfirmed {
         Self { what, began, pool_blocks, over_at, head: None }
     }
 
+    /// Returns whether no search has missed the blobs yet.
+    pub(super) const fn is_new(&self) -> bool {
+        self.head.is_none()
+    }
+
     /// Returns whether the wait is over, because the submission can no longer be included.
     ///
     /// A DA layer that produces no empty blocks may never reach the expiry height. The wait therefore also
@@ -96,7 +101,9 @@ mod tests {
     async fn the_wait_lasts_until_the_submission_expires_from_the_mempool() {
         let at = DaHeight;
         let mut known = Unconfirmed::new(Target::Next, Some(at(100)), 36);
+        assert!(known.is_new());
         assert!(!known.is_over(at(135), at(135), LONG, BLOCK));
+        assert!(!known.is_new());
         assert!(!known.is_over(at(900), at(120), LONG, BLOCK), "not searched yet");
         assert!(known.is_over(at(900), at(136), LONG, BLOCK), "the rest need not be searched");
         let mut unknown = Unconfirmed::new(Target::Next, None, 36);
