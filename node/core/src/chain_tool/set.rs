@@ -70,6 +70,9 @@ fn wanted(args: &SetArgs) -> Result<Wanted, ExitError> {
         gas_per_byte: args.gas_per_byte,
         fee_recipient: fee_recipient.map_err(invalid("--fee-recipient"))?,
     };
+    if change.fee_recipient.is_some_and(|recipient| recipient.is_zero()) {
+        return Err(invalid("--fee-recipient")("fees paid to the zero address are lost".to_owned()));
+    }
     change.check().map_err(ExitError::usage)?;
     Ok(change.calldata().map_or(Wanted::Several(change), Wanted::Call))
 }
@@ -137,6 +140,7 @@ mod tests {
             ("--gas-limit 21000 --calldata", "the gas limit must be from 5000000"),
             ("--min-base-fee 0.5 --calldata", "--min-base-fee: "),
             ("--fee-recipient 0x12 --calldata", "--fee-recipient: "),
+            ("--fee-recipient 0x0000000000000000000000000000000000000000 --calldata", "zero address"),
         ] {
             let error = parsed(flags).unwrap_err();
             assert!(error.contains(reason), "{flags}: {error}");

@@ -72,6 +72,7 @@ pub(crate) const KEYS: &[Key] = {
         key(&table::ETH_ORDER, Shared, EXECUTORS).with(&["evm", "engine-api"]),
         key(&table::ETH_MIN_TIP, Shared, EXECUTORS).with(&["evm", "engine-api"]),
         key(&table::ETH_ALLOW_UNPROTECTED_TXS, Shared, EXECUTORS).with(&["evm"]),
+        key(&table::ETH_COIN_SYMBOL, Shared, EXECUTORS).with(&["evm"]),
         key(&table::RAFT_HEARTBEAT_TIMEOUT, Shared, VOTERS),
         key(&table::RAFT_HEARTBEAT_INTERVAL, Shared, VOTERS),
         key(&table::RAFT_ELECTION_TIMEOUT_MIN, Shared, VOTERS),

@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use baton_actors::signer::files::{read_public, utf8};
 use baton_evm::chain::ImportedAccounts;
 use baton_evm::fees::units::{GWEI, parse_address, parse_fee};
-use baton_evm::fees::{Change, DEFAULT_GAS_PER_BYTE};
+use baton_evm::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
 use baton_evm::genesis::standard::{self, Contract};
 use baton_evm::genesis::{self, Fund};
 use baton_messages::types::Hash;
@@ -52,6 +52,15 @@ pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitE
         }
     }
     add_rules(&mut file, &args.ethereum, configured_recipient(settings).map_err(ExitError::config)?)?;
+    // The precompile keeps its values in this account, so an import could bring another chain's admin.
+    let parameters = &file["alloc"][PRECOMPILE.to_string()];
+    if args.ethereum.parameter_admin.is_some()
+        && !(parameters["code"].is_null() && parameters["storage"].is_null())
+    {
+        return Err(invalid("--import-accounts")(format!(
+            "account {PRECOMPILE} holds the values of --parameter-admin: remove it from the file"
+        )));
+    }
     Ok(serde_json::to_string_pretty(&file).map_err(ExitError::other)? + "\n")
 }
 
@@ -300,7 +309,9 @@ mod tests {
 
         let poor = flag("poor", json!({ ONE.to_string(): { "balance": "0" } }).to_string());
         let factory = json!({ "0x4e59b44847b379578588920cA78FbF26c0B4956C": account });
+        let parameters = flag("parameters", json!({ PRECOMPILE.to_string(): account }).to_string());
         for (flags, reason) in [
+            (format!("{parameters} --parameter-admin {ONE}"), "holds the values of --parameter-admin"),
             (format!("{bare} {poor}"), "differs from that in"),
             (poor, "no account has ether"),
             (flag("factory", factory.to_string()), "preinstalled contract"),
