@@ -2,6 +2,7 @@
 //!
 //! A *sitting* is a client's session with one node. The transactions of a sitting must be committed in order.
 
+use std::rc::Weak;
 use std::time::Duration;
 
 use baton_messages::sequencer::{
@@ -9,6 +10,7 @@ use baton_messages::sequencer::{
 };
 use baton_messages::types::{Height, Place, Tx};
 
+use super::host::Host;
 use super::observe::Executions;
 use super::{Cluster, Rc, RefCell};
 use crate::client::{Ack, Oracle, Voucher};
@@ -33,6 +35,8 @@ struct Connection {
     by_quorum: bool,
     /// Number of blocks in the node's replay window.
     replay_window: u64,
+    /// The hosts to which the node may relay a post. The leader among them checks it against its own window.
+    relays_to: Vec<Weak<Host>>,
 }
 
 /// How long a client waits for an outcome. The timeout is longer than a history. A client that never gets a
@@ -46,7 +50,8 @@ impl Connection {
         let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, self.by_quorum, node.reader()));
         let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
         if let Ok(Err(SubmitError::TooOld { since, .. })) = &reply {
-            let tip = node.tip().height;
+            let others = self.relays_to.iter().filter_map(Weak::upgrade).map(|host| host.tip().height);
+            let tip = others.fold(node.tip().height, Height::max);
             assert!(
                 since.0.saturating_add(self.replay_window) < tip.0,
                 "P3: at height {tip}, n{index} refused a repeat from height {since}, which is inside its replay window"
@@ -115,6 +120,10 @@ impl Cluster {
             is_sequencer_replaced: !host.uses_stored_queue(),
             by_quorum: host.acknowledges_by_quorum(),
             replay_window: host.replay_window(),
+            relays_to: match host.acknowledges_by_quorum() {
+                true => self.hosts.iter().map(Rc::downgrade).collect(),
+                false => Vec::new(),
+            },
         }
     }
 
