@@ -24,7 +24,7 @@ step() {
 }
 
 # Installs missing tools, and builds `baton` with a cargo profile. The second argument is the processor time of a first
-# build in minutes (docs/ci.md), from which the expected duration is computed.
+# build in minutes (docs/ci.md), from which the expected duration is computed. Further arguments go to cargo.
 build_baton() {
     local profile=$1 cores exports quick=()
     [ "$profile" = release ] || quick=(--quick)
@@ -36,5 +36,13 @@ build_baton() {
     step "1 of 3: tools" "$root/scripts/setup.sh"
     exports=$(step "2 of 3: RocksDB" "$root/scripts/rocksdb.sh" "${quick[@]}")
     eval "$exports"
-    step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton
+    step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton "${@:3}"
+}
+
+# Installs the peers of the external signers' tests, and exports their paths. A test whose peer is missing reports a skip.
+find_signers() {
+    local path install=$root/scripts/signers.sh
+    if [ -z "${BATON_VAULT:-}" ] && path=$(step "Vault" "$install" vault); then export BATON_VAULT=$path; fi
+    if [ -z "${BATON_SOFTHSM:-}" ] && path=$(step "SoftHSM" "$install" softhsm); then export BATON_SOFTHSM=$path; fi
+    if [ -z "${BATON_KMS_CLIENTS:-}" ] && path=$(step "KMS clients" "$install" clients); then export BATON_KMS_CLIENTS=$path; fi
 }

@@ -52,6 +52,7 @@ if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATO
 # Build the engines of docs/guides/any-language.md if Go, Python and their packages are available.
 if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
 if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
+find_signers
 run_tests() { cargo test "${flags[@]}" --no-fail-fast "$@" 2>&1 | tee "$log"; }
 step "run tests" run_tests "$@" || status=$?
 
@@ -75,6 +76,9 @@ has_capability() {
         ev-stress) [ -x "${BATON_EV_STRESS:-}" ] ;;
         eden) [ -d "${BATON_EDEN:-}" ] ;;
         record-stores) [ -f "${BATON_RECORD_STORES:-}/etcd" ] ;;
+        vault) [ -x "${BATON_VAULT:-}" ] ;;
+        softhsm) [ -f "${BATON_SOFTHSM:-}" ] ;;
+        kms-clients) [ -x "${BATON_KMS_CLIENTS:-}" ] ;;
         by-hand) false ;;
         *) true ;;
     esac

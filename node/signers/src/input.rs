@@ -1,0 +1,50 @@
+//! Reads the files and environment variables that settings refer to.
+
+use std::path::Path;
+
+use baton_actors::signer::files::{self, FileError};
+use zeroize::Zeroizing;
+
+use crate::Error;
+
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// Returns the explicit value, or the first variable that is set. Empty values count as unset.
+pub(crate) fn or_env(explicit: Option<&str>, variables: &[&str]) -> Option<String> {
+    let from_env = variables.iter().filter_map(|name| std::env::var(name).ok());
+    explicit.map(str::to_owned).into_iter().chain(from_env).find(|value| !value.trim().is_empty())
+}
+
+/// Reads a text file of any owner and mode, because other programs, such as Vault Agent, write these files.
+pub(crate) fn read(setting: &str, path: &Path) -> Result<Zeroizing<String>, Error> {
+    read_text(setting, path, || files::read_public(path, MAX_FILE_BYTES).map(Zeroizing::new))
+}
+
+/// Reads a text file that must be inaccessible to other users.
+pub(crate) fn read_private(setting: &str, path: &Path) -> Result<Zeroizing<String>, Error> {
+    read_text(setting, path, || files::read_private(path, MAX_FILE_BYTES))
+}
+
+fn read_text(
+    setting: &str,
+    path: &Path,
+    read: impl FnOnce() -> Result<Zeroizing<Vec<u8>>, FileError>,
+) -> Result<Zeroizing<String>, Error> {
+    let invalid = |flaw| Error::Settings(format!("`{setting}`: {} {flaw}", path.display()));
+    // Opening a pipe would block the key's thread.
+    if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+        return Err(invalid("is not a regular file"));
+    }
+    let bytes = files::utf8(read().map_err(|error| Error::Settings(format!("`{setting}`: {error}")))?);
+    match std::str::from_utf8(&bytes) {
+        Ok(text) if text.trim().is_empty() => Err(invalid("is empty")),
+        Ok(text) => Ok(Zeroizing::new(text.to_owned())),
+        Err(_) => Err(invalid("is not a text file")),
+    }
+}
+
+/// Returns whether the text can be one segment of a URL's path without escaping.
+pub(crate) fn is_segment(text: &str) -> bool {
+    !matches!(text, "" | "." | "..")
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:@".contains(&byte))
+}
