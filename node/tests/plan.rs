@@ -268,7 +268,15 @@ fn an_ethereum_plan_connects_balancer_members_and_full_nodes() {
     }
     site.refuses(&plan("eth_genesis: none.json"), &["none.json"]);
     site.refuses(&plan(fund).replace("evm", "emv"), &["\"emv\"", "must be one of", "evm"]);
-    site.plan(&plan(&format!("{fund}\n  eth_chain_id: 77"))).unwrap();
+    site.refuses(&plan(&format!("{fund}\n  proposer_admin: nobody")), &["chain.proposer_admin"]);
+    let admin = format!("0x{}", "12".repeat(20));
+    site.plan(&plan(&format!("{fund}\n  eth_chain_id: 77\n  proposer_admin: {admin}"))).unwrap();
+    let written = fs::read_to_string(site.path("out/hosts/b/home/config/eth-genesis.json")).unwrap();
+    assert!(written.contains(&format!(r#""proposerControlAdmin": "{admin}""#)));
+    site.refuses(
+        &plan(&format!("{fund}\n  eth_chain_id: 77")),
+        &["chain.proposer_admin", "was created with"],
+    );
     site.install("f", "f", &[]).unwrap();
     assert_eq!(site.setting("f", "eth.forward"), "http://10.0.0.1:8545,http://10.0.0.2:8545");
     assert_eq!(site.setting("f", "eth.order"), "tip");

@@ -318,13 +318,16 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let mut wrong = engine(config(&B256::repeat_byte(1).to_string()), &Disk::new());
     let refused = wrong.init_chain(init()).await.expect_err("another genesis").to_string();
     assert!(refused.contains("evm.genesis_hash") && refused.contains(&first), "{refused}");
-    // The block that changes the proposer is the last one.
+    // Only the block that changes the proposer names it, also after a rollback.
     if let Some(proxy) = &proxy {
         proxy.set_next_proposer(41, B256::repeat_byte(2));
         again.execute_block(block(41, &[])).await.expect("the old proposer signs it");
-        let stopped = again.execute_block(block(42, &[])).await;
-        assert!(matches!(stopped, Err(EngineError::Poison { height: Height(42), .. })), "{stopped:?}");
-        assert_eq!(geth.height().await, 41);
+        let named = Ok(Some(baton_messages::types::Hash([2; 32])));
+        assert_eq!(again.next_proposer(Height(41)).await, named);
+        again.execute_block(block(42, &[])).await.expect("the new proposer signs it");
+        assert_eq!(again.next_proposer(Height(42)).await, Ok(None));
+        again.rollback(Height(41)).await.expect("it is not final");
+        assert_eq!(again.next_proposer(Height(41)).await, named);
     }
 }
 

@@ -114,6 +114,9 @@ pub struct ExecuteTxsResponse {
     /// Not used.
     #[prost(uint64, tag = "2")]
     pub max_bytes: u64,
+    /// The address of the key that must sign the next block. Empty if the proposer is unchanged.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub next_proposer_address: Bytes,
 }
 
 /// Mark a block as final. Idempotent.

@@ -1,6 +1,8 @@
 //! `baton chain`: shows and changes the parameters of an Ethereum chain, through its JSON-RPC.
 
 #[cfg(feature = "evm")]
+pub mod proposer;
+#[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
 mod set;

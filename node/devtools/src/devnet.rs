@@ -63,6 +63,10 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     pub standard_contracts: Option<PathBuf>,
 
+    /// With `--engine evm`: the account that may rotate the sequencer key of a new devnet.
+    #[arg(long, value_name = "ADDRESS")]
+    pub proposer_admin: Option<String>,
+
     /// Use TLS between nodes, with certificates made for this devnet.
     #[arg(long)]
     pub tls: bool,
@@ -123,7 +127,7 @@ pub enum Error {
         nodes: u16,
     },
     /// A flag for Ethereum is set for another engine.
-    #[error("--eth-chain-id and --standard-contracts need --engine evm")]
+    #[error("--eth-chain-id, --standard-contracts and --proposer-admin need --engine evm")]
     NoEthereum,
     /// The devnet's directory holds a chain with another id than `--eth-chain-id`.
     #[error("--eth-chain-id is {requested}, but the chain in {home} has id {found}: choose another --home")]
@@ -293,7 +297,9 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
     if !engines.contains(&args.engine.as_str()) {
         return Err(Error::Engine { asked: args.engine.clone(), known: engines.join(", ") });
     }
-    if (args.eth_chain_id.is_some() || args.standard_contracts.is_some()) && args.engine != plan::EVM {
+    if (args.eth_chain_id.is_some() || args.standard_contracts.is_some() || args.proposer_admin.is_some())
+        && args.engine != plan::EVM
+    {
         return Err(Error::NoEthereum);
     }
     let given = args.engine_options.len();
@@ -323,6 +329,7 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
         engine_options: args.engine_options.clone(),
         eth_chain_id: args.eth_chain_id,
         standard_contracts: args.standard_contracts.clone(),
+        proposer_admin: args.proposer_admin.clone(),
         node_flags: args.node_flags.clone(),
     })
 }

@@ -167,13 +167,17 @@ pub(crate) fn run_with(
     let (_, result) = executor.finish().map_err(|error| failed(&error))?;
     state.merge_transitions(BundleRetention::PlainState);
     let bundle = state.take_bundle();
-    let has_lost_list = chain.extensions().is_some()
-        && bundle.state.get(&mint::ADDRESS).is_some_and(BundleAccount::was_destroyed);
+    // Without `strictPrecompiles`, a precompile's account can have storage but neither code nor a nonce. It is then
+    // removed with its storage if its balance is burnt (EIP-161).
+    let removed = [mint::ADDRESS, crate::proposer::PRECOMPILE].map(|address| {
+        let is_removed = chain.extensions().is_some()
+            && bundle.state.get(&address).is_some_and(BundleAccount::was_destroyed);
+        is_removed.then_some(address)
+    });
     let (mut changes, codes) = changes(bundle);
-    // Without `strictPrecompiles`, the mint precompile's account can have storage but neither code nor a nonce. It is
-    // then removed with its storage if its balance is burnt (EIP-161).
-    if let Some(change) = changes.get_mut(&mint::ADDRESS).filter(|_| has_lost_list) {
-        for slot in crate::state::slots(backend, mint::ADDRESS)? {
+    for address in removed.into_iter().flatten() {
+        let Some(change) = changes.get_mut(&address) else { continue };
+        for slot in crate::state::slots(backend, address)? {
             change.slots.entry(slot).or_default();
         }
     }

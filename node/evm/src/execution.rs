@@ -9,6 +9,7 @@
 
 mod agreement;
 mod building;
+mod proposer;
 mod repair;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
 
 use self::building::{Candidate, Sealed};
+pub(crate) use self::proposer::ROTATED;
 pub use self::repair::WrongRules;
 use crate::build::{Builder, store_block};
 use crate::filter::Filter;
@@ -309,6 +311,7 @@ impl Evm {
         let Sealed { skipped, mut batch, record, state } = self.results_of(block).map_err(failed)?;
         let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
         store_block(&mut batch, &record);
+        self.record_rotation(&mut batch, height.0).map_err(failed)?;
         let (number, root) = (record.header.number, root(record.header.state_root));
         let at = self.at.as_mut().expect("it was read above");
         let rules = self.shared.chain.rules_of(&record.header);
@@ -373,6 +376,7 @@ impl Evm {
         for hash in &record.txs {
             batch.delete(Family::KvState, Key::Place(*hash).bytes());
         }
+        self.revert_rotation(&mut batch, number).map_err(failed)?;
         self.commit(batch, head, Some(parent))
     }
 
@@ -469,6 +473,11 @@ impl Execution for Evm {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let answer = self.execute(&block);
+        self.retryable_if_reopened(answer)
+    }
+
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        let answer = self.named_proposer(height.0);
         self.retryable_if_reopened(answer)
     }
 

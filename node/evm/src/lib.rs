@@ -23,6 +23,7 @@ mod history;
 pub mod machine;
 pub mod pool;
 pub mod proof;
+pub mod proposer;
 mod pruning;
 pub mod receipt;
 pub mod remote;

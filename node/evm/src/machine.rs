@@ -7,6 +7,7 @@ mod handler;
 pub mod mint;
 mod parameters;
 pub mod precompiles;
+mod proposer;
 
 use std::ops::Deref;
 use std::sync::Arc;

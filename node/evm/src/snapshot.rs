@@ -23,7 +23,7 @@ use bytes::Bytes;
 use self::recent::Recent;
 use crate::build::{Builder, store_block};
 use crate::chain::Chain;
-use crate::execution::{self, Evm, HEAD, failed, root};
+use crate::execution::{self, Evm, HEAD, ROTATED, failed, root};
 use crate::history::FIRST_VERIFIED;
 use crate::state::{self, AccountChange, State, set_slots};
 use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damaged};
@@ -91,11 +91,9 @@ impl Evm {
             between(Key::Receipts(first).bytes(), Key::Receipts(number + 1).bytes()),
         ];
         let head = Head { finalized: number, oldest: number, ..head.clone() };
-        let records = vec![Record {
-            family: Family::KvMeta,
-            key: Bytes::from_static(HEAD),
-            value: tables::encode(&head),
-        }];
+        let meta = |key, value| Record { family: Family::KvMeta, key: Bytes::from_static(key), value };
+        let mut records = vec![meta(HEAD, tables::encode(&head))];
+        records.extend(self.rotation_record().map_err(failed)?.map(|number| meta(ROTATED, number)));
         Ok(StateExport { ranges, records })
     }
 
@@ -228,6 +226,7 @@ impl Import {
         let number = || Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?));
         match (family, key.first(), key.len()) {
             (Family::KvMeta, _, _) if key == HEAD => batch.put(family, key, value),
+            (Family::KvMeta, _, _) if key == ROTATED && value.len() == 8 => batch.put(family, key, value),
             (Family::KvState, Some(b'c'), 33) => {
                 if keccak256(&value) != key[1..] {
                     return Err(damaged("a snapshot", &"code has another hash"));

@@ -416,7 +416,9 @@ fn from_snapshot(source: &mut Evm, disk: &Disk) -> (Manifest, Result<(Store, Evm
     let manifest = snapshots.kept(height).unwrap().unwrap().manifest;
 
     let store = Store::create_in_memory(&Disk::new(), options, uuid::Uuid::nil()).unwrap();
-    let mut engine = Evm::open(store.backend(), EvmHandle::new(chain()), Config::default()).unwrap();
+    let mut engine =
+        Evm::open(store.backend(), EvmHandle::new(Arc::clone(&source.shared.chain)), Config::default())
+            .unwrap();
     let genesis = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "test".to_owned() };
     now(engine.init_chain(genesis)).unwrap();
     let taken = now(async {

@@ -14,6 +14,7 @@ pub mod client;
 mod fenced;
 pub mod history;
 mod idempotency;
+pub mod keys;
 pub mod protocol;
 pub mod queue;
 pub mod routing;

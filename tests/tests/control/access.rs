@@ -56,6 +56,7 @@ async fn a_command_needs_its_role_and_force_needs_a_reason() {
     site.members.start_all().await;
     for words in [
         &["cluster", "status"][..],
+        &["keys", "status"],
         &["log-level"],
         &["net-info"],
         &["profile"],

@@ -209,7 +209,6 @@ impl App for EngineApi {
         let rpc = super::eth_server::config(settings)?;
         let server = server.map(|address| (address, serve(&config, rpc, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
-        let engine = engine.with_proposer(genesis.proposer_address.clone());
         let opened = pool::add(Opened::engine(engine), pool, ledger);
         Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }

@@ -6,6 +6,7 @@
 pub mod connection;
 pub mod execution;
 mod position;
+mod proposer;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
+use baton_storage::Reader;
 
 use self::connection::{Address, Connection};
 use self::execution::{Config, Remote};
@@ -84,7 +86,14 @@ impl App for GrpcEngine {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
-        let engine = Remote::new(config(site.settings, site.genesis)?, Arc::clone(&site.store));
+        self.open_with_reader(site, None)
+    }
+
+    fn open_with_reader(&self, site: &Site<'_>, reader: Option<Reader>) -> Result<Opened, ExitError> {
+        let mut engine = Remote::new(config(site.settings, site.genesis)?, Arc::clone(&site.store));
+        if let Some(reader) = reader {
+            engine.blocks = Box::new(move |height| reader.block(height));
+        }
         Ok(Opened { agreement: NAME.to_owned(), has_pool: true, ..Opened::engine(engine) })
     }
 }

@@ -1,10 +1,10 @@
-//! Signs a call of the parameters' precompile, sends it, and waits for its receipt.
+//! Signs a call of a precompile, sends it, and waits for its receipt.
 
 use std::time::Duration;
 
-use alloy_primitives::{B256, Bytes, U64, U128, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, keccak256};
 use baton_evm::dev::Key;
-use baton_evm::fees::{PRECOMPILE, Report, abi};
+use baton_evm::fees::abi;
 use baton_evm::remote::client::{CallError, Client};
 use serde::Deserialize;
 use serde_json::json;
@@ -37,20 +37,32 @@ struct Receipt {
     block_number: U64,
 }
 
-/// Makes the call, and returns once it has succeeded in a block.
+/// The recipient of a call, and its chain.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    pub(super) to: Address,
+    pub(super) chain_id: u64,
+    /// A recent base fee, in wei.
+    pub(super) base_fee: u64,
+    /// The command that shows the call's effect.
+    pub(super) shown_by: &'static str,
+}
+
+/// Makes the call, and returns the number of the block in which it has succeeded.
 pub(super) async fn call(
     node: &Client,
-    report: &Report,
+    target: Target,
     key: &Key,
     data: Bytes,
     within: Duration,
-) -> Result<(), ExitError> {
-    let raw = sign(node, report, key, data).await?;
+) -> Result<u64, ExitError> {
+    let raw = sign(node, target, key, data).await?;
     let (hash, mut obstacle) = (keccak256(&raw), "no reply from the node".to_owned());
     note(&format!("sending transaction {hash} from {}", key.address()));
     let Ok(receipt) = timeout(within, deliver(node, &raw, hash, &mut obstacle)).await else {
         return Err(ExitError::retry_later(format!(
-            "transaction {hash} has no receipt yet ({obstacle}); it may still be mined: run `baton chain show`"
+            "transaction {hash} has no receipt yet ({obstacle}); it may still be mined: run `{}`",
+            target.shown_by
         )));
     };
     let Receipt { status, block_number } = receipt?;
@@ -58,12 +70,12 @@ pub(super) async fn call(
         return Err(ExitError::other(format!("transaction {hash} reverted in block {block_number}")));
     }
     note(&format!("mined in block {block_number}"));
-    Ok(())
+    Ok(block_number.to())
 }
 
-async fn sign(node: &Client, report: &Report, key: &Key, data: Bytes) -> Result<Bytes, ExitError> {
+async fn sign(node: &Client, target: Target, key: &Key, data: Bytes) -> Result<Bytes, ExitError> {
     let sender = key.address();
-    let estimate = node.call("eth_estimateGas", [json!({ "from": sender, "to": PRECOMPILE, "data": data })]);
+    let estimate = node.call("eth_estimateGas", [json!({ "from": sender, "to": target.to, "data": data })]);
     let gas: U64 = estimate.await.map_err(|error| match error {
         CallError::Rpc { code: REVERTED, message, .. } => {
             ExitError::other(format!("the chain refuses this call from {sender}: {}", message.escape_debug()))
@@ -73,15 +85,15 @@ async fn sign(node: &Client, report: &Report, key: &Key, data: Bytes) -> Result<
     let nonce: U64 = node.call("eth_getTransactionCount", (sender, "pending")).await.map_err(failed)?;
     let balance: U256 = node.call("eth_getBalance", (sender, "latest")).await.map_err(failed)?;
     let tip: U128 = node.call("eth_maxPriorityFeePerGas", [(); 0]).await.map_err(failed)?;
-    let (base_fee, tip) = (u128::from(report.base_fee), tip.to::<u128>());
+    let (base_fee, tip) = (u128::from(target.base_fee), tip.to::<u128>());
     let affordable: u128 = balance.checked_div(U256::from(gas)).unwrap_or_default().saturating_to();
     if affordable < base_fee {
         return Err(ExitError::other(format!(
             "{sender} has {balance} wei, which does not pay for {gas} gas at the base fee of {base_fee} wei: fund it"
         )));
     }
-    let mut tx = abi::transaction(report.chain_id, data);
-    (tx.nonce, tx.gas_limit) = (nonce.to(), gas.to());
+    let mut tx = abi::transaction(target.chain_id, data);
+    (tx.to, tx.nonce, tx.gas_limit) = (target.to.into(), nonce.to(), gas.to());
     tx.max_fee_per_gas = (FEE_CAP_FACTOR * base_fee).saturating_add(tip).min(affordable);
     tx.max_priority_fee_per_gas = tip.min(tx.max_fee_per_gas);
     Ok(key.raw(tx))

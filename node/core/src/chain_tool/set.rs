@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use baton_actors::signer::files::utf8;
 use baton_evm::dev::Key;
 use baton_evm::fees::units::{parse_address, parse_fee};
@@ -25,7 +25,7 @@ pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitErr
     let wanted = wanted(args)?;
     let key = args.key_file.as_deref().map(read_key).transpose()?;
     if let (Wanted::Call(data), None) = (&wanted, &key) {
-        return print_call(data);
+        return print_call(PRECOMPILE, data);
     }
     let node = show::client(chain)?;
     let report = show::report(&node).await?;
@@ -39,9 +39,11 @@ pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitErr
     };
     let Some(key) = key else {
         note("the call sets all four parameters: those without a flag get the values that they have now");
-        return print_call(&data);
+        return print_call(PRECOMPILE, &data);
     };
-    send::call(&node, &report, &key, data, args.timeout).await?;
+    let Report { chain_id, base_fee, .. } = report;
+    let target = send::Target { to: PRECOMPILE, chain_id, base_fee, shown_by: "baton chain show" };
+    send::call(&node, target, &key, data, args.timeout).await?;
     // The change is made, so a failure to show it is not an error.
     match show::report(&node).await {
         Ok(report) => print(&show::text(&report)),
@@ -89,7 +91,7 @@ fn check_admin(report: &Report) -> Result<(), ExitError> {
     }
 }
 
-fn read_key(file: &Path) -> Result<Key, ExitError> {
+pub(super) fn read_key(file: &Path) -> Result<Key, ExitError> {
     let bytes = utf8(keys::read_private_hex(file)?);
     let key =
         std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().parse::<B256>().ok()).and_then(Key::new);
@@ -98,8 +100,8 @@ fn read_key(file: &Path) -> Result<Key, ExitError> {
     })
 }
 
-fn print_call(data: &Bytes) -> Result<(), ExitError> {
-    note(&format!("send this calldata to {PRECOMPILE}, as a plain call without value"));
+pub(super) fn print_call(to: Address, data: &Bytes) -> Result<(), ExitError> {
+    note(&format!("send this calldata to {to}, as a plain call without value"));
     print(&format!("{data}\n"))
 }
 

@@ -1,5 +1,6 @@
 //! `baton chain show`, and the connection to a node.
 
+use std::path::Path;
 use std::time::Duration;
 
 use alloy_primitives::Address;
@@ -20,13 +21,18 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The JSON-RPC error of a node that cannot answer at the moment.
 const UNAVAILABLE: i64 = -32002;
 
-/// Creates a client for the given URL, or for the node in the home.
 pub(super) fn client(args: &ChainArgs) -> Result<Client, ExitError> {
-    let url = match &args.rpc_url {
-        Some(url) if url.starts_with("http://") || url.starts_with("https://") => url.clone(),
+    client_at(args.rpc_url.as_deref(), args.home.as_deref())
+}
+
+/// Creates a client for the given URL, or for the node in the home.
+pub(super) fn client_at(rpc_url: Option<&str>, home: Option<&Path>) -> Result<Client, ExitError> {
+    let url = match rpc_url {
+        Some(url) if url.starts_with("http://") || url.starts_with("https://") => url.to_owned(),
         Some(_) => return Err(ExitError::usage("--rpc-url must begin with http:// or https://")),
         None => {
-            let node = StoppedNode::of(&NodeArgs { home: args.home.clone(), flags: Flags::default() })?;
+            let node =
+                StoppedNode::of(&NodeArgs { home: home.map(Path::to_owned), flags: Flags::default() })?;
             let has_server = node.settings.value(table::ENGINE_KIND) == "evm";
             let address =
                 node.settings.non_empty(table::ETH_ADDRESS).filter(|_| has_server).ok_or_else(|| {

@@ -265,7 +265,12 @@ fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "must be a whole number, 0 or more".to_owned())
 }
 
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+/// Parses a duration like `500ms`.
+///
+/// # Errors
+///
+/// Returns a description of the expected format.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
     const EXPECTED: &str = "must be a duration like 350ms, 1.5s or 1h30m";
     if text == "0" {
         return Ok(Duration::ZERO);

@@ -58,6 +58,10 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
     pub mint_admin: Option<String>,
 
+    /// The account or multisig that may replace the sequencer key with `baton keys rotate`. Keep its key off the members.
+    #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
+    pub proposer_admin: Option<String>,
+
     /// Allow batched and sponsored transactions (type 0x76). Every other rule under `config.evolve` implies this.
     #[arg(long, help_heading = HEADING)]
     pub evolve: bool,

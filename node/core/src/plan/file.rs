@@ -61,7 +61,9 @@ pub(super) struct Chain {
     /// Accounts with ether, as `ADDRESS=ETHER`.
     #[serde(default)]
     pub(super) fund: Vec<String>,
-    /// An Ethereum genesis in place of `eth_chain_id` and `fund`.
+    /// The account that may rotate the sequencer key.
+    pub(super) proposer_admin: Option<String>,
+    /// An Ethereum genesis in place of `eth_chain_id`, `fund` and `proposer_admin`.
     pub(super) eth_genesis: Option<PathBuf>,
     pub(super) forced_inclusion_epoch: Option<std::num::NonZeroU64>,
 }
@@ -180,7 +182,7 @@ impl Plan {
 
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
         let refuse = |key: &str, rule: &str| Err(refused(&file.source(key), key, rule));
-        let Chain { id, eth_chain_id, fund, eth_genesis, .. } = &self.chain;
+        let Chain { id, eth_chain_id, fund, proposer_admin, eth_genesis, .. } = &self.chain;
         if id.is_empty() || id != crate::config::text::tidy(id) || crate::config::text::hidden(id).is_some() {
             return refuse("chain.id", "must be a name without invisible characters, like my-chain");
         }
@@ -188,6 +190,7 @@ impl Plan {
             ("chain.eth_genesis", eth_genesis.is_some()),
             ("chain.eth_chain_id", eth_chain_id.is_some()),
             ("chain.fund", !fund.is_empty()),
+            ("chain.proposer_admin", proposer_admin.is_some()),
         ];
         let given: Vec<_> = ethereum.into_iter().filter_map(|(key, is_set)| is_set.then_some(key)).collect();
         let kind = self.settings.value(table::ENGINE_KIND);
@@ -206,7 +209,7 @@ impl Plan {
             ["chain.eth_genesis", key, ..] => {
                 return refuse(key, "contradicts chain.eth_genesis: remove one");
             }
-            [] | ["chain.eth_chain_id"] if kind == "evm" => {
+            _ if kind == "evm" && fund.is_empty() && eth_genesis.is_none() => {
                 return refuse(
                     "chain.fund",
                     "is missing: list ADDRESS=ETHER, or no transaction can be paid for",
@@ -317,7 +320,8 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
     };
     let own = settings(File { prefix: &format!("{key}.settings."), ..file }, &own)?;
     let shared = KEYS.iter().filter(|key| key.binding != Binding::Retention);
-    if let Some(setting) = shared.map(|key| own.get(key.name)).find(|setting| setting.is_set()) {
+    let shared = shared.map(|key| key.name).chain([table::SIGNER_SIGNER_TYPE.name]);
+    if let Some(setting) = shared.map(|name| own.get(name)).find(|setting| setting.is_set()) {
         let rule = format!("must be the same on every host: move it from {name} to the top level");
         return Err(setting.bad_value(&rule).into());
     }

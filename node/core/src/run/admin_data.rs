@@ -3,6 +3,7 @@
 use baton_storage::Store;
 
 use crate::admin::checkpoint::Checkpoints;
+use crate::admin::keys::Keys;
 use crate::admin::queue::Queue;
 use crate::app::Admit;
 use crate::config::template::template;
@@ -18,6 +19,10 @@ pub(super) fn queue(config: &Config, store: &Store, node: &Node, admit: Option<A
         drop_txs: node.sequencer.drop_txs.clone(),
         find: node.sequencer.find.clone(),
     }
+}
+
+pub(super) fn keys(store: &Store, node: &Node) -> Keys {
+    Keys { survey: node.survey_keys.clone(), reader: store.reader() }
 }
 
 pub(super) fn checkpoints(config: &Config, store: &Store) -> Checkpoints {

@@ -129,6 +129,8 @@ pub struct Options {
     pub eth_chain_id: Option<u64>,
     /// The file with the code of Multicall3 and Permit2, for a new Ethereum chain.
     pub standard_contracts: Option<PathBuf>,
+    /// The admin of the proposer precompile, for a new Ethereum chain.
+    pub proposer_admin: Option<String>,
     /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
@@ -303,6 +305,7 @@ fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> 
     if engine == EVM && key_of.is_none() {
         let id = wish.eth_chain_id.unwrap_or(ETH_CHAIN_ID);
         args.extend(["--fund-dev-accounts".to_owned(), format!("--eth-chain-id={id}")]);
+        args.extend(wish.proposer_admin.iter().map(|admin| format!("--proposer-admin={admin}")));
         args.extend(
             wish.standard_contracts.iter().map(|path| format!("--standard-contracts={}", path.display())),
         );
@@ -369,6 +372,7 @@ mod tests {
             engine_options: vec![],
             eth_chain_id: None,
             standard_contracts: None,
+            proposer_admin: None,
             node_flags: vec!["--evnode.log.level".to_owned(), "a $b".to_owned()],
         }
     }
@@ -419,7 +423,10 @@ mod tests {
 
     #[test]
     fn an_ethereum_chain_has_one_genesis_and_a_port_for_wallets() {
-        let members = members(&Options { nodes: 2, engine: EVM.to_owned(), ..wish() }).unwrap();
+        let proposer_admin = Some("0x12".to_owned());
+        let members =
+            members(&Options { nodes: 2, engine: EVM.to_owned(), proposer_admin, ..wish() }).unwrap();
+        assert!(members[1].init.contains(&"--proposer-admin=0x12".to_owned()));
         assert_eq!(value(&members[2], "--eth.address"), Some("127.0.0.1:27024"));
         assert!(members[2].args.contains(&"--eth.allow_unprotected_txs=true".to_owned()));
         assert!(members[1].init.contains(&"--fund-dev-accounts".to_owned()));

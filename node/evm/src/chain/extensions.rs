@@ -11,6 +11,7 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::{Address, keccak256};
 
 use crate::fees::FeeRules;
+use crate::proposer::ProposerControl;
 
 /// A value that applies from a block on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +44,8 @@ pub struct Extensions {
     pub deploy_allowlist: Option<Scheduled<Vec<Address>>>,
     /// The admin of the mint precompile.
     pub mint_admin: Option<Scheduled<Address>>,
+    /// The admin and the initial value of the proposer precompile.
+    pub proposer_control: Option<Scheduled<ProposerControl>>,
     /// Precompiles refuse delegated calls and writes in static calls, and each call of a batch has its own memory.
     pub strict_precompiles: Option<Scheduled<()>>,
     /// A failed batch ends as in ev-reth 0.5, instead of 0.4.
@@ -109,6 +112,9 @@ impl Extensions {
                 format!(
                     "minimum {min_base_fee} wei/{gas_per_byte} gas per byte/recipient {recipient}/admin {admin}"
                 )
+            }),
+            Rule::of("proposerControl", &self.proposer_control, |control| {
+                format!("admin {:#x}/initial {:#x}", control.admin, control.initial)
             }),
         ];
         rules.into_iter().flatten().collect()

@@ -10,7 +10,7 @@ use alloy_sol_types::{SolInterface, SolValue, sol};
 use revm::precompile::{PrecompileId, PrecompileOutput};
 
 use self::INativeToken::INativeTokenCalls as Function;
-use super::precompiles::{Access, Failure, check_call, keep_account};
+use super::precompiles::{Access, Failure, admit, keep_account, require};
 
 /// The address of the precompile.
 pub const ADDRESS: Address = address!("0x000000000000000000000000000000000000F100");
@@ -25,10 +25,6 @@ sol! {
         function allowlist(address account) external view returns (bool);
     }
 }
-
-/// The gas of a call that only reads, and of one that writes, with `strictPrecompiles`.
-const READ_GAS: u64 = 2_100;
-const WRITE_GAS: u64 = 30_000;
 
 /// The precompile's rules in one block.
 #[derive(Clone, Copy, Debug)]
@@ -49,10 +45,6 @@ impl From<Mint> for DynPrecompile {
     }
 }
 
-fn require(holds: bool, violation: &'static str) -> Result<(), Failure> {
-    if holds { Ok(()) } else { Err(Failure::Halt(violation)) }
-}
-
 fn slot(minter: Address) -> U256 {
     minter.into_word().into()
 }
@@ -61,15 +53,8 @@ impl Mint {
     /// Returns the gas used and the output.
     fn call(self, input: &mut PrecompileInput<'_>) -> Result<(u64, Bytes), Failure> {
         let function = Function::abi_decode(input.data).map_err(|_| Failure::Halt("malformed call"))?;
-        let (access, gas) = match function {
-            Function::allowlist(_) => (Access::Read, READ_GAS),
-            _ => (Access::Write, WRITE_GAS),
-        };
-        let gas = if self.is_strict { gas } else { 0 };
-        if self.is_strict {
-            check_call(input, access)?;
-            require(input.gas >= gas, "out of gas")?;
-        }
+        let access = if matches!(function, Function::allowlist(_)) { Access::Read } else { Access::Write };
+        let gas = admit(input, access, self.is_strict)?;
         let (caller, state) = (input.caller, &mut input.internals);
         match function {
             Function::mint(call) => {

@@ -9,9 +9,13 @@ use revm::precompile::{
 };
 
 use super::mint::{self, Mint};
-use super::parameters;
+use super::{parameters, proposer};
 use crate::chain::Chain;
 use crate::chain::extensions::active;
+
+/// The gas of a call that only reads, and of one that writes, with `strictPrecompiles`.
+const READ_GAS: u64 = 2_100;
+const WRITE_GAS: u64 = 30_000;
 
 /// Returns the precompiles that the extensions add to block `number`.
 #[must_use]
@@ -19,7 +23,7 @@ pub fn added(chain: &Chain, number: u64) -> Vec<(Address, DynPrecompile)> {
     let Some(extensions) = chain.extensions() else { return Vec::new() };
     let mint = active(&extensions.mint_admin, number)
         .map(|admin| (mint::ADDRESS, Mint { admin: *admin, is_strict: extensions.is_strict(number) }.into()));
-    [mint, parameters::at(chain, number)].into_iter().flatten().collect()
+    [mint, proposer::at(extensions, number), parameters::at(chain, number)].into_iter().flatten().collect()
 }
 
 /// Returns all precompiles of the block with the environment `env`.
@@ -65,6 +69,20 @@ impl Failure {
             Self::Fatal(error) => Err(PrecompileError::Fatal(error.to_string())),
         }
     }
+}
+
+pub(super) fn require(holds: bool, violation: &'static str) -> Result<(), Failure> {
+    if holds { Ok(()) } else { Err(Failure::Halt(violation)) }
+}
+
+/// Applies `strictPrecompiles` to a call of one of ev-reth's precompiles, and returns the call's gas.
+pub(super) fn admit(input: &PrecompileInput<'_>, access: Access, is_strict: bool) -> Result<u64, Failure> {
+    if !is_strict {
+        return Ok(0);
+    }
+    check_call(input, access)?;
+    let gas = if access == Access::Read { READ_GAS } else { WRITE_GAS };
+    require(input.gas >= gas, "out of gas").map(|()| gas)
 }
 
 /// Refuses a delegated call, with which a contract would act in the name of its caller, and a write in a static call.

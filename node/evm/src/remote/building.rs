@@ -65,7 +65,6 @@ impl Remote {
         if position.latest.hash != position.at.hash {
             self.roll_back_client(position.number(), position.at.hash, finalized).await?;
         }
-        self.check_proposer(&position.at).await?;
         let screened = self.screen(txs);
         if let Some(hint) = sharing.hint()
             && let Some(outcome) = self.verify(&hint, wanted, &screened).await?

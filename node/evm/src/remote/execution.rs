@@ -26,11 +26,11 @@ use tracing::{error, info, warn};
 
 use super::client::code;
 use super::driver::{Driver, Fault};
-use super::payload::{BlockAttributes, ClientBlock};
+use super::payload::BlockAttributes;
 use super::position::ClientPosition;
-use super::proposer::ProposerCheck;
+use super::proposer::Observed;
 use super::record::{Head, Record, Records};
-use super::{Config, Dialect, rules};
+use super::{Config, rules};
 use crate::chain::Chain;
 use crate::ev_tx;
 use crate::pool::Pool;
@@ -71,7 +71,8 @@ pub struct Remote {
     pub(super) shared: RemoteHandle,
     /// Whether the client has been verified to accept requests as large as a full block.
     request_size_checked: bool,
-    proposer: ProposerCheck,
+    /// The last observation of the next proposer, which saves all but one request per block.
+    pub(super) proposer: Option<Observed>,
 }
 
 /// Converts a store error into an engine error.
@@ -99,27 +100,11 @@ impl Remote {
     pub fn new(config: Config, store: Arc<dyn Backend>, shared: RemoteHandle) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
-        let proposer = ProposerCheck::default();
         let shared = RemoteHandle { senders: shared.senders.with_rules(config.dialect.rules()), ..shared };
-        Ok(Self { config, driver, records, shared, request_size_checked: false, proposer })
+        Ok(Self { config, driver, records, shared, request_size_checked: false, proposer: None })
     }
 
-    /// Sets the address of the chain's proposer. Without it, the engine also stops at a block that makes this
-    /// proposer the next one.
-    #[must_use]
-    pub fn with_proposer(self, address: Bytes) -> Self {
-        Self { proposer: ProposerCheck::new(address), ..self }
-    }
-
-    /// Checks that `block` has not handed the chain to another proposer.
-    pub(super) async fn check_proposer(&self, block: &ClientBlock) -> Result<(), EngineError> {
-        match self.config.dialect {
-            Dialect::Evolve => self.proposer.allows_child_of(self.driver.eth(), block).await,
-            Dialect::Testing => Ok(()),
-        }
-    }
-
-    fn head(&self) -> Result<Head, EngineError> {
+    pub(super) fn head(&self) -> Result<Head, EngineError> {
         self.records.head().map_err(failed)?.ok_or_else(|| unavailable("the chain is not initialised"))
     }
 
@@ -171,10 +156,7 @@ impl Remote {
             info!(height = height.0, block = %outcome.hash, "the engine already had this block");
         } else {
             let finalized = self.finalized(&Head { finalized, ..head.clone() }, height.0)?;
-            let executed = self.driver.set_head(outcome.hash, finalized).await?;
-            // The check logs a change at once, because a full node receives no further block after one. This
-            // block is valid in any case, and the check is repeated before the next one.
-            let _ = self.check_proposer(&executed).await;
+            self.driver.set_head(outcome.hash, finalized).await?;
         }
         self.shared.head.send_replace(height.0);
         let results = block.txs().iter().zip(outcome.skipped).map(|(tx, skipped)| match skipped {
@@ -262,10 +244,6 @@ impl Execution for Remote {
     }
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
-        // After a change of proposer, transactions must stay queued: no further block can be executed.
-        if self.config.dialect == Dialect::Evolve {
-            self.check_proposer(&self.driver.latest().await?).await?;
-        }
         Ok(Built { statuses: self.filter(request.candidates).await?, is_executed: false })
     }
 
@@ -279,6 +257,10 @@ impl Execution for Remote {
         sharing: &mut Sharing,
     ) -> Result<Executed, EngineError> {
         self.execute(&block, sharing).await
+    }
+
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        self.proposer_change(height.0).await
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {

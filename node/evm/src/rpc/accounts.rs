@@ -14,6 +14,7 @@ use super::budget::Work;
 use super::error::RpcError;
 use super::view::View;
 use crate::proof::Proof;
+use crate::proposer;
 use crate::tables::Account;
 
 /// Maximum number of slots per request.
@@ -52,6 +53,13 @@ impl Api {
         id: Option<BlockId>,
     ) -> Result<B256, RpcError> {
         Ok(self.state(id)?.storage_ref(address, slot.into())?.into())
+    }
+
+    /// Handles `evolve_getNextProposer`. As in ev-reth, it also answers for blocks before the activation.
+    pub(super) fn next_proposer(&self, id: Option<BlockId>) -> Result<B256, RpcError> {
+        let control = self.shared.chain.extensions().and_then(|all| all.proposer_control);
+        let control = control.ok_or_else(|| RpcError::no_method("evolve_getNextProposer"))?.value;
+        Ok(control.value(self.state(id)?.storage_ref(proposer::PRECOMPILE, proposer::SLOT)?))
     }
 
     pub(super) fn proof(

@@ -251,6 +251,9 @@ methods! {
     }
     Read baton_getAddressIndex() -> Option<addresses::Status> = local(api) { api.address_index_status()? }
 
+    // evolve
+    Read evolve_getNextProposer(block: Option<BlockId>) -> B256 = local(api) { api.next_proposer(block)? }
+
     // net
     Memory net_version() -> String = local(api) { api.shared.chain.id().to_string() }
     Memory net_listening() -> bool = local(_) { true }

@@ -22,10 +22,10 @@ impl Config {
 impl Server {
     /// Handles `rpc_modules`, which lists the available namespaces with their versions.
     pub(super) async fn modules(&self) -> Result<BTreeMap<String, String>, RpcError> {
-        // `hardhat` is left out, because only development chains have its method.
+        // `evolve` and `hardhat` are left out, because only some chains have their methods.
         let own = METHODS
             .iter()
-            .filter(|method| namespace(method.name) != "hardhat")
+            .filter(|method| !matches!(namespace(method.name), "evolve" | "hardhat"))
             .map(|method| (namespace(method.name).to_owned(), "1.0".to_owned()));
         let mut modules: BTreeMap<String, String> = match self {
             Self::Embedded(_) => own.collect(),

@@ -3,6 +3,7 @@
 mod batches;
 pub(crate) mod fees;
 mod minting;
+mod proposers;
 mod schedule;
 mod wrapped_coin;
 
@@ -36,6 +37,9 @@ const STORES_MEMORY: Address = Address::repeat_byte(0xc3);
 const DELEGATES: Address = Address::repeat_byte(0xc4);
 const CALLS_STATICALLY: Address = Address::repeat_byte(0xc5);
 const FACTORY: Address = Address::repeat_byte(0xc6);
+/// These two pass their input to the proposer precompile.
+const DELEGATES_TO_F101: Address = Address::repeat_byte(0xc7);
+const CALLS_F101_STATICALLY: Address = Address::repeat_byte(0xc8);
 
 /// Returns a chain with this value of `config.evolve`, or without the field for `null`.
 pub(crate) fn extended(evolve: Value) -> Arc<Chain> {
@@ -51,6 +55,8 @@ pub(crate) fn extended(evolve: Value) -> Arc<Chain> {
         (DELEGATES, "365f5f375f5f365f61f1005af4601157fe5b"),
         (CALLS_STATICALLY, "365f5f375f5f365f61f1005afa601157fe5b"),
         (FACTORY, "5f5f5ff0"),
+        (DELEGATES_TO_F101, "365f5f375f5f365f61f1015af4601157fe5b"),
+        (CALLS_F101_STATICALLY, "365f5f375f5f365f61f1015afa601157fe5b"),
     ] {
         file["alloc"][address.to_string()] =
             json!({ "balance": 0, "code": code, "storage": { "0x0": "0x1" } });

@@ -92,6 +92,7 @@ mod tests {
         for (command, role) in [
             (Command::Status, Viewer),
             (Command::CanStop, Viewer),
+            (Command::Keys, Viewer),
             (Command::LogLevel { to: None }, Viewer),
             (Command::LogLevel { to: Some("debug".to_owned()) }, Operator),
             (Command::PrepareHandOff { to: None }, Operator),

@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
+use crate::admin::keys::Keys;
 use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
@@ -73,6 +74,8 @@ pub struct Links {
     pub queue: Option<Queue>,
     /// Writes checkpoints of the store. `None` on a witness.
     pub checkpoints: Option<Checkpoints>,
+    /// Reports the proposer and the members' keys. `None` on a witness.
+    pub keys: Option<Keys>,
     /// The journal, which writes the audit events.
     pub journal: Option<Recipient<CommandAudited>>,
     /// Forwards commands, and serves preconditions, tickets and idempotency keys.
@@ -128,7 +131,19 @@ impl AdminService {
                 let found = ask("the status board", node_status, GetNodeStatus, look).await?;
                 let pool = self.pool.as_ref().map(|(pool, block_time)| pool.read(&found, *block_time));
                 let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
-                Ok(Answer::Status(Box::new(Status { pool, spending, ..status(&self.node, &found) })))
+                // A failing store must not hide the status, which reports that failure.
+                let signing = self.links.keys.as_ref().and_then(|keys| keys.signing().ok());
+                Ok(Answer::Status(Box::new(Status { pool, spending, signing, ..status(&self.node, &found) })))
+            }
+            Command::Keys => {
+                // After `Unavailable`, a remote client tries the next member.
+                let keys = self
+                    .links
+                    .keys
+                    .as_ref()
+                    .ok_or_else(|| Refusal { kind: Kind::Unavailable, ..no_engine() })?;
+                let found = ask("the status board", node_status, GetNodeStatus, look).await?;
+                Ok(Answer::Keys(Box::new(keys.status(&found, 2 * look).await?)))
             }
             Command::Settings => Ok(Answer::Settings(ask("raft", settings, CompareSettings, look).await?)),
             Command::History => Ok(Answer::History(match &self.links.history {
@@ -250,6 +265,7 @@ pub(super) fn check_limits(command: &Command) -> Result<(), Refusal> {
         Command::Status
         | Command::Settings
         | Command::History
+        | Command::Keys
         | Command::Timing { .. }
         | Command::CanStop
         | Command::Resume

@@ -90,7 +90,7 @@ pub async fn ask_with(home: &Path, path: &Path, command: Command, options: Optio
 #[must_use]
 pub const fn reply_timeout(command: &Command) -> Duration {
     match command {
-        Command::Status | Command::Settings | Command::CanStop => QUERY_TIMEOUT,
+        Command::Status | Command::Settings | Command::Keys | Command::CanStop => QUERY_TIMEOUT,
         _ => COMMAND_TIMEOUT,
     }
 }

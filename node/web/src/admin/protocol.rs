@@ -11,6 +11,7 @@ use baton_messages::types::Tip;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
+use crate::admin::keys::KeysStatus;
 use crate::admin::queue::{Hex, Outcome, Page, Position};
 use crate::admin::status::Status;
 
@@ -46,6 +47,8 @@ pub enum Command {
     Settings,
     /// Return the extent of each member's history.
     History,
+    /// Return the proposer and each member's keys.
+    Keys,
     /// Measure round trips and sync times on all members.
     Timing {
         /// The duration of the measurement.
@@ -189,7 +192,7 @@ impl Command {
             Self::Status | Self::Settings | Self::History | Self::CanStop | Self::LogLevel { to: None } => {
                 false
             }
-            Self::QueueList { .. } | Self::Timing { .. } | Self::PrepareHandOff { .. } => false,
+            Self::Keys | Self::QueueList { .. } | Self::Timing { .. } | Self::PrepareHandOff { .. } => false,
             Self::CompleteHandOff { .. } | Self::Start { .. } => true,
             Self::Checkpoint | Self::QueueImport { .. } | Self::QueueDrop { .. } => true,
             Self::Change { dry_run, .. } => !*dry_run,
@@ -211,6 +214,7 @@ impl Command {
             Self::Status => "status".to_owned(),
             Self::Settings => "settings".to_owned(),
             Self::History => "history".to_owned(),
+            Self::Keys => "keys".to_owned(),
             Self::Timing { .. } => "timing".to_owned(),
             Self::CanStop => "can stop".to_owned(),
             Self::LogLevel { to: None } => "log level".to_owned(),
@@ -270,6 +274,8 @@ pub enum Answer {
     Settings(BTreeMap<String, MemberSettings>),
     /// The extent of the history of each member that reported one.
     History(Histories),
+    /// The proposer and each member's keys.
+    Keys(Box<KeysStatus>),
     /// The measurements of each member.
     Timing(Vec<MemberTiming>),
     /// The cluster can currently continue without this node.
@@ -335,7 +341,9 @@ impl Answer {
     #[must_use]
     pub fn words(&self) -> String {
         match self {
-            Self::Status(_) | Self::Settings(_) | Self::History(_) | Self::Timing(_) => "answered".to_owned(),
+            Self::Status(_) | Self::Settings(_) | Self::History(_) | Self::Keys(_) | Self::Timing(_) => {
+                "answered".to_owned()
+            }
             Self::CanStop => "it can stop".to_owned(),
             Self::LogLevel { now } => format!("logs {now}"),
             Self::WouldChange(_) | Self::HandOffPrepared(_) => "not refused".to_owned(),

@@ -46,6 +46,7 @@ fn head(status: &Status) -> String {
         None => "none is known".to_owned(),
     };
     let _ = writeln!(head, "leader   {leader}   term {term}");
+    head.extend(status.signing.as_ref().map(ToString::to_string));
     let _ = writeln!(head, "da       {}", da(&status.da));
     head.extend(status.spending.as_ref().map(ToString::to_string));
     if let Some(PoolStatus { ready_txs, waiting_txs, oldest_ready_seconds, stuck_senders, .. }) = &status.pool
@@ -139,6 +140,8 @@ enum Note {
     RecordTrouble(String),
     #[error("commits are on one disk: the vote record stands in for the other machine")]
     OneDisk,
+    #[error("{node} cannot sign for {address}, which is not needed now: {trouble}")]
+    SpareKey { node: String, address: String, trouble: String },
     #[error("{node}: {warning}")]
     Warning { node: String, warning: String },
     #[error("{0}")]
@@ -177,6 +180,14 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    // A needed key is already among the member's reasons.
+    notes.extend(status.failing_keys.iter().filter(|key| !key.needed).filter_map(|key| {
+        Some(Note::SpareKey {
+            node: node(),
+            address: key.address.clone().into(),
+            trouble: key.trouble.clone()?,
+        })
+    }));
     notes.extend(status.record_trouble.clone().map(Note::RecordTrouble));
     notes.extend(status.record_asked.then_some(Note::OneDisk));
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));

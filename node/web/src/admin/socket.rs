@@ -177,6 +177,7 @@ async fn handle_connection(
             Answer::Status(_)
             | Answer::Settings(_)
             | Answer::History(_)
+            | Answer::Keys(_)
             | Answer::Timing(_)
             | Answer::CanStop
             | Answer::Queue(_)

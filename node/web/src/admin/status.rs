@@ -13,6 +13,7 @@ use baton_messages::types::{MemberId, Role};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
+use crate::admin::keys::{KeyStatus, Signing};
 use crate::pool::PoolStatus;
 use crate::spending::Spending;
 
@@ -82,6 +83,12 @@ pub struct Status {
     /// The DA cost, fees and this member's DA balance. Filled in by the admin socket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spending: Option<Spending>,
+    /// The proposer and the last signed block. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signing: Option<Signing>,
+    /// The keys with which this node cannot sign. Only a needed key makes it ineligible.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing_keys: Vec<KeyStatus>,
 }
 
 /// Progress of DA inclusion.
@@ -200,6 +207,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
     let leader = leader(status);
     let supervisor = status.supervisor.as_ref();
     let members = lines(&view, status, leader.as_ref().map(|leader| leader.id));
+    let keys = status.signer.iter().flat_map(|signer| &signer.keys);
     Status {
         node: node.to_owned(),
         member_id: own.map(|id| id.to_string()),
@@ -227,6 +235,8 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         differences: vec![],
         pool: None,
         spending: None,
+        signing: None,
+        failing_keys: keys.filter(|key| key.trouble.is_some()).map(KeyStatus::from).collect(),
         spare_voters: spare_voters(&members, silent_after_ms(&view)),
         members,
         leader: leader.as_ref().map(Leader::from),

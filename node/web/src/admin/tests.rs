@@ -205,6 +205,7 @@ impl TestSocket {
             timing: None,
             queue: None,
             checkpoints: None,
+            keys: None,
             journal: Some(address.recipient()),
             control: None,
         };

@@ -19,6 +19,7 @@ pub(super) const METHODS: &[Method] = method_table! {
     "GetCluster" => get_cluster,
     "GetSettings" => get_settings,
     "GetHistory" => get_history,
+    "GetKeys" => get_keys,
     "CanStop" => can_stop,
     "Stop" => stop,
     "LogLevel" => log_level,
@@ -77,6 +78,7 @@ queries! {
     get_cluster => Command::Status;
     get_settings => Command::Settings;
     get_history => Command::History;
+    get_keys => Command::Keys;
     can_stop => Command::CanStop;
 }
 
@@ -124,6 +126,7 @@ async fn respond(exchange: &Exchange, command: Command, options: Options) -> Rep
         Answer::Status(status) => document(json(&status)?),
         Answer::Settings(settings) => document(json(&settings)?),
         Answer::History(histories) => document(json(&histories)?),
+        Answer::Keys(keys) => document(json(&keys)?),
         Answer::CanStop | Answer::Stopping | Answer::Paused | Answer::Resumed | Answer::Checkpoint { .. } => {
             exchange.reply(&Nothing {})
         }

@@ -120,6 +120,7 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         ("contractSizeLimit", json!(args.contract_size_limit)),
         ("deployAllowlist", json!(deployers)),
         ("mintAdmin", json!(optional("--mint-admin", &args.mint_admin)?)),
+        ("proposerControlAdmin", json!(optional("--proposer-admin", &args.proposer_admin)?)),
     ];
     let given = rules.into_iter().filter(|(_, value)| !value.is_null());
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
@@ -253,11 +254,12 @@ mod tests {
         let flags = format!(
             "--fund {ONE} --min-base-fee 2gwei --parameter-admin {ONE} --gas-limit 9000000 --base-fee-sink {ONE} \
              --base-fee-max-change-denominator 50 --base-fee-elasticity-multiplier 4 --contract-size-limit 50000 \
-             --deploy-allowlist {ONE} --mint-admin {ONE}"
+             --deploy-allowlist {ONE} --mint-admin {ONE} --proposer-admin {ONE}"
         );
         let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
         let evolve = json!({
             "minBaseFee": 2 * GWEI, "gasPerByte": 100, "parameterAdmin": ONE, "baseFeeSink": ONE, "mintAdmin": ONE,
+            "proposerControlAdmin": ONE,
             "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
             "deployAllowlist": [ONE], "strictPrecompiles": true,
         });
@@ -277,6 +279,7 @@ mod tests {
         for (flags, reason) in [
             ("--min-base-fee 0.5".to_owned(), "--min-base-fee: "),
             ("--gas-per-byte 1001".to_owned(), "at most 1000"),
+            (format!("--proposer-admin {}", Address::ZERO), "--proposer-admin: "),
             (format!("--parameter-admin {}", Address::ZERO), "--parameter-admin: "),
             (format!("--parameter-admin {ONE} --gas-limit 100000"), "the gas limit must be from"),
             ("--evm.fee_recipient owner".to_owned(), "evm.fee_recipient: "),

@@ -13,7 +13,7 @@ use baton_messages::chain::Block;
 use baton_messages::engine::{
     EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
 };
-use baton_messages::types::{Height, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_messages::wire::executor::{
     ExecuteTxsRequest, ExecuteTxsResponse, FilterTxsRequest, FilterTxsResponse, GetExecutionInfoResponse,
     GetTxsResponse, RollbackRequest, SetFinalRequest, TxBatch,
@@ -24,6 +24,7 @@ use tonic::Code;
 use tracing::{error, info};
 
 use super::connection::{Address, CallError, Connection, LONGEST_ANSWER};
+use super::proposer::{self, ReadBlock};
 use super::record::{self, Head, Position, Records, Sent};
 
 /// Maximum size of a response with pending transactions, in bytes.
@@ -63,6 +64,7 @@ pub struct Remote {
     pub(super) config: Config,
     pub(super) records: Records,
     pub(super) session: Option<Session>,
+    pub(super) blocks: ReadBlock,
 }
 
 /// Converts a store error to an engine error.
@@ -110,7 +112,7 @@ impl Remote {
     /// Creates the adapter. It connects on the first request.
     #[must_use]
     pub fn new(config: Config, store: Arc<dyn Backend>) -> Self {
-        Self { config, records: Records::new(store), session: None }
+        Self { config, records: Records::new(store), session: None, blocks: Box::new(|_| Ok(None)) }
     }
 
     /// Returns the height before the first block.
@@ -185,7 +187,7 @@ impl Remote {
         }
     }
 
-    async fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
+    pub(super) async fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
         let generation = self.records.generation();
         let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
         let recorded = self.records.executed(height).map_err(failed)?;
@@ -224,8 +226,8 @@ impl Remote {
             let sent = Sent { block: hash.to_bytes(), request: Some(request.clone()) };
             self.records.put_sent(generation, height, &sent).map_err(failed)?;
         }
-        let root = match send(&session.connection, request).await {
-            Ok(answer) => root(answer.updated_state_root)?,
+        let (next_proposer, root) = match send(&session.connection, request).await {
+            Ok(answer) => (proposer::named(&answer)?, root(answer.updated_state_root)?),
             Err(error) => {
                 // The engine may or may not have executed the block. If the engine can report its position,
                 // drop the session. The next call then reconnects and requests the position.
@@ -242,7 +244,7 @@ impl Remote {
             self.session = None;
             return Err(self.root_mismatch(&session.first_root, height, &root, recorded, session.reports)?);
         }
-        let executed = record::Executed::of(hash, &root);
+        let executed = record::Executed::of(hash, &root, next_proposer);
         self.records.put(generation, &self.head_at(&session), Some(executed)).map_err(failed)?;
         self.session = Some(session);
         Ok(Executed { height, hash, root, results: Arc::default() })
@@ -397,6 +399,10 @@ impl Execution for Remote {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         self.execute(&block).await
+    }
+
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        self.recorded_proposer(height).await
     }
 
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {

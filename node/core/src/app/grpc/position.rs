@@ -17,11 +17,13 @@ use tracing::{info, warn};
 
 use super::connection::{CallError, Connection, LONGEST_ANSWER};
 use super::execution::{Remote, failed, root, send, shown, unavailable};
+use super::proposer;
 use super::record::{Executed, Head, Position};
 
 /// The outcome of resending a block to an engine that does not report its position.
 enum Repeated {
-    Root(StateRoot),
+    /// The state root and the next proposer.
+    Root(StateRoot, Option<Hash>),
     Refused(CallError),
     /// The request for the block is not recorded, so nothing was sent.
     Unknown,
@@ -116,10 +118,10 @@ impl Remote {
             EngineError::Corrupt(format!("the record of block {height} in the engine is missing"))
         })?;
         match self.repeat(connection, height).await? {
-            Repeated::Root(root) if recorded.has_root(&root) => {
+            Repeated::Root(root, _) if recorded.has_root(&root) => {
                 Ok(Position { height, root, finalized: Height(head.finalized) })
             }
-            Repeated::Root(root) => Err(self.root_mismatch(first_root, height, &root, recorded, false)?),
+            Repeated::Root(root, _) => Err(self.root_mismatch(first_root, height, &root, recorded, false)?),
             Repeated::Unknown => {
                 self.require_empty(first_root)?;
                 Err(unavailable(
@@ -142,12 +144,14 @@ impl Remote {
         first_root: &StateRoot,
     ) -> Result<Position, EngineError> {
         let (generation, next) = (self.records.generation(), Height(head.height).next());
-        if let Repeated::Root(root) = self.repeat(connection, next).await?
+        if let Repeated::Root(root, next_proposer) = self.repeat(connection, next).await?
             && let Some(sent) = self.records.sent(next).map_err(failed)?
             && let Ok(block) = <[u8; 32]>::try_from(sent.block.as_ref())
         {
             let head = Head { height: next.0, root: root.0.clone(), ..head.clone() };
-            self.records.put(generation, &head, Some(Executed::of(Hash(block), &root))).map_err(failed)?;
+            self.records
+                .put(generation, &head, Some(Executed::of(Hash(block), &root, next_proposer)))
+                .map_err(failed)?;
             return Ok(Position { height: next, root, finalized: Height(head.finalized) });
         }
         warn!("the engine lost its state: executing all blocks again, from the first");
@@ -159,7 +163,9 @@ impl Remote {
         let sent = self.records.sent(height).map_err(failed)?;
         let Some(request) = sent.and_then(|sent| sent.request) else { return Ok(Repeated::Unknown) };
         match send(connection, request).await {
-            Ok(answer) => Ok(Repeated::Root(root(answer.updated_state_root)?)),
+            Ok(answer) => {
+                Ok(Repeated::Root(root(answer.updated_state_root.clone())?, proposer::named(&answer)?))
+            }
             Err(error) => match error.code() {
                 Some(Code::FailedPrecondition | Code::InvalidArgument | Code::OutOfRange) => {
                     Ok(Repeated::Refused(error))

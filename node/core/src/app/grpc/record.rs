@@ -47,13 +47,15 @@ pub struct Executed {
     pub block: Hash,
     /// The hash of the state root after the block. The root is hashed because it may have any length.
     pub root: Hash,
+    /// The proposer that the engine has named for the next block. It is stored only if there is one.
+    pub next_proposer: Option<Hash>,
 }
 
 impl Executed {
     /// Creates the record of a block and its resulting state root.
     #[must_use]
-    pub fn of(block: Hash, root: &StateRoot) -> Self {
-        Self { block, root: Hash::of(&root.0) }
+    pub fn of(block: Hash, root: &StateRoot, next_proposer: Option<Hash>) -> Self {
+        Self { block, root: Hash::of(&root.0), next_proposer }
     }
 
     /// Returns whether `root` is the recorded state root.
@@ -119,12 +121,12 @@ impl Records {
     /// Returns an error if the record is unreadable or damaged.
     pub fn executed(&self, height: Height) -> Result<Option<Executed>, StoreError> {
         let Some(bytes) = self.0.get(Family::KvState, &executed_key(height))? else { return Ok(None) };
-        let bytes: [u8; 64] =
-            bytes.as_ref().try_into().map_err(|_| damaged("the record of an executed block"))?;
-        let (mut block, mut root) = ([0; 32], [0; 32]);
-        block.copy_from_slice(&bytes[..32]);
-        root.copy_from_slice(&bytes[32..]);
-        Ok(Some(Executed { block: Hash(block), root: Hash(root) }))
+        let (block, root, next_proposer) = match bytes.as_chunks() {
+            (&[block, root], []) => (block, root, None),
+            (&[block, root, proposer], []) => (block, root, Some(Hash(proposer))),
+            _ => return Err(damaged("the record of an executed block")),
+        };
+        Ok(Some(Executed { block: Hash(block), root: Hash(root), next_proposer }))
     }
 
     /// Returns the request sent for `height`, or `None` if it was never sent or is no longer kept.
@@ -145,8 +147,10 @@ impl Records {
     /// written in either case.
     pub fn put(&self, generation: u64, head: &Head, executed: Option<Executed>) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
-        if let Some(Executed { block, root }) = executed {
-            batch.put(Family::KvState, executed_key(Height(head.height)), [block.0, root.0].concat());
+        if let Some(Executed { block, root, next_proposer }) = executed {
+            let bytes: Vec<u8> =
+                [block, root].into_iter().chain(next_proposer).flat_map(|hash| hash.0).collect();
+            batch.put(Family::KvState, executed_key(Height(head.height)), bytes);
         }
         batch.put(Family::KvMeta, HEAD, head.encode_to_vec());
         self.0.write(batch)
@@ -194,7 +198,7 @@ mod tests {
         assert_eq!((records.head(), records.executed(at), records.sent(at)), (Ok(None), Ok(None), Ok(None)));
         let head = Head { chain_id: "chain".to_owned(), height: 7, finalized: 3, ..Head::default() };
         let root = StateRoot(Bytes::from_static(b"root"));
-        let executed = Executed::of(Hash([1; 32]), &root);
+        let executed = Executed::of(Hash([1; 32]), &root, None);
         let request = ExecuteTxsRequest { block_height: 7, ..ExecuteTxsRequest::default() };
         let sent = Sent { block: Bytes::from_static(&[1; 32]), request: Some(request) };
         records.put(records.generation(), &head, Some(executed)).unwrap();

@@ -11,7 +11,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Timestamp, Tx};
 use baton_storage::memory::Disk;
 use bytes::Bytes;
 
-use self::fake::{Fake, Fault, Kind};
+use self::fake::{Fake, Fault, Kind, PROPOSER};
 use super::connection::CallError;
 use super::execution::{Config, Remote};
 use super::*;
@@ -149,8 +149,11 @@ async fn a_block_whose_answer_was_lost_is_executed_once() {
             engines.reverse();
         }
         for engine in &mut engines {
+            let last = chain[2].clone();
+            engine.blocks = Box::new(move |height| Ok((height == last.height()).then(|| last.clone())));
             follow(engine, &chain[..3]).await.unwrap();
             assert_eq!(engine.position().await.unwrap().root, root("1,2,3"), "{kind:?}");
+            assert_eq!(engine.next_proposer(Height(3)).await, Ok(Some(PROPOSER)), "{kind:?}");
         }
         assert_eq!(fake.executed(), 3, "{kind:?}");
     }
@@ -249,7 +252,42 @@ async fn an_engine_ahead_of_the_records_keeps_its_position() {
     engine.init_chain(genesis()).await.unwrap();
     let at = engine.position().await.unwrap();
     assert_eq!((at.height, at.hash, at.root), (Height(3), None::<Hash>, root("1,2,3")));
+    assert_unavailable_with(engine.next_proposer(Height(3)).await, &["lacks block 3"]);
     engine.execute_block(chain[2].clone()).await.unwrap();
     assert_eq!(engine.position().await.unwrap().hash, Some(chain[2].hash()));
     assert_eq!(fake.executed(), 3);
+}
+
+#[tokio::test]
+async fn the_next_proposer_survives_restarts_and_a_rollback() {
+    for kind in [Kind::Reports, Kind::Compares] {
+        let (mut fake, disk, chain) = (Fake::start(kind).await, Disk::new(), chain(4));
+        let mut engine = remote(&fake, &disk);
+        for (height, named) in [(0, None), (2, None), (3, Some(PROPOSER)), (4, None)] {
+            follow(&mut engine, &chain[..height]).await.unwrap();
+            assert_eq!(engine.next_proposer(Height(height as u64)).await, Ok(named), "{kind:?} at {height}");
+            fake.restart(false).await;
+            engine = remote(&fake, &disk);
+            assert_eq!(
+                engine.next_proposer(Height(height as u64)).await,
+                Ok(named),
+                "{kind:?} restarted at {height}"
+            );
+        }
+        if kind == Kind::Reports {
+            engine.rollback(Height(3)).await.unwrap();
+            assert_unavailable_with(engine.next_proposer(Height(4)).await, &["not the engine's last"]);
+            assert_eq!(engine.next_proposer(Height(3)).await, Ok(Some(PROPOSER)));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_malformed_next_proposer_is_refused() {
+    let (fake, disk) = (Fake::start(Kind::Reports).await, Disk::new());
+    fake.inject(Fault::ShortProposer);
+    assert_unavailable_with(
+        follow(&mut remote(&fake, &disk), &chain(3)).await,
+        &["next_proposer_address has 20 bytes"],
+    );
 }

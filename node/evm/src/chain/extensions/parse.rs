@@ -9,6 +9,7 @@ use super::{Extensions, Scheduled};
 use crate::chain::GenesisError;
 use crate::chain::json::Field;
 use crate::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
+use crate::proposer::ProposerControl;
 
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
@@ -17,13 +18,8 @@ const PATH: &str = "config.evolve";
 const MAX_DEPLOYERS: usize = 1024;
 
 /// The keys of ev-reth's precompiles that this engine lacks.
-const UNSUPPORTED: [(&str, &str); 4] = [
-    ("proposerControlAdmin", PROPOSER),
-    ("proposerControlActivationHeight", PROPOSER),
-    ("initialNextProposer", PROPOSER),
-    ("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)"),
-];
-const PROPOSER: &str = "the proposer control precompile (0xF101)";
+const UNSUPPORTED: [(&str, &str); 1] =
+    [("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)")];
 
 /// Reads the extensions from their parsed form.
 pub(in crate::chain) fn from_value(value: &Value) -> Result<Extensions, GenesisError> {
@@ -39,6 +35,7 @@ pub(in crate::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisErr
     keys.from = keys.value("activationHeight", Field::number)?.unwrap_or(0);
     let params = base_fee_params(&mut keys)?;
     let fees = fee_rules(&mut keys)?;
+    let control = proposer_control(&mut keys)?;
     let extensions = Extensions {
         from: keys.from,
         initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
@@ -55,6 +52,7 @@ pub(in crate::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisErr
         mint_admin: keys
             .scheduled("mintAdmin", "mintPrecompileActivationHeight", address)?
             .filter(|admin| !admin.value.is_zero()),
+        proposer_control: keys.schedule(control, "proposerControlActivationHeight")?,
         strict_precompiles: keys.switch("strictPrecompiles", "strictPrecompilesActivationHeight")?,
         ev_reth_05_batches: keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?,
         fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
@@ -100,6 +98,13 @@ fn fee_rules(keys: &mut Keys<'_>) -> Result<Option<FeeRules>, GenesisError> {
         admin: keys.value("parameterAdmin", address)?.filter(|account| !account.is_zero()),
     };
     Ok((rules != FeeRules::default()).then_some(rules))
+}
+
+/// Reads the keys of the proposer precompile. As in ev-reth, it is off unless it has a non-zero admin.
+fn proposer_control(keys: &mut Keys<'_>) -> Result<Option<ProposerControl>, GenesisError> {
+    let admin = keys.value("proposerControlAdmin", address)?.filter(|admin| !admin.is_zero());
+    let initial = keys.value("initialNextProposer", Field::fixed)?.unwrap_or_default();
+    Ok(admin.map(|admin| ProposerControl { admin, initial }))
 }
 
 fn deployers(field: &Field<'_>) -> Result<Vec<Address>, GenesisError> {

@@ -15,7 +15,7 @@ fn rules(keys: &str) -> Vec<String> {
 fn the_texts_and_the_hash_of_the_rules_are_pinned() {
     let keys = "'activationHeight': 5, 'baseFeeSink': '@', 'baseFeeElasticityMultiplier': 10,
         'contractSizeLimit': 131072, 'contractSizeLimitActivationHeight': 9, 'deployAllowlist': ['@'],
-        'mintAdmin': '@', 'strictPrecompiles': true, 'evReth05Batches': true";
+        'mintAdmin': '@', 'strictPrecompiles': true, 'evReth05Batches': true, 'proposerControlAdmin': '@'";
     let expected = [
         "evolve=on from block 5".to_owned(),
         format!("baseFeeSink={ACCOUNT} from block 5"),
@@ -25,6 +25,7 @@ fn the_texts_and_the_hash_of_the_rules_are_pinned() {
         format!("mintAdmin={ACCOUNT} from block 5"),
         "strictPrecompiles=on from block 5".to_owned(),
         "evReth05Batches=on from block 5".to_owned(),
+        format!("proposerControl=admin {ACCOUNT}/initial {} from block 5", B256::ZERO),
     ];
     assert_eq!(rules(keys), expected);
     let chain = Chain::read(&with_evolve(keys)).unwrap();
@@ -36,7 +37,8 @@ fn the_texts_and_the_hash_of_the_rules_are_pinned() {
 #[test]
 fn values_that_switch_a_rule_off_equal_its_absence() {
     let keys = format!(
-        "'mintAdmin': '{}', 'deployAllowlist': [], 'baseFeeSink': null, 'strictPrecompiles': false,
+        "'mintAdmin': '{0}', 'proposerControlAdmin': '{0}',
+        'deployAllowlist': [], 'baseFeeSink': null, 'strictPrecompiles': false,
         'baseFeeMaxChangeDenominator': 8, 'contractSizeLimitActivationHeight': 3",
         Address::ZERO
     );
@@ -61,8 +63,7 @@ fn a_wrong_key_is_refused_by_name_on_any_store() {
             "unknown key: this version of baton knows activationHeight",
         ),
         ("'mintadmin': '@'", "mintadmin", "write \"mintAdmin\""),
-        ("'proposerControlAdmin': '@'", "proposerControlAdmin", "lacks the proposer control precompile"),
-        ("'initialNextProposer': '0x00'", "initialNextProposer", "0xF101"),
+        ("'initialNextProposer': '@'", "initialNextProposer", "64 hex digits"),
         ("'deployAllowlistAdmin': '@'", "deployAllowlistAdmin", "0xF102"),
         ("'baseFeeSink': '0x12'", "baseFeeSink", "40 hex digits"),
         ("'contractSizeLimit': -1", "contractSizeLimit", "a whole number"),

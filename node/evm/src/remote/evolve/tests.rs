@@ -9,7 +9,7 @@ use alloy_primitives::{Address, Signature, TxKind};
 use baton_actors::engine::{Execution, Sharing};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{BuildBlock, Executed, FilterStatus, FilterTxs, InitChain, TxResult};
-use baton_messages::types::{Height, Timestamp};
+use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::memory::Disk;
 
 use super::fake::{CHAIN_ID, EvReth};
@@ -50,8 +50,7 @@ impl Node {
             follows: false,
             clock: Arc::new(|| 0),
         };
-        let engine = Remote::new(config, Arc::new(disk.attach()), RemoteHandle::default()).unwrap();
-        let mut engine = engine.with_proposer(PROPOSER.to_vec().into());
+        let mut engine = Remote::new(config, Arc::new(disk.attach()), RemoteHandle::default()).unwrap();
         let init = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "chain".to_owned() };
         engine.init_chain(init).await.unwrap();
         Self { client, engine, url, disk }
@@ -219,34 +218,33 @@ async fn a_sponsored_transaction_is_known_by_its_canonical_hash() {
 }
 
 #[tokio::test]
-async fn the_chain_stops_after_a_block_that_changes_the_proposer() {
+async fn a_block_that_changes_the_proposer_names_it() {
     let other = B256::repeat_byte(0xbb);
     let mut node = Node::start().await;
-    node.client.chain().proposers = vec![PROPOSER, PROPOSER, other];
-    node.execute(1, &[]).await.unwrap();
-    assert_eq!(node.choose(&[], 0).await, Ok(vec![]));
-    node.execute(2, &[transfer(0)]).await.unwrap();
-    for _ in ["before a restart", "after it"] {
-        let stopped = node.execute(3, &[]).await.unwrap_err();
-        assert!(matches!(stopped, EngineError::Poison { height: Height(3), .. }), "{stopped}");
-        assert!(stopped.to_string().contains(&format!("block 2 changed the next proposer to {other}")));
-        assert_eq!(node.choose(&[transfer(1)], 0).await, Err(stopped));
-        assert_eq!(node.engine.position().await.unwrap().height, Height(2));
-        assert_eq!(node.client.chain().blocks.len(), 3);
-        let Node { client, engine, url, disk } = node;
-        drop(engine);
-        node = Node::open(client, url, disk).await;
+    node.client.chain().proposers = vec![PROPOSER, PROPOSER, other, other, PROPOSER];
+    assert_eq!(node.engine.next_proposer(Height(0)).await, Ok(None));
+    for (number, named) in (1..).zip([None, Some(Hash(other.0)), None, Some(Hash(PROPOSER.0))]) {
+        node.execute(number, &[]).await.unwrap();
+        assert_eq!(node.engine.next_proposer(Height(number)).await, Ok(named), "block {number}");
+        node = Node::open(node.client, node.url, node.disk).await;
+        assert_eq!(node.engine.next_proposer(Height(number)).await, Ok(named), "restart at block {number}");
     }
+    node.execute(5, &[]).await.unwrap();
+    node.client.chain().blocks.truncate(3);
+    assert!(node.engine.next_proposer(Height(5)).await.is_err(), "the client has lost the block");
+    assert_eq!(node.engine.position().await.unwrap().height, Height(2));
+    assert_eq!(node.engine.next_proposer(Height(2)).await, Ok(Some(Hash(other.0))));
 }
 
 #[tokio::test]
-async fn only_a_change_to_another_proposer_stops_the_chain() {
+async fn an_initial_or_zero_proposer_is_no_change() {
     let other = B256::repeat_byte(0xbb);
-    for proposers in [vec![], vec![other], vec![other, B256::ZERO], vec![other, PROPOSER]] {
-        let mut node = Node::start().await;
+    let mut node = Node::start().await;
+    // Before each block, the client restarts with another genesis.
+    let zero_at_4 = vec![other, other, other, other, B256::ZERO];
+    for (number, proposers) in (1..).zip([vec![], vec![PROPOSER], vec![other], zero_at_4]) {
         node.client.chain().proposers = proposers;
-        for number in 1..=3 {
-            node.execute(number, &[]).await.unwrap();
-        }
+        node.execute(number, &[]).await.unwrap();
+        assert_eq!(node.engine.next_proposer(Height(number)).await, Ok(None), "block {number}");
     }
 }

@@ -12,6 +12,7 @@ use crate::dev::Key;
 use crate::ev_tx::SignedEvTx;
 use crate::ev_tx::tests::as_sent_by_wallets;
 use crate::machine::mint::{self, INativeToken};
+use crate::proposer;
 use crate::rpc::Api;
 use crate::tests::extensions::{
     PAYEE, PENNILESS, REVERTS, SINK, TIP, batch, call, create, extended, pay, single, unsigned,
@@ -173,5 +174,28 @@ async fn a_trace_shows_every_call_of_a_batch() {
     assert_eq!(before[format!("{PAYEE:#x}")]["balance"], "0x9");
     for tracer in ["", "flatCallTracer", "erc7562Tracer", "4byteTracer"] {
         get(&api, "debug_traceBlockByNumber", json!(["0x1", { "tracer": tracer }])).await;
+    }
+}
+
+#[tokio::test]
+async fn the_next_proposer_is_served_only_with_its_precompile() {
+    let (method, plain) = ("evolve_getNextProposer", node().reads());
+    assert_eq!(plain.answer(method, json!([])).await.unwrap_err().code, -32601);
+
+    let [initial, next] = [5, 7].map(alloy_primitives::B256::repeat_byte);
+    let mut node = Node::of(extended(json!({
+        "proposerControlAdmin": admin(), "initialNextProposer": initial, "proposerControlActivationHeight": 1,
+    })));
+    node.execute(vec![single(0, 0, call(proposer::PRECOMPILE, 0, proposer::set_next_proposer(next)))]);
+    let api = node.reads();
+    for (params, expected) in [(json!(["0x0"]), initial), (json!(["0x1"]), next), (json!([]), next)] {
+        assert_eq!(get(&api, method, params).await, json!(expected));
+    }
+    assert!(api.answer(method, json!(["0x2"])).await.is_err());
+    for (input, expected) in [(proposer::admin(), admin().into_word()), (proposer::next_proposer(), next)] {
+        assert_eq!(
+            get(&api, "eth_call", json!([{ "to": proposer::PRECOMPILE, "input": input }])).await,
+            json!(expected)
+        );
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use axum::Router;
-use baton_messages::types::Tx;
+use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::executor::*;
 use baton_messages::wire::rpc::Empty;
 use bytes::Bytes;
@@ -25,6 +25,10 @@ use tokio::net::UnixListener;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::app::grpc::connection::Address;
+
+/// The engine names `PROPOSER` in its response to the block at height `ROTATION`.
+const ROTATION: u64 = 3;
+pub(super) const PROPOSER: Hash = Hash([7; 32]);
 
 /// The capabilities of the fake engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +50,7 @@ pub(super) enum Fault {
     WrongRoots,
     SmallMessageLimit,
     WrongSizes,
+    ShortProposer,
 }
 
 /// The engine's state. It keeps the transaction set after each height, starting at height 0, so that it can
@@ -105,7 +110,10 @@ impl Engine {
             state.after.push((request.block_height, txs));
             state.executed += 1;
         }
-        Ok(ExecuteTxsResponse { updated_state_root: state.root(), max_bytes: 0 })
+        let length = if state.fault == Fault::ShortProposer { 20 } else { 32 };
+        let named = if request.block_height == ROTATION { &PROPOSER.0[..length] } else { &[] };
+        let next_proposer_address = Bytes::copy_from_slice(named);
+        Ok(ExecuteTxsResponse { updated_state_root: state.root(), max_bytes: 0, next_proposer_address })
     }
 
     fn filter(&self, request: &FilterTxsRequest) -> Result<FilterTxsResponse, ConnectError> {

@@ -1,0 +1,140 @@
+//! Reads and calls the proposer precompile for `baton keys rotate`, with the embedded EVM or with ev-reth.
+
+use std::path::Path;
+use std::time::Duration;
+
+use alloy_primitives::{Address, B256, Bytes, U64};
+use baton_evm::dev::Key;
+use baton_evm::proposer::{self, PRECOMPILE};
+use baton_evm::remote::client::Client;
+use baton_messages::types::Hash;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::send::{self, Target};
+use super::set;
+use super::show::{self, failed};
+use crate::admin::keys::SignedBlock;
+use crate::exit::ExitError;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Block {
+    number: U64,
+    state_root: B256,
+    base_fee_per_gas: U64,
+}
+
+/// The proposer precompile of a running chain.
+pub struct Precompile {
+    node: Client,
+    base_fee: u64,
+    /// The block after which the values were read.
+    pub height: u64,
+    pub admin: Address,
+    /// The result of `nextProposer()`, unless it is zero.
+    pub next_proposer: Option<Hash>,
+}
+
+/// The private key of an admin account.
+pub struct AdminKey(Key);
+
+impl AdminKey {
+    /// Reads a key in hex from a private file, or from stdin for `-`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is unreadable, accessible to other users, or holds no key.
+    pub fn read(file: &Path) -> Result<Self, ExitError> {
+        set::read_key(file).map(Self)
+    }
+}
+
+/// Prints the call that names `proposer`.
+///
+/// # Errors
+///
+/// Returns an error if stdout is not writable.
+pub fn print_call(proposer: Hash) -> Result<(), ExitError> {
+    set::print_call(PRECOMPILE, &proposer::set_next_proposer(proposer.0.into()))
+}
+
+impl Precompile {
+    /// Reads the precompile through `rpc_url`, or else through the node in `home`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node does not reply, its chain lacks the block `signed`, or the precompile is inactive.
+    pub async fn read(
+        rpc_url: Option<&str>,
+        home: Option<&Path>,
+        signed: &SignedBlock,
+    ) -> Result<Self, ExitError> {
+        let node = show::client_at(rpc_url, home)?;
+        check_chain(&node, signed).await?;
+        let latest: Block = node.call("eth_getBlockByNumber", ("latest", false)).await.map_err(failed)?;
+        let height = latest.number.to();
+        let admin = Address::from_word(view(&node, proposer::admin(), height).await?);
+        let next = view(&node, proposer::next_proposer(), height).await?;
+        let next_proposer = (!next.is_zero()).then_some(Hash(next.0));
+        Ok(Self { node, base_fee: latest.base_fee_per_gas.to(), height, admin, next_proposer })
+    }
+
+    /// Names `proposer`, and returns the height of the block with the call.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `key` is not the admin's, or the call has not succeeded `within` this time.
+    pub async fn set(
+        &self,
+        AdminKey(key): &AdminKey,
+        proposer: Hash,
+        within: Duration,
+    ) -> Result<u64, ExitError> {
+        if key.address() != self.admin {
+            return Err(ExitError::usage(format!(
+                "--key-file is the key of {}, but the chain's proposer admin is {}: use that key, or --calldata for a multisig",
+                key.address(),
+                self.admin
+            )));
+        }
+        let chain_id: U64 = self.node.call("eth_chainId", [(); 0]).await.map_err(failed)?;
+        let target = Target {
+            to: PRECOMPILE,
+            chain_id: chain_id.to(),
+            base_fee: self.base_fee,
+            shown_by: "baton keys status",
+        };
+        send::call(&self.node, target, key, proposer::set_next_proposer(proposer.0.into()), within).await
+    }
+}
+
+/// Refuses a node of another chain, which would halt for lack of the new key.
+async fn check_chain(node: &Client, signed: &SignedBlock) -> Result<(), ExitError> {
+    let parent = signed.height.saturating_sub(1);
+    let block: Option<Block> =
+        node.call("eth_getBlockByNumber", (U64::from(parent), false)).await.map_err(failed)?;
+    match block {
+        Some(block) if signed.app_hash.as_ref().is_some_and(|root| root.0 == block.state_root.as_slice()) => {
+            Ok(())
+        }
+        Some(_) => Err(ExitError::usage(format!(
+            "the Ethereum JSON-RPC serves another chain: its block {parent} is not the cluster's; check --rpc-url"
+        ))),
+        None => Err(ExitError::retry_later(format!(
+            "the Ethereum JSON-RPC lacks the cluster's block {parent}: set --rpc-url to a member that has caught up"
+        ))),
+    }
+}
+
+async fn view(node: &Client, data: Bytes, height: u64) -> Result<B256, ExitError> {
+    let call = json!({ "to": PRECOMPILE, "data": data });
+    let output: Bytes = node.call("eth_call", (call, U64::from(height))).await.map_err(failed)?;
+    // Without the precompile, every call succeeds and has no output.
+    B256::try_from(&output[..]).map_err(|_| {
+        ExitError::usage(format!(
+            "the chain has no proposer precompile at block {height}: schedule config.evolve.proposerControlAdmin, and \
+             wait for its activation height (docs/guides/key-rotation.md)"
+        ))
+    })
+}

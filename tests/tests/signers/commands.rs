@@ -1,0 +1,61 @@
+//! The refusals, modes and repetition of `baton keys rotate`.
+
+use std::io::Write;
+
+use alloy_primitives::B256;
+use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm::proposer::set_next_proposer;
+use serde_json::Value;
+use sim::process::EthCluster;
+
+use super::rotation::{rotatable, rotate};
+use super::{run, wish};
+
+fn rpc_url(cluster: &EthCluster) -> String {
+    format!("--rpc-url=http://{}", cluster.eth[0].server())
+}
+
+async fn expect(cluster: &EthCluster, arguments: &[&str], code: i32, text: &str) {
+    let (found, output) = cluster.members.command(0, &[&["keys", "rotate"], arguments].concat()).await;
+    assert!(found == Some(code) && output.contains(text), "{arguments:?}: {found:?}: {output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_is_checked_first_and_sent_once() {
+    let admin = Key::new(FIRST_KEY).unwrap().address();
+    let mut cluster = rotatable(wish(1, &[])).await;
+    let new = run(&cluster.members, 0, &["keys", "add", "--generate", "--insecure-fast-kdf"]).await;
+    cluster.start_all().await;
+    cluster.members.reach(6).await;
+    let plain = EthCluster::start(wish(1, &[]), &EthCluster::genesis([admin]), &[]).await;
+    plain.members.reach(6).await;
+    let (url, unknown) = (rpc_url(&cluster), "ab".repeat(32));
+    expect(&plain, &[&new, "--calldata", &rpc_url(&plain)], 64, "no proposer precompile").await;
+    plain.pause().await;
+    cluster.members.reach(plain.members.height().await).await;
+    expect(&plain, &[&new, "--calldata", &url], 64, "another chain").await;
+    drop(plain);
+
+    let mut stranger = tempfile::NamedTempFile::new().unwrap();
+    write!(stranger, "\u{feff}{}\r\n", B256::repeat_byte(1)).unwrap();
+    let stranger = format!("--key-file={}", stranger.path().display());
+    expect(&cluster, &[&new, &stranger, &url], 64, &format!("admin is {admin}")).await;
+    expect(&cluster, &[&admin.to_string(), "--check"], 64, "invalid value").await;
+    expect(&cluster, &[&unknown, "--check"], 64, "lacks the key").await;
+    expect(&cluster, &[&unknown, "--calldata", &url], 64, "lacks the key").await;
+    expect(&cluster, &[&new, "--check"], 0, "a majority can sign").await;
+    expect(&cluster, &[&new, "--calldata", &url], 0, &set_next_proposer(new.parse().unwrap()).to_string())
+        .await;
+
+    let first = rotate(&cluster, &new).await.unwrap();
+    let (code, output) = rotate(&cluster, &new).await.unwrap_err();
+    assert!(code == Some(0) && output.contains("is already the proposer"), "{code:?}: {output}");
+    assert_eq!(cluster.eth[0].nonce(admin, "pending").await, 1);
+
+    let status: Value =
+        serde_json::from_str(&cluster.members.command(0, &["keys", "status", "--json"]).await.1).unwrap();
+    assert!(status["proposer"] == new && status["signed"]["height"].as_u64() >= Some(first), "{status}");
+    let is_spare =
+        || async { cluster.members.command(0, &["keys", "status"]).await.1.contains(": not needed") };
+    cluster.members.until("an old key that is not needed", is_spare).await;
+}
