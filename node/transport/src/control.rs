@@ -1,4 +1,4 @@
-//! Mutual TLS 1.3 for the control API: the server, which reloads changed files, and the client.
+//! Mutual TLS 1.3 for the control API and the signer service: the server, which reloads changed files, and the client.
 
 use std::error::Error;
 use std::io;
@@ -28,6 +28,8 @@ const LINGER: (Duration, u64) = (Duration::from_secs(1), 64 << 10);
 #[derive(Debug)]
 pub struct ServerTls {
     files: Files,
+    /// The server's name in log lines.
+    service: &'static str,
     /// The files' stamps at the last attempt to load them, and the last valid configuration.
     state: Mutex<(Stamps, Arc<ServerConfig>)>,
 }
@@ -40,7 +42,13 @@ impl ServerTls {
     /// Returns an error if a file is unreadable or invalid, or if the key does not match the certificate.
     pub fn open(files: Files) -> Result<Self, TlsError> {
         let state = Mutex::new((stamps(&files), server_config(&files)?));
-        Ok(Self { files, state })
+        Ok(Self { files, service: "the control API", state })
+    }
+
+    /// Sets the server's name in log lines.
+    #[must_use]
+    pub fn named(self, service: &'static str) -> Self {
+        Self { service, ..self }
     }
 
     /// Returns the configuration, reloaded if a file has changed. Blocks on disk I/O.
@@ -50,11 +58,11 @@ impl ServerTls {
         if std::mem::replace(&mut state.0, now) != now {
             match server_config(&self.files) {
                 Ok(config) => {
-                    info!("reloaded the certificates of the control API");
+                    info!("reloaded the certificates of {}", self.service);
                     state.1 = config;
                 }
                 Err(error) => {
-                    warn!(%error, "cannot use the changed certificates of the control API: keeping the old ones")
+                    warn!(%error, "cannot use the changed certificates of {}: keeping the old ones", self.service)
                 }
             }
         }

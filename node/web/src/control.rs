@@ -8,7 +8,7 @@ pub mod access_file;
 mod dispatch;
 mod evnode;
 mod methods;
-mod rate_limit;
+pub mod rate_limit;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

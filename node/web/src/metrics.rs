@@ -27,7 +27,7 @@ use tracing::error;
 use crate::rpc::Condition;
 
 /// The content type of the OpenMetrics text format.
-const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Collects metric registrations before the node starts.
 #[derive(Debug)]
@@ -64,6 +64,12 @@ impl Builder {
         let snapshot = node::Snapshot::default();
         self.add_collectors(node::Node::new(snapshot.clone()), storage::Storage(Some(store)));
         Metrics { registry: Arc::new(self.registry), snapshot, condition }
+    }
+
+    /// Finishes the registry of a process that is not a node.
+    #[must_use]
+    pub fn into_registry(self) -> Registry {
+        self.registry
     }
 
     /// Encodes the registry without a running node, to generate the documentation of the metrics. The text

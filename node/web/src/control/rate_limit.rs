@@ -12,7 +12,7 @@ const MAX_BUCKETS: usize = 4096;
 
 /// Buckets that hold one minute's tokens, and refill continuously.
 #[derive(Debug)]
-pub(super) struct RateLimiter {
+pub struct RateLimiter {
     /// The time to refill one token.
     interval: Duration,
     /// The time at which each bucket is full again, by fingerprint.
@@ -20,12 +20,18 @@ pub(super) struct RateLimiter {
 }
 
 impl RateLimiter {
-    pub(super) fn per_minute(tokens: u32) -> Self {
+    /// Creates buckets of `tokens` each.
+    #[must_use]
+    pub fn per_minute(tokens: u32) -> Self {
         Self { interval: MINUTE / tokens.max(1), full_at: BTreeMap::new() }
     }
 
-    /// Takes a token, or returns the time until there is one.
-    pub(super) fn take(&mut self, fingerprint: &str, now: Instant) -> Result<(), Duration> {
+    /// Takes a token.
+    ///
+    /// # Errors
+    ///
+    /// Returns the time until the next token if the bucket is empty.
+    pub fn take(&mut self, fingerprint: &str, now: Instant) -> Result<(), Duration> {
         self.full_at.retain(|_, full_at| *full_at > now);
         let full_at = match self.full_at.get(fingerprint) {
             Some(full_at) => *full_at + self.interval,

@@ -1,0 +1,101 @@
+//! The client of `evnode.v1.SignerService`, which [`crate::service`] serves.
+//!
+//! Each urgency has its own connection, so a header never waits behind block data. A connection is replaced
+//! after any call that gets no reply.
+
+mod connection;
+pub(crate) mod proto;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use baton_actors::signer::key::Urgency;
+use baton_messages::wire::keys::{self, KeyType};
+use bytes::Bytes;
+use tokio::sync::Mutex;
+
+use self::connection::{Connection, Target};
+use self::proto::{GET_PUBLIC, GetPublicResponse, SIGN, SignRequest, SignResponse};
+use crate::backend::Backend;
+use crate::{Error, Grpc, PublicKey};
+
+/// Maximum time for connecting, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) struct Client {
+    target: Target,
+    connect_timeout: Duration,
+    headers: Mutex<Option<Arc<Connection>>>,
+    background: Mutex<Option<Arc<Connection>>>,
+}
+
+impl Client {
+    /// Validates the address and the certificate files.
+    pub(crate) fn new(settings: &Grpc, timeout: Duration) -> Result<Self, Error> {
+        Ok(Self {
+            target: Target::new(settings)?,
+            connect_timeout: timeout.min(CONNECT_TIMEOUT),
+            headers: Mutex::default(),
+            background: Mutex::default(),
+        })
+    }
+
+    async fn connection(&self, urgency: Urgency) -> Result<Arc<Connection>, Error> {
+        let mut current = match urgency {
+            Urgency::Header => self.headers.lock().await,
+            Urgency::Background => self.background.lock().await,
+        };
+        let connection = match current.take().filter(|connection| connection.is_usable()) {
+            Some(connection) => connection,
+            None => {
+                let within = self.connect_timeout;
+                let opened = tokio::time::timeout(within, Connection::open(&self.target)).await;
+                Arc::new(opened.map_err(|_| Error::Unavailable(format!("no connection within {within:?}")))??)
+            }
+        };
+        Ok(current.insert(connection).clone())
+    }
+}
+
+#[async_trait]
+impl Backend for Client {
+    async fn public_key(&self) -> Result<PublicKey, Error> {
+        let reply: GetPublicResponse = self.connection(Urgency::Header).await?.call(GET_PUBLIC, ()).await?;
+        parse_public_key(&reply.public_key)
+            .ok_or_else(|| Error::Refused("the service's key is not an Ed25519 key".into()))
+    }
+
+    async fn sign(&self, _: &PublicKey, message: Bytes, urgency: Urgency) -> Result<Bytes, Error> {
+        let reply: SignResponse = self.connection(urgency).await?.call(SIGN, SignRequest { message }).await?;
+        // A stored signature must not keep the receive buffer alive.
+        Ok(Bytes::copy_from_slice(&reply.signature))
+    }
+}
+
+/// Parses an Ed25519 key, raw or in libp2p's encoding.
+fn parse_public_key(bytes: &[u8]) -> Option<PublicKey> {
+    bytes.try_into().ok().or_else(|| {
+        let key = keys::PublicKey::parse(bytes).ok().filter(|key| key.key_type == KeyType::Ed25519)?;
+        key.raw[..].try_into().ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_actors::signer::key::{FileKey, Key};
+    use baton_messages::chain::Signer;
+
+    use super::*;
+
+    #[test]
+    fn a_public_key_is_raw_or_in_libp2p_encoding() {
+        let public = FileKey::from_seed(&[1; 32]).public();
+        assert_eq!(parse_public_key(&public), Some(public));
+        assert_eq!(parse_public_key(&Signer::ed25519(&public).pub_key), Some(public));
+        let secp256k1 = [&[8, 2, 18, 33, 2][..], &public].concat();
+        for other in [&secp256k1[..], &public[1..], &[]] {
+            assert_eq!(parse_public_key(other), None);
+        }
+    }
+}
