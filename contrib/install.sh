@@ -53,7 +53,9 @@ fi
 
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
-for name in genesis.json signer.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+# With an external signer, the node compares the keys itself.
+[ -e "$from/home/config/signer.pub" ] || same "$home/config/signer.json" "$from/home/config/signer.json"
 if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
 if [ -e "$from/passphrase" ]; then same "$passphrase" "$from/passphrase"; fi
 
@@ -90,6 +92,9 @@ for file in "$from"/home/config/* "$from"/home/config/tls/*; do
     name=${file#"$from/home/"}
     case $name in
         config/evnode.yaml | config/guard | config/lives.json) ;;
+        # The node's own signer.pub may mark the plan's key as retired.
+        config/signer.pub) [ -e "$home/$name" ] || put "$file" "$name" ;;
+        config/signer.json) [ -e "$home/$name" ] || grep -qs '"retired":true' "$home/config/signer.pub" || put "$file" "$name" ;;
         *) cmp -s "$file" "$home/$name" || put "$file" "$name" ;;
     esac
 done

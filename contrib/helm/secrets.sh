@@ -39,6 +39,7 @@ else
     trap - EXIT
     # With a store and a guard, this directory could be started as a second sequencer.
     rm -r "$directory/data" "$config"/guard*
+    [ -e "$config/signer.json" ] || rm "$directory/passphrase"
     echo "created a chain in $directory: keep this directory secret, and keep a copy" >&2
 fi
 
@@ -54,8 +55,11 @@ manifest() { kubectl create --namespace "$namespace" "$@" --dry-run=client --out
 # A client-side apply would copy the contents into an annotation.
 apply() { printf '%s\n' "$@" | kubectl apply --server-side --filename -; }
 
+set -- --from-file "$config/signer.json" --from-file "$directory/passphrase"
+# With an external signer, the Secret has only the public key.
+if [ -e "$config/signer.pub" ]; then set -- --from-file "$config/signer.pub"; fi
 # The API server refuses another key for an immutable Secret. The key goes first, so that nothing else changes then.
-object=$(manifest secret generic "$name-key" --from-file "$config/signer.json" --from-file "$directory/passphrase")
+object=$(manifest secret generic "$name-key" "$@")
 apply "$object" 'immutable: true'
 
 object=$(manifest secret generic "$name-tls" --type kubernetes.io/tls --from-file "ca.crt=$directory/tls/ca.pem" \

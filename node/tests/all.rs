@@ -5,6 +5,8 @@
 mod cli;
 mod config;
 mod da;
+#[cfg(feature = "kms")]
+mod keys;
 mod member;
 mod plan;
 #[cfg(feature = "evm")]

@@ -228,12 +228,9 @@ fn an_empty_yaml_value_falls_back_to_the_default() {
 
 #[test]
 fn unsupported_settings_are_refused() {
-    for (key, value) in [
-        ("node.promotable", "true"),
-        ("node.based_sequencer", "true"),
-        ("signer.signer_type", "kms"),
-        ("pruning.pruning_mode", "all"),
-    ] {
+    for (key, value) in
+        [("node.promotable", "true"), ("node.based_sequencer", "true"), ("pruning.pruning_mode", "all")]
+    {
         let refused = aggregator().refused(&[(key, value)]);
         let is_named = matches!(refused, ConfigError::NotSupported { key: named, .. } if named == key);
         assert!(is_named, "{refused}");

@@ -37,6 +37,10 @@ bad_values_are_refused() {
     refused replica "${render[@]}" --set members.replica=5
     refused existing.daToken "${render[@]}" --set settings.da.auth_token=secret
     refused 'sets raft.peers itself' "${render[@]}" --set members.settings.raft.peers=a@b:1
+    refused 'sets signer.signer_path itself' "${render[@]}" --set settings.signer.signer_path=keys
+    "${render[@]}" --set settings.signer.signer_type=vault,members.serviceAccountAnnotations.role=signer >"$work/signer.yaml"
+    grep -q '"BATON_SIGNER_SIGNER_TYPE", value: "vault"' "$work/signer.yaml" || die "the members lack the signer's settings"
+    grep -q '{"role":"signer"}' "$work/signer.yaml" || die "the service account lacks its annotation"
     local values message
     while read -r values message; do refused "$message" "${render[@]}" --set "$values"; done <<END
 settings.node.blok_time=1s unknown setting node.blok_time

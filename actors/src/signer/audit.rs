@@ -87,6 +87,18 @@ pub enum Event {
         #[serde(with = "hex_hash")]
         address: Hash,
     },
+    /// An operator added a key.
+    KeyAdded {
+        /// The key's address.
+        #[serde(with = "hex_hash")]
+        address: Hash,
+    },
+    /// An operator retired a key.
+    KeyRetired {
+        /// The key's address.
+        #[serde(with = "hex_hash")]
+        address: Hash,
+    },
     /// An operator exported the key.
     KeyExported {
         /// The key's address.

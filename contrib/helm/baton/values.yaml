@@ -18,7 +18,7 @@ image:
 existing:
   # A ConfigMap with genesis.json, evnode.yaml and, for Ethereum, eth-genesis.json; empty: NAME-chain.
   chain: ""
-  # A Secret with signer.json and passphrase; empty: NAME-key.
+  # A Secret with signer.json and passphrase, or with an external signer's signer.pub; empty: NAME-key.
   key: ""
   # A Secret with ca.crt, tls.crt and tls.key. The certificate names every member; empty: NAME-tls.
   tls: ""
@@ -70,7 +70,9 @@ members:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
-  # For an external engine, or further files and variables.
+  # For a cloud identity that may use a KMS key: docs/guides/signers.md.
+  serviceAccountAnnotations: {}
+  # For an external engine or signer, or further files and variables.
   extraContainers: []
   extraVolumes: []
   extraVolumeMounts: []

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 /// config/genesis.json    the chain's genesis
 /// config/node_key.json   the peer-to-peer identity key
 /// config/signer.json     the sequencer's key, encrypted
+/// config/signer.pub      the public key, if the key is external or retired
+/// config/keys/           keys added for a rotation, one directory per address
 /// config/guard           the double-sign guard, always in the same directory as the key
 /// config/import.json     the origin of an imported chain
 /// config/lives.json      the latest known boot of each other member's storage
@@ -93,6 +95,12 @@ impl Home {
     #[must_use]
     pub fn node_key(&self) -> PathBuf {
         self.root.join("config/node_key.json")
+    }
+
+    /// The directory of the keys and the guard.
+    #[must_use]
+    pub fn signer_directory(&self) -> &Path {
+        &self.signer
     }
 
     /// `signer.json` in the signer's directory.

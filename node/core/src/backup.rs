@@ -52,7 +52,7 @@ pub struct CreateArgs {
     #[arg(value_name = "DIR")]
     pub backup: PathBuf,
 
-    /// Include the encrypted sequencer key and the peer-to-peer key. The passphrase is never included.
+    /// Include the encrypted key files and the peer-to-peer key. The passphrase is never included.
     #[arg(long)]
     pub with_key: bool,
 
@@ -68,7 +68,7 @@ pub struct RestoreArgs {
     #[arg(value_name = "DIR")]
     pub backup: PathBuf,
 
-    /// The directory with signer.json, if the backup has no key. A newer guard beside it is used too.
+    /// The directory with the key files, if the backup has none. A newer guard beside it is used too.
     #[arg(long, value_name = "DIR")]
     pub signer_from: Option<PathBuf>,
 

@@ -16,6 +16,7 @@ mod record;
 pub mod reference;
 pub mod rules;
 pub mod settings;
+pub(crate) mod signer;
 pub mod table;
 pub mod template;
 pub mod text;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use baton_actors::da_submitter::batching::Batching;
 use baton_actors::engine::kv::Roots;
 use baton_messages::relay::Acknowledge;
+use baton_messages::types::Hash;
 use zeroize::Zeroizing;
 
 use crate::cluster::security::TlsSettings;
@@ -207,6 +209,8 @@ pub struct SnapshotSettings {
     /// Minimum number of blocks by which another node's snapshot must be ahead of this node to be downloaded.
     /// Zero disables downloads.
     pub join_blocks: u64,
+    /// The address of the only key whose snapshots a full node accepts, if one is configured.
+    pub trusted_proposer: Option<Hash>,
 }
 
 /// Settings of the two audit files, for signatures and for events.
@@ -449,7 +453,7 @@ impl Config {
     /// Checks the settings that are only required to start the node: the DA address, the namespace and the
     /// passphrase file.
     ///
-    /// A witness needs none of them. A full or light node needs no passphrase.
+    /// A witness needs none of them. Only a node with a key file needs a passphrase.
     ///
     /// # Errors
     ///
@@ -461,7 +465,7 @@ impl Config {
         // The configuration file is empty. If the home has a key, the node used to be a sequencer, and its
         // `node.aggregator: true` was lost with the file's contents. Report that setting as missing.
         let lost_role =
-            !self.settings.setting(table::NODE_AGGREGATOR).is_set() && self.files.signer().exists();
+            !self.settings.setting(table::NODE_AGGREGATOR).is_set() && crate::keys::has_key(&self.files);
         let missing = match needs {
             Ok(()) if lost_role => ConfigError::NotSet {
                 key: table::NODE_AGGREGATOR.name,
@@ -502,7 +506,9 @@ impl Config {
                 "it has no default, because it must be the same on every node of the chain",
             );
         }
-        if self.passphrase_file.is_none() {
+        if self.passphrase_file.is_none()
+            && !crate::keys::layout::key_files(&self.files, &self.settings).is_empty()
+        {
             return not_set(
                 table::SIGNER_PASSPHRASE_FILE.name,
                 "a node that produces blocks must decrypt its key",

@@ -10,6 +10,7 @@ mod home;
 mod peers;
 mod ports;
 mod services;
+mod signers;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -11,6 +11,7 @@ mod adopt;
 pub mod args;
 mod copied;
 pub mod ethereum;
+mod key;
 pub(crate) mod member;
 mod recommended;
 
@@ -20,10 +21,9 @@ use std::time::Duration;
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
 use baton_actors::signer::files::{self, Overwrite};
-use baton_actors::signer::key_file::Kdf;
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::rocks::Rocks;
 use baton_storage::{OpenError, Store};
 use rand::RngExt;
@@ -38,12 +38,14 @@ use crate::config::value::{Kind, Value};
 use crate::config::{Config, Env, Flags, config_file, table, text};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::keys::Keyring;
 use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::this_thread;
 use crate::{genesis, keys};
 use adopt::{Adopted, Given};
 pub use args::InitArgs;
+pub(crate) use key::provide_key;
 
 /// The default chain id.
 const CHAIN_ID: &str = "baton";
@@ -70,7 +72,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
              {kind}"
         )));
     }
-    if let Some(adopted) = adopted {
+    if let Some(adopted) = &adopted {
         adopted.write(&config, args)?;
     }
     if let Some(app) = app::find(&kind)
@@ -81,16 +83,23 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     }
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
-    let address = match config.raft.witness || follows {
+    let ring = match config.raft.witness || follows {
         true => None,
         false => Some(provide_key(&config, args.insecure_fast_kdf)?),
     };
     keys::node_key(files)?;
-    let genesis = match address {
-        Some(address) => provide_genesis(&config, args, address)?,
+    let genesis = match &ring {
+        Some(ring) => provide_genesis(&config, args, ring)?,
         None => genesis::load(&files.genesis())?,
     };
-    if address.is_some() && keys::show_guard(files)?.state == "missing" {
+    if let Some((ring, proposer)) = ring.as_ref().zip(adopted.and_then(|adopted| adopted.proposer()))
+        && ring.get(proposer).is_none()
+    {
+        note(&format!(
+            "warning: the chain has rotated to key {proposer}: this member can lead only after `baton keys add`"
+        ));
+    }
+    if ring.is_some() && keys::show_guard(files)?.state == "missing" {
         keys::guard_from_committed(files, &genesis, &keys::Committed::default(), true)?;
     }
     member::mark_kind(&config, args)?;
@@ -138,6 +147,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         return Ok((config, adopted));
     }
     let mut flags = with_defaults(flags, &env, args.member)?;
+    copied::add_signer(&mut flags, &env, args)?;
     let adopted = adopt::fetch(Given::Values { root, flags: &flags, env: &env }, args)?;
     match &adopted {
         Some(adopted) => flags.0.extend(adopted.flags.0.clone()),
@@ -148,14 +158,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     // Validate before any file is created.
     member::check(&config, args, adopted.as_ref())?;
-    let has_key = config.files.signer().exists() || args.signer_from.is_some();
-    let has_key = has_key || config.raft.witness || !config.node.aggregator;
-    if config.passphrase_file.is_none() && !has_key {
-        return Err(no_key());
-    }
-    if config.node.aggregator && !config.raft.witness {
-        config.passphrase_file.as_deref().map_or(Ok(()), check_passphrase)?;
-    }
+    key::check(&config, args, adopted.as_ref())?;
     let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
     files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
@@ -211,40 +214,6 @@ fn random_namespace() -> String {
     (0..10).map(|_| char::from(random.sample(rand::distr::Alphanumeric))).collect()
 }
 
-/// Checks the passphrase file, so that a wrong path is not written to the configuration.
-///
-/// A pipe is not checked. It can be read only once, and that one read is needed later to encrypt or decrypt
-/// the key.
-fn check_passphrase(file: &Path) -> Result<(), keys::KeysError> {
-    let is_pipe = file == Path::new("-") || file.metadata().is_ok_and(|file| !file.is_file());
-    if is_pipe { Ok(()) } else { keys::read_passphrase(file).map(drop) }
-}
-
-fn no_key() -> ExitError {
-    ExitError::config(
-        "signer.passphrase_file is not set: a node that produces blocks needs a key, encrypted with a passphrase; set \
-         --signer.passphrase_file to a file with one, readable by its owner only",
-    )
-}
-
-/// Returns the address of the home's key, and creates the key if there is none.
-pub(crate) fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Hash, ExitError> {
-    let files = &config.files;
-    let Some(file) = &config.passphrase_file else {
-        return if files.signer().exists() { Ok(keys::address(files)?) } else { Err(no_key()) };
-    };
-    let passphrase = keys::read_passphrase(file)?;
-    if files.signer().exists() {
-        // Decrypt the key, to detect a wrong passphrase now instead of at the first start.
-        return Ok(keys::open(files, &passphrase)?.address());
-    }
-    let kdf = if insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
-    keys::create(files, &passphrase, kdf)?;
-    let address = keys::address(files)?;
-    member::mark(&files.beginning_mark(), &address.to_string())?;
-    Ok(address)
-}
-
 /// Timeout for requesting the DA head.
 const DA_WITHIN: Duration = Duration::from_secs(3);
 
@@ -284,18 +253,19 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
     Ok(DaHeight(0))
 }
 
-/// Loads the existing genesis, or creates a genesis that starts now.
+/// Loads the existing genesis, or creates a genesis that starts now. Stores the public key of an external signer.
 #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
 pub(crate) fn provide_genesis(
     config: &Config,
     args: &InitArgs,
-    proposer: Hash,
+    ring: &Keyring,
 ) -> Result<Genesis, ExitError> {
     let (files, chain_id) = (&config.files, args.chain_id.as_deref());
     let path = files.genesis();
     if path.exists() {
         let genesis = genesis::load(&path)?;
-        genesis::check_proposer(&path, &genesis, &files.signer(), proposer)?;
+        ring.check(&genesis)?;
+        ring.remember()?;
         if chain_id.is_some_and(|given| given != genesis.chain_id && text::tidy(given) != genesis.chain_id) {
             let (path, chain) = (path.display(), &genesis.chain_id);
             return Err(ExitError::config(format!(
@@ -315,15 +285,24 @@ pub(crate) fn provide_genesis(
             text::name(letter)
         )));
     }
+    let proposer = &ring.entries()[0];
+    key::check_first(config, proposer, chain_id)?;
+    if proposer.source != keys::Source::File {
+        note(&format!(
+            "starting a new chain with {proposer}. If that key already has a chain, never start this home: make another \
+             with --member or --node.catchup_timeout"
+        ));
+    }
     let now = jiff::Timestamp::now().as_nanosecond();
     let genesis = Genesis {
         chain_id: chain_id.to_owned(),
         start_time: Timestamp(u64::try_from(now).unwrap_or(0)),
         initial_height: Height(1),
-        proposer_address: proposer.to_bytes(),
+        proposer_address: proposer.address().to_bytes(),
         da_start_height: da_start(config)?,
         da_epoch_forced_inclusion: args.forced_inclusion_epoch,
     };
     genesis::write(&path, &genesis, Overwrite::Refuse)?;
+    ring.remember()?;
     Ok(genesis)
 }

@@ -1,8 +1,12 @@
-//! `baton keys`: manages the sequencer's key, its guard, and the peer-to-peer key.
+//! `baton keys`: manages the sequencer's keys, their guard, and the peer-to-peer key.
 //!
 //! Secrets are read from files or stdin, never from the command line. The audit log records every key export,
-//! key import and guard replacement.
+//! change of keys and guard replacement.
 
+mod add;
+pub(crate) mod layout;
+mod retire;
+mod ring;
 mod tail;
 
 use std::fmt;
@@ -24,7 +28,12 @@ use serde_with::base64::Base64;
 use serde_with::serde_as;
 use zeroize::{Zeroize, Zeroizing};
 
+pub use self::add::{AddArgs, add, list};
+pub use self::layout::{copy_keys, has_key};
+pub use self::retire::retire;
+pub use self::ring::{Entry, Keyring, probe};
 pub(crate) use self::tail::sign_tail;
+pub use crate::config::signer::{Source, is_external, parse_address};
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 
@@ -110,7 +119,9 @@ pub struct Shown {
 }
 
 impl Shown {
-    fn of(public: &[u8; 32]) -> Self {
+    /// Describes a raw public key.
+    #[must_use]
+    pub fn of(public: &[u8; 32]) -> Self {
         Self { address: Hash::of(public).to_string(), public_key: hex::encode(public) }
     }
 }
@@ -443,7 +454,7 @@ fn node_key_json(key: &FileKey) -> Zeroizing<Vec<u8>> {
     Zeroizing::new(serde_json::to_vec(&json).expect("bytes are valid JSON"))
 }
 
-fn record(home: &Home, event: Event) -> Result<(), KeysError> {
+pub(crate) fn record(home: &Home, event: Event) -> Result<(), KeysError> {
     let time = u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(0);
     files::create_directory(home.root())?;
     Ok(FileAudit::open(&home.audit())?.record(&Line { time: Timestamp(time), event })?)

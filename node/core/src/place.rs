@@ -8,6 +8,7 @@ use baton_messages::genesis::Genesis;
 use baton_storage::{Completion, OpenOptions, Store};
 use clap::Args;
 
+use crate::config::signer::is_path;
 use crate::config::{Env, Flags, Settings, config_file, table, text};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -151,6 +152,15 @@ impl StoppedNode {
         Ok(Store::open(open_options(&self.files, genesis))?)
     }
 
+    /// Lists the home's keys.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if [`keys::Keyring::of`] fails.
+    pub fn keyring(&self) -> Result<keys::Keyring, ExitError> {
+        keys::Keyring::of(&self.files, &self.settings)
+    }
+
     /// Reads the passphrase and decrypts the key.
     ///
     /// # Errors
@@ -177,7 +187,12 @@ pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
 /// Converts the paths of secret files in `flags` to absolute paths, so that they stay valid in another
 /// working directory.
 pub(crate) fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
-    for key in [table::SIGNER_PASSPHRASE_FILE.name, table::EVM_JWT_SECRET_FILE.name] {
+    // A signer's file is relative to the home, unless the working directory has it.
+    let of_signer = flags.0.iter().filter(|(name, path)| is_path(name) && text::path(path).exists());
+    let of_signer: Vec<_> = of_signer.map(|(name, _)| *name).collect();
+    for key in
+        of_signer.into_iter().chain([table::SIGNER_PASSPHRASE_FILE.name, table::EVM_JWT_SECRET_FILE.name])
+    {
         if let Some(file) = flags.0.get_mut(key).filter(|file| !matches!(file.as_str(), "" | "-")) {
             let absolute = std::path::absolute(text::path(file))
                 .map_err(|error| ExitError::config(format!("{key} {file}: {error}")))?;

@@ -3,7 +3,7 @@
 //! Read and validate -> create or check the chain -> issue missing keys and certificates -> write the derived files.
 //!
 //! ```text
-//! chain/           genesis files, sequencer key and passphrase; created once
+//! chain/           genesis files, sequencer key and passphrase, or an external public key; created once
 //! ca/              the certificate authority; created once
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
@@ -31,6 +31,7 @@ use clap::Args;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::{keys, p2p};
+use chain::{ChainFiles, KeyFiles};
 use file::Plan;
 use nodes::{Node, PeerIds};
 
@@ -99,7 +100,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
         ));
     }
     print(&summary)?;
-    note(&next_steps(&out, &nodes, chain.change));
+    note(&next_steps(&out, &nodes, &chain));
     Ok(())
 }
 
@@ -125,11 +126,15 @@ fn lock(out: &Path) -> Result<File, ExitError> {
     }
 }
 
-fn next_steps(out: &Path, nodes: &[Node<'_>], chain: Change) -> String {
+fn next_steps(out: &Path, nodes: &[Node<'_>], chain: &ChainFiles) -> String {
     let (out, name) = (out.display(), &nodes[0].host.name);
-    match chain {
+    let secrets = match chain.key {
+        KeyFiles::Encrypted { .. } => "the chain's key and its passphrase",
+        KeyFiles::External(_) => "the cluster's certificate authority",
+    };
+    match chain.change {
         Change::New => format!(
-            "{out} holds the chain's key and its passphrase: keep it secret, and keep a copy\n\
+            "{out} holds {secrets}: keep it secret, and keep a copy\n\
              next: copy each directory to its host, and run there as root, for example:\n  \
              sh {name}/install.sh --new-chain && systemctl enable --now baton"
         ),

@@ -122,6 +122,9 @@ pub struct Reply {
     pub profile: String,
     pub standing: Standing,
     pub history: History,
+    /// The address of the last block's proposer in hex, if it is not that of the genesis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposer: Option<String>,
 }
 
 /// A node's authority on the settings of its chain.
@@ -162,8 +165,13 @@ mod tests {
         );
         let history = History { tip: 9, pruned: 3, snapshot: Some(5) };
         assert_eq!(
-            serde_json::to_string(&Reply { profile: "p".to_owned(), standing: Standing::Founder, history })
-                .unwrap(),
+            serde_json::to_string(&Reply {
+                profile: "p".to_owned(),
+                standing: Standing::Founder,
+                history,
+                proposer: None
+            })
+            .unwrap(),
             r#"{"profile":"p","standing":"founder","history":{"tip":9,"pruned":3,"snapshot":5}}"#
         );
     }

@@ -17,6 +17,7 @@ mod ports;
 mod resources;
 mod settings;
 mod shutdown;
+mod signing;
 mod snapshots;
 mod spending;
 
@@ -27,19 +28,16 @@ use std::sync::Arc;
 use actix::{Actor, Addr};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da::{self, DaLayer};
-use baton_actors::journal::{self, Journal};
-use baton_actors::signer::audit::{FileAudit, RunAudit};
+use baton_actors::journal::Journal;
+use baton_actors::signer;
 use baton_actors::signer::guard::Progress;
-use baton_actors::signer::key::FileKey;
-use baton_actors::signer::{self, FileGuard};
 use baton_actors::world::{Clock, World};
-use baton_messages::chain::Signer;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use control::ControlPort;
 use newcomer::Newcomer;
 use ports::Servers;
-use resources::{Resources, Running, rotation};
+use resources::{Resources, Running};
 use settings::settings;
 use shutdown::{Alarm, Signals, close, stop};
 use tokio::sync::Notify;
@@ -118,7 +116,7 @@ fn fail_stop_on_panic() {
 
 /// Runs a cluster member, which may be the only member.
 async fn serve(start: Start) -> Result<(), ExitError> {
-    let Start { config, genesis, key } = start;
+    let Start { config, genesis, mut keys } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let has_engine = !config.raft.witness;
@@ -137,18 +135,14 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     newcomer.compare().await?;
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
-    let signer = match &key {
-        Some(key) => Signer::ed25519(&signer::key::Key::public(key)),
-        // A witness knows the proposer's address from the genesis, but not the proposer's public key.
-        None => Signer { address: genesis.proposer_address.clone(), ..Signer::default() },
-    };
+    let signer = signing::register(&config, &store, &mut keys).await?;
+    let has_external_key = keys.iter().any(|key| key.is_external());
     let opened = Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, false);
     let (mut outside, for_actors) = opened.await?;
     let (config, journal) = (outside.config.clone(), outside.journal.clone());
     let signer_metrics = signer::Metrics::default();
     signer_metrics.register(outside.registry.registry());
-    let signer_parts =
-        key.map(|key| signer_parts(&config, key, outside.now.clone(), signer_metrics)).transpose()?;
+    let signer_parts = signing::parts(&config, keys, outside.now.clone(), signer_metrics)?;
     let cluster_metrics = cluster::Metrics::default();
     cluster_metrics.register(outside.registry.registry());
     let certificate_expiry = cluster_metrics.certificate_expiry.clone();
@@ -161,7 +155,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let (transport, refused) = join_gate::wrap(transport, newcomer.pending());
 
     let (alarm, alarmed) = Alarm::new();
-    let mut settings = settings(&config, &outside.genesis, &store, &outside.signer, outside.app.as_ref());
+    let mut settings =
+        settings(&config, &outside.genesis, &store, &outside.signer, has_external_key, outside.app.as_ref());
     settings.p2p = for_actors.network_config;
     settings.supervisor.begins_after = begins_after;
     let parts = Parts {
@@ -210,6 +205,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let stop_requested = Arc::new(Notify::new());
     let links = admin::Links {
         queue: has_engine.then(|| admin_data::queue(&config, &store, &node, admit)),
+        keys: has_engine.then(|| admin_data::keys(&store, &node)),
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
         control: Some(Arc::new(Control::new(node.control.clone(), store.reader(), admin_metrics.forced))),
         ..admin_links(&node, board, journal, stop_requested.clone())
@@ -231,6 +227,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let running = Running {
         condition,
         position: node.engine.position.clone(),
+        next_proposer: node.next_proposer.clone(),
         net_info: node.p2p.as_ref().map(|p2p| p2p.net_info.clone()),
         about: rpc::About {
             max_da_backlog: config.node.max_pending,
@@ -321,6 +318,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         snapshot: node.state.snapshot.clone(),
         queue: None,
         checkpoints: None,
+        keys: None,
         control: None,
         journal: Some(journal.recipient()),
     }
@@ -386,19 +384,6 @@ fn progress(reader: &Reader) -> Result<Progress, ExitError> {
         height = height.previous();
     }
     Ok(Progress { last_block, last_signed: None })
-}
-
-fn signer_parts(
-    config: &Config,
-    key: FileKey,
-    now: journal::Now,
-    metrics: signer::Metrics,
-) -> Result<signer::Parts, ExitError> {
-    let guard = FileGuard::open(&config.files.guard()).map_err(ExitError::retry_later)?;
-    let audit =
-        FileAudit::open_rotating(&config.files.audit(), rotation(config)).map_err(ExitError::retry_later)?;
-    let audit = RunAudit::open(audit, config.audit.empty_blocks_per_line).map_err(ExitError::retry_later)?;
-    Ok(signer::Parts { key: Box::new(key), guard: Box::new(guard), audit: Box::new(audit), now, metrics })
 }
 
 /// Returns the random seed for this run.

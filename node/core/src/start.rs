@@ -1,10 +1,11 @@
 //! The checks that `baton start` runs before it opens the store, the guard or a port.
 
+use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
 use baton_actors::da::celestia::Celestia;
-use baton_actors::signer::key::FileKey;
+use baton_actors::signer::key::Key;
 use baton_actors::signer::key_file::{KeyFileError, Passphrase};
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
@@ -16,6 +17,7 @@ use crate::cluster::security::Security;
 use crate::cluster::tls;
 use crate::config::{BootstrapMode, Config, Env};
 use crate::exit::ExitError;
+use crate::keys::Keyring;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
 use crate::{failpoints, genesis, keys, logging};
@@ -52,13 +54,20 @@ impl From<NoProducer> for ExitError {
 }
 
 /// The validated inputs for starting a node. The store, the guard and the ports are not open yet.
-#[derive(Debug)]
 pub struct Start {
     pub config: Config,
-    /// The genesis. If `key` is set, that key belongs to the proposer named in the genesis.
     pub genesis: Genesis,
-    /// The signing key. Witnesses, full nodes and light nodes have none.
-    pub key: Option<FileKey>,
+    /// The signing keys. Witnesses, full nodes and light nodes have none.
+    pub keys: Vec<Box<dyn Key>>,
+}
+
+impl fmt::Debug for Start {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Start")
+            .field("config", &self.config)
+            .field("genesis", &self.genesis)
+            .finish_non_exhaustive()
+    }
 }
 
 /// Reads and validates the configuration, the genesis and the key, and initialises logging.
@@ -86,12 +95,17 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;
     if config.raft.witness || !config.node.aggregator {
-        return Ok(Start { config, genesis, key: None });
+        return Ok(Start { config, genesis, keys: vec![] });
     }
-    let passphrase_file = config.passphrase_file.as_deref().expect("check_start asks for it");
-    let key = keys::open(files, &read_passphrase(passphrase_file)?)?;
-    genesis::check_proposer(&files.genesis(), &genesis, &files.signer(), key.address())?;
-    Ok(Start { config, genesis, key: Some(key) })
+    let ring = Keyring::of(files, &config.settings)?;
+    ring.check(&genesis)?;
+    let passphrase_file = config.passphrase_file.as_deref().filter(|_| ring.needs_passphrase());
+    let keys = ring.open_with(passphrase_file.map(read_passphrase).transpose()?.as_ref())?;
+    ring.remember()?;
+    for leftover in ring.leftovers() {
+        warn!("{leftover}: delete it and its copies once the node's signer works");
+    }
+    Ok(Start { config, genesis, keys })
 }
 
 /// Reads the passphrase. `contrib/baton.service` provides an empty credential in place of a missing file.
@@ -137,10 +151,14 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     if config.raft.witness || !config.node.aggregator {
         return Ok(genesis);
     }
-    genesis::check_proposer(&files.genesis(), &genesis, &files.signer(), keys::address(files)?)?;
+    let ring = Keyring::of(files, &config.settings)?;
+    ring.check(&genesis)?;
+    ring.external().try_for_each(|entry| entry.open(None).map(drop))?;
     // Do not check a passphrase on stdin. Stdin can be read only once, and `baton start` still needs to read
     // the passphrase.
-    if let Some(file) = config.passphrase_file.as_deref().filter(|file| *file != Path::new("-")) {
+    if let Some(file) =
+        config.passphrase_file.as_deref().filter(|file| ring.needs_passphrase() && *file != Path::new("-"))
+    {
         read_passphrase(file)?;
     }
     Ok(genesis)

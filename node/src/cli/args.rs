@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_core::signer_service::args::SignerArgs;
+use baton_messages::types::Hash;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -16,6 +18,7 @@ use crate::cli::net_info::NetInfoArgs;
 pub use crate::cli::place::NodeArgs;
 use crate::cli::profile::ProfileArgs;
 use crate::cli::queue::QueueArgs;
+use crate::cli::rotation::RotationCommand;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig};
@@ -25,7 +28,7 @@ use crate::init::InitArgs;
 use crate::recover::RecoverArgs;
 use crate::store_tool::GenerateArgs;
 use crate::tls_tool::TlsCommand;
-use crate::{devnet, load};
+use crate::{devnet, keys, load};
 
 /// A highly available sequencer node.
 #[derive(Clone, Debug, Parser)]
@@ -83,8 +86,10 @@ pub enum Command {
     Load(load::Args),
     /// Print the version.
     Version,
-    /// Show, export and import keys; show and set the double-sign guard.
+    /// List, add, rotate, retire, export and import keys; show and set the double-sign guard.
     Keys(KeysArgs),
+    /// Run a service that holds the sequencer's key and signs for the members, with a double-sign guard of its own.
+    Signer(Box<SignerArgs>),
     /// Show, check and document the configuration.
     Config(ConfigArgs),
     /// Inspect the store of a stopped node, or fill one for tests.
@@ -179,6 +184,36 @@ pub struct KeysArgs {
 pub enum KeysCommand {
     /// Print the address and public key of the sequencer's key.
     Show(Box<NodeArgs>),
+    /// Print the address and location of every key of this node.
+    List {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+        /// The node's home directory and settings.
+        #[command(flatten)]
+        node: Box<NodeArgs>,
+    },
+    /// Add a key for a rotation: a key file, or the external key that `--signer.*` flags name. The next start loads it.
+    Add {
+        /// The source of a key file.
+        #[command(flatten)]
+        key: keys::AddArgs,
+        /// The node's home directory and settings.
+        #[command(flatten)]
+        node: Box<NodeArgs>,
+    },
+    /// Subcommands for a running cluster.
+    #[command(flatten)]
+    Rotation(RotationCommand),
+    /// Remove a key that this node no longer needs, and delete its key file.
+    Retire {
+        /// The key's address in hex.
+        #[arg(value_parser = keys::parse_address)]
+        address: Hash,
+        /// The node's home directory and settings.
+        #[command(flatten)]
+        node: Box<NodeArgs>,
+    },
     /// Print the private key in hex. Recorded in the audit file.
     Export(Box<NodeArgs>),
     /// Encrypt a private key, given in hex, and store it. Recorded in the audit file.
@@ -279,12 +314,20 @@ impl KeysCommand {
     /// Applies `change` to the subcommand's node arguments.
     #[must_use]
     pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
-        let (Self::Show(node)
-        | Self::Export(node)
-        | Self::Guard(node)
-        | Self::Import { node, .. }
-        | Self::GuardFromCommitted { node, .. }) = &mut self;
-        **node = change((**node).clone());
+        match &mut self {
+            Self::Show(node)
+            | Self::List { node, .. }
+            | Self::Add { node, .. }
+            | Self::Retire { node, .. }
+            | Self::Export(node)
+            | Self::Guard(node)
+            | Self::Import { node, .. }
+            | Self::GuardFromCommitted { node, .. } => **node = change((**node).clone()),
+            Self::Rotation(command) => {
+                let home = command.home_mut();
+                *home = change(NodeArgs { home: home.take(), flags: Default::default() }).home;
+            }
+        }
         self
     }
 }

@@ -73,9 +73,13 @@ fn shown(settings: &Settings) -> String {
 pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
     match command {
         KeysCommand::Show(args) => {
-            let shown = keys::show(&StoppedNode::of(&args)?.files)?;
+            let shown = keys::Shown::of(&StoppedNode::of(&args)?.keyring()?.entries()[0].public);
             print(&(serde_json::to_string(&shown).expect("two texts are valid JSON") + "\n"))
         }
+        KeysCommand::List { json, node } => keys::list(&node, json),
+        KeysCommand::Add { key, node } => keys::add(&key, &node),
+        KeysCommand::Rotation(command) => super::run_client(super::rotation::run(command)),
+        KeysCommand::Retire { address, node } => keys::retire(address, &node),
         KeysCommand::Export(args) => {
             let place = StoppedNode::of(&args)?;
             let passphrase = keys::read_passphrase(&place.passphrase_file()?)?;

@@ -160,6 +160,8 @@ fn signed(homes: &[Home]) -> BTreeMap<Height, Hash> {
             | Event::GuardCreated { .. }
             | Event::GuardSet { .. }
             | Event::KeyImported { .. }
+            | Event::KeyAdded { .. }
+            | Event::KeyRetired { .. }
             | Event::KeyExported { .. } => {}
         }
     }
@@ -193,6 +195,7 @@ fn check_da(reader: &Reader, blocks: &BTreeMap<Height, Arc<Block>>, on_da: &[Vec
     let mut header_blobs: BTreeMap<Height, &[u8]> = BTreeMap::new();
     for blob in headers {
         let envelope = DaHeaderEnvelope::decode(blob).expect("only envelopes are in the headers' namespace");
+        envelope.verify(true).and_then(|_| envelope.signed.verify_signer()).expect("the proposer has signed");
         let header = &envelope.signed.header;
         let block = blocks.get(&header.height).expect("P10: DA holds no height that is not committed");
         assert_eq!(header.hash(), block.hash(), "P7: DA holds another header of {}", header.height);

@@ -45,7 +45,12 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
             Request::File { .. } => Ok(Bytes::from_static(b"{}")),
             Request::Profile => {
                 let profile = serde_json::to_string(&*served.lock().unwrap()).unwrap();
-                let reply = Reply { profile, standing: Standing::Established, history: History::default() };
+                let reply = Reply {
+                    profile,
+                    standing: Standing::Established,
+                    history: History::default(),
+                    proposer: None,
+                };
                 Ok(serde_json::to_vec(&reply).unwrap().into())
             }
         })

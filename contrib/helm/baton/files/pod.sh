@@ -14,6 +14,7 @@ set -eu
 umask 077
 
 chain=/etc/baton/chain
+key=/etc/baton/key
 home=$BATON_HOME
 hold=$home/hold
 founder=$home/founder
@@ -45,14 +46,24 @@ put() { # source, target
     cmp -s "$1" "$2" || { cat "$1" >"$2.new" && sync "$2.new" && mv "$2.new" "$2"; }
 }
 
+install_key() {
+    public=$home/config/signer.pub
+    if [ -e "$key/signer.pub" ] && [ ! -e "$public" ]; then put "$key/signer.pub" "$public"; fi
+    # A key file stays in the Secret. The guard is created beside this link, on the volume.
+    if [ -e "$key/signer.json" ] && ! grep -qs '"retired":true' "$public"; then
+        ln -sf "$key/signer.json" "$home/config/signer.json"
+    elif [ -L "$home/config/signer.json" ]; then
+        rm "$home/config/signer.json"
+    fi
+}
+
 install_chain() {
     mkdir -p "$home/config"
     if [ -e "$home/config/genesis.json" ] && ! cmp -s "$chain/genesis.json" "$home/config/genesis.json"; then
         die "this volume belongs to another chain than the ConfigMap's genesis.json: nothing was changed"
     fi
     for file in "$chain"/*; do put "$file" "$home/config/${file##*/}"; done
-    # The key stays in the Secret. The guard is created beside this link, on the volume.
-    if is_member; then ln -sf /etc/baton/key/signer.json "$home/config/signer.json"; fi
+    if is_member; then install_key; fi
 }
 
 # Sets the variables that depend on the engine and on the number of members.

@@ -32,7 +32,7 @@
     {{- fail "da.auth_token does not belong in values: name a Secret in existing.daToken" -}}
   {{- else if regexMatch `^(engine(\.kind)?|da\.(data_)?namespace)$` $key -}}
     {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting, and pass --%s to secrets.sh for a new chain" $key (eq $key "engine" | ternary "engine.kind" $key)) -}}
-  {{- else if regexMatch `^(db_path|node\.(aggregator|light|catchup_timeout)|signer\..*|(rpc|eth)\.address|kv\.listen|p2p\.listen_address|raft\.(enable|node_id|raft_addr|advertise|peers|join|witness|tls\..*|record\..*))$` $key -}}
+  {{- else if regexMatch `^(db_path|node\.(aggregator|light|catchup_timeout)|signer\.(signer_path|passphrase_file)|(rpc|eth)\.address|kv\.listen|p2p\.listen_address|raft\.(enable|node_id|raft_addr|advertise|peers|join|witness|tls\..*|record\..*))$` $key -}}
     {{- fail (printf "the chart sets %s itself: remove the setting" $key) -}}
   {{- end -}}
 {{- end -}}
@@ -66,7 +66,7 @@
   valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } }
 {{- end }}
 {{- range $key, $value := $given }}
-{{- if or $isMember (not (regexMatch `^(raft|control)\.` $key)) }}
+{{- if or $isMember (not (regexMatch `^(raft|control|signer)\.` $key)) }}
 {{- /* Kubernetes would expand $(NAME) in the value. */}}
 - { name: {{ print "BATON_" $key | replace "." "_" | upper | quote }}, value: {{ replace "$" "$$" $value | quote }} }
 {{- end }}

@@ -5,4 +5,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "baton.metadata" (list . "") | nindent 2 }}
+  {{- with .Values.members.serviceAccountAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 automountServiceAccountToken: false

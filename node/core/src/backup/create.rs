@@ -3,6 +3,7 @@
 //! A running node writes a checkpoint next to its store, which takes a moment. This process copies the checkpoint into
 //! a temporary directory, opens the copy, writes the manifest, and gives the directory its name.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -21,6 +22,7 @@ use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::keys::layout;
 use crate::logging::{note, print};
 use crate::place::{StoppedNode, home_to_write};
 use crate::{app, this_thread};
@@ -112,7 +114,7 @@ fn write(place: &StoppedNode, args: &CreateArgs, to: &Path) -> Result<(Manifest,
     if settings.value(table::RAFT_WITNESS) {
         return Err(ExitError::usage("a witness has no engine and no key: back up another member"));
     }
-    let mut sources = home_files(&settings.files(place.files.root()), &settings, args.with_key);
+    let mut sources = home_files(&settings.files(place.files.root()), &settings, args.with_key)?;
     let left_out = left_out(&place.files, &sources)?;
     let store = transfer::names(&lock.path)?;
     sources.extend(store.iter().map(|name| (format!("{STORE}/{name}"), lock.path.join(name))));
@@ -121,8 +123,9 @@ fn write(place: &StoppedNode, args: &CreateArgs, to: &Path) -> Result<(Manifest,
         files.push(Listed { digest: transfer::copy(&from, &to.join(&path))?, path });
     }
     drop(lock);
-    transfer::sync_directory(&to.join(CONFIG))?;
-    transfer::sync_directory(&to.join(STORE))?;
+    let directories: BTreeSet<_> =
+        files.iter().flat_map(|file| Path::new(&file.path).ancestors().skip(1)).collect();
+    directories.into_iter().try_for_each(|directory| transfer::sync_directory(&to.join(directory)))?;
     let contents = Contents::open(to)?;
     let manifest =
         Manifest { format: FORMAT, created, baton: crate::version(), summary: contents.check_tip()?, files };
@@ -164,7 +167,7 @@ fn checkpoint(place: &StoppedNode) -> Result<String, ExitError> {
 }
 
 /// Returns the files to copy beside store and settings: the path of each in the backup, and in the home.
-fn home_files(home: &Home, settings: &Settings, with_key: bool) -> Vec<(String, PathBuf)> {
+fn home_files(home: &Home, settings: &Settings, with_key: bool) -> Result<Vec<(String, PathBuf)>, ExitError> {
     let in_config =
         |path: PathBuf| (format!("{CONFIG}/{}", path.file_name().unwrap_or_default().display()), path);
     let produces = settings.value(table::NODE_AGGREGATOR);
@@ -173,7 +176,13 @@ fn home_files(home: &Home, settings: &Settings, with_key: bool) -> Vec<(String, 
     let mut required = vec![(GENESIS.to_owned(), home.genesis())];
     if with_key {
         optional.extend([home.node_key(), home.old_node_key()].map(in_config));
-        (if produces { &mut required } else { &mut optional }).push((SIGNER.to_owned(), home.signer()));
+        optional.extend((!produces).then(|| (SIGNER.to_owned(), home.signer())));
+    }
+    if produces {
+        // The public key and the settings of an external key are no secret.
+        let names = layout::names(home, settings)?.into_iter();
+        let names = names.filter(|name| with_key || !name.ends_with(layout::KEY_FILE));
+        required.extend(names.map(|name| (format!("{CONFIG}/{name}"), home.signer_directory().join(name))));
     }
     let app = app::find(&settings.value(table::ENGINE_KIND)).filter(|_| !settings.value(table::NODE_LIGHT));
     if let Some(file) = app.and_then(app::App::chain_file) {
@@ -182,14 +191,21 @@ fn home_files(home: &Home, settings: &Settings, with_key: bool) -> Vec<(String, 
         required.push((in_config(file.path(home, &defaults)).0, file.path(home, settings)));
     }
     optional.retain(|(_, path)| path.exists());
-    [optional, required].concat()
+    Ok([optional, required].concat())
 }
 
 /// Names the files in the home's `config` that the backup omits, unless a restored node needs none of them.
 fn left_out(home: &Home, copied: &[(String, PathBuf)]) -> Result<Option<String>, ExitError> {
     let (config, known) = (
         home.root().join(CONFIG),
-        [home.config(), home.lives(), home.signer(), home.node_key(), home.guard().with_extension("lock")],
+        [
+            home.config(),
+            home.lives(),
+            home.signer(),
+            home.signer_directory().join(layout::ADDED),
+            home.node_key(),
+            home.guard().with_extension("lock"),
+        ],
     );
     let mut names = transfer::names(&config)?;
     names.retain(|name| {

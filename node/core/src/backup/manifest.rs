@@ -56,7 +56,7 @@ impl fmt::Display for Summary {
 /// A file of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Listed {
-    /// The path in the backup: `config/NAME` or `store/NAME`.
+    /// The path in the backup: `config/NAME`, `config/keys/ADDRESS/NAME` or `store/NAME`.
     pub(super) path: String,
     #[serde(flatten)]
     pub(super) digest: Digest,
@@ -71,6 +71,11 @@ pub(super) struct Digest {
 }
 
 impl Listed {
+    /// Returns whether the file belongs to a sequencer key.
+    pub(super) fn is_key(&self) -> bool {
+        self.path.strip_prefix("config/").is_some_and(crate::keys::layout::is_name)
+    }
+
     /// Returns the file's name if it is in `directory`.
     pub(super) fn name_in(&self, directory: &str) -> Option<&str> {
         let name = self.path.strip_prefix(directory)?.strip_prefix('/')?;
@@ -116,8 +121,10 @@ impl Manifest {
             )));
         }
         let manifest: Self = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
-        if let Some(file) =
-            manifest.files.iter().find(|file| file.name_in(CONFIG).or(file.name_in(STORE)).is_none())
+        if let Some(file) = manifest
+            .files
+            .iter()
+            .find(|file| file.name_in(CONFIG).or(file.name_in(STORE)).is_none() && !file.is_key())
         {
             return Err(damaged(&format!("{:?} is not a path in a backup", file.path)));
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files::{self, Overwrite};
 use baton_actors::signer::guard::Guard;
-use baton_actors::signer::key::{FileKey, Key};
+use baton_actors::signer::key::Key;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Member};
@@ -25,12 +25,13 @@ use crate::config::{Config, Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::finish::read_guard;
-use crate::init::member::{mark, signer_in};
+use crate::init::member::mark;
+use crate::keys::{Keyring, layout};
 use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::profile::chain_file;
 use crate::recover::first_reachable;
-use crate::{genesis, keys, this_thread};
+use crate::{keys, this_thread};
 
 /// The name of the file that marks a home as being restored. It has the paths that the restore writes to.
 const UNFINISHED: &str = "restore-unfinished";
@@ -51,10 +52,10 @@ const RESET: [&str; 9] = [
     table::RAFT_DIAL.name,
 ];
 
-/// The sequencer's key, and the newest record of what it has signed.
+/// The sequencer's keys, and the newest record of what they have signed.
 struct Signing {
-    key: FileKey,
-    /// A directory with the key file.
+    keys: Vec<Box<dyn Key>>,
+    /// The new home, with the keys at the place that they are copied from.
     key_at: Home,
     /// The guard and its path.
     guard: Option<(Guard, PathBuf)>,
@@ -104,13 +105,19 @@ fn configure(root: &Path, args: &RestoreArgs, contents: &Contents) -> Result<Con
     absolute_paths(&mut flags)?;
     let given = Settings::gather(Some(&file), &flags, &env)?;
     flags.0.extend(adjustments(&given).0);
+    // The key may come from a home that has only the later proposer's.
+    let (proposer, rotated) = (contents.store.reader().tip_proposer()?, table::SIGNER_ROTATED_ADDRESS);
+    if proposer != contents.genesis.proposer_address && given.non_empty(rotated).is_none() {
+        flags.0.insert(rotated.name, hex::encode(proposer));
+    }
     let (config, _) = Config::load_file(&file, root, &flags, &env)?;
     if !config.node.aggregator && contents.store.reader().follow().is_none() {
         return Err(ExitError::usage(
             "the backup is a sequencer's, so node.aggregator must be true: start a full node from a snapshot instead",
         ));
     }
-    config.check_start()?;
+    // The keys are not in the home yet. Opening them reports a missing passphrase.
+    Config { passphrase_file: Some(PathBuf::new()), ..config.clone() }.check_start()?;
     Ok(config)
 }
 
@@ -139,6 +146,7 @@ fn check_target(files: &Home) -> Result<(), ExitError> {
     let mut taken = vec![files.store()];
     if marked.strip_suffix('\n') != Some(&targets(files)) {
         taken.extend([files.signer(), files.guard()]);
+        taken.extend([layout::PUBLIC_FILE, layout::ADDED].map(|name| files.signer_directory().join(name)));
         // An empty directory can be a mount point, such as the one for the data.
         let is_vacant = |path: &PathBuf| {
             path.is_dir()
@@ -159,17 +167,28 @@ fn check_target(files: &Home) -> Result<(), ExitError> {
 /// Opens the key, and chooses the newer one of the backup's guard and a guard beside the key.
 fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<Signing, ExitError> {
     let key_at = match &args.signer_from {
-        Some(directory) => Home::new("").with_signer_path(signer_in(directory)?.with_file_name("")),
-        None if contents.files.signer().exists() => contents.files.clone(),
+        Some(directory) => layout::with_keys_of(&config.files, directory)?,
+        None if contents.has_keys() || keys::is_external(&config.settings) => {
+            let directory =
+                std::path::absolute(contents.files.signer_directory()).map_err(ExitError::other)?;
+            config.files.clone().with_signer_path(directory)
+        }
         None => {
             return Err(ExitError::usage(
                 "the backup has no key: set --signer-from to a directory with signer.json",
             ));
         }
     };
-    let passphrase_file = config.passphrase_file.as_deref().expect("check_start requires it");
-    let key = keys::open(&key_at, &keys::read_passphrase(passphrase_file)?)?;
-    genesis::check_proposer(&contents.files.genesis(), &contents.genesis, &key_at.signer(), key.address())?;
+    let ring = Keyring::of(&key_at, &config.settings)?;
+    ring.check(&contents.genesis)?;
+    let (keys, proposer) = (ring.open()?, contents.store.reader().tip_proposer()?);
+    if ring.entries().iter().all(|entry| entry.address().to_bytes() != proposer) {
+        note(&format!(
+            "warning: key {} of the backup's last block is missing: unless the chain has rotated since, add it with \
+             `baton keys add`",
+            hex::encode(proposer)
+        ));
+    }
     let mut guards = vec![];
     for home in [&contents.files, &key_at] {
         let guard = read_guard(home, &contents.genesis)?;
@@ -177,7 +196,7 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
         guards.extend(guard.map(|guard| (guard, home.guard())));
     }
     let guard = guards.into_iter().max_by_key(|(guard, _)| (guard.record().height, guard.record().term));
-    Ok(Signing { key, key_at, guard })
+    Ok(Signing { keys, key_at, guard })
 }
 
 /// Requires that no member of the old cluster runs. A paused cluster would look like a lost one to the restored node.
@@ -225,7 +244,7 @@ fn write_files(
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
         match file.path.as_str() {
             SETTINGS => {}
-            SIGNER | GUARD if signing.is_some() => {}
+            path if signing.is_some() && (path == GUARD || file.is_key()) => {}
             SIGNER => copy(backup, file, &files.signer())?,
             GUARD => copy(backup, file, &files.guard())?,
             path => copy(backup, file, &files.root().join(path))?,
@@ -234,12 +253,15 @@ fn write_files(
     transfer::sync_directory(&files.root().join(CONFIG))?;
     let Some(Signing { key_at, guard, .. }) = signing else { return Ok(()) };
     mark(&files.restored_mark(), "Restored from a backup: this node never starts a new chain.")?;
-    let guard = guard.as_ref().map(|(_, path)| (path.clone(), files.guard()));
-    for (from, to) in guard.into_iter().chain([(key_at.signer(), files.signer())]) {
-        transfer::remove(&to)?;
-        transfer::copy(&from, &to)?;
+    if let Some((_, from)) = guard {
+        transfer::remove(&files.guard())?;
+        transfer::copy(from, &files.guard())?;
+        transfer::sync_directory(files.signer_directory())?;
     }
-    transfer::sync_directory(&files.signer().with_file_name(""))
+    // An interrupted restore may have left other files under these names.
+    let names = layout::names(key_at, &config.settings)?;
+    names.iter().try_for_each(|name| transfer::remove(&files.signer_directory().join(name)))?;
+    keys::copy_keys(key_at, files, &config.settings)
 }
 
 /// Copies and converts the store, and puts it in place. Returns the height of its last block.
@@ -260,8 +282,12 @@ fn write_store(
     let store = Store::open_checkpoint(options, signed.map(|(_, hash)| hash))?;
     let height = store.reader().tip().height;
     let (signer, signatures) = match signing {
-        Some(Signing { key, .. }) => {
-            (Signer::ed25519(&key.public()), keys::sign_tail(files, key, &store.reader())?)
+        Some(Signing { keys, .. }) => {
+            let (reader, own) = (store.reader(), keys.iter().map(|key| Signer::ed25519(&key.public())));
+            this_thread()?.block_on(store.remember_signers(own.collect()))?;
+            let address = reader.tip_proposer()?;
+            let signer = reader.signer_of(&address).unwrap_or(Signer { address, ..Signer::default() });
+            (signer, keys::sign_tail(files, keys, &reader)?)
         }
         None => (Signer::default(), vec![]),
     };

@@ -142,8 +142,8 @@ impl Contents {
                 reader.bodies_missing()
             )));
         }
-        if files.signer().exists() {
-            genesis::check_proposer(&files.genesis(), genesis, &files.signer(), keys::address(files)?)?;
+        if files.signer().exists() && !keys::is_external(&self.settings) {
+            keys::Keyring::of(files, &self.settings)?.check_proposer(genesis)?;
         }
         self.check_guard(self.guard.as_ref())?;
         self.check_engine()?;
@@ -202,11 +202,25 @@ impl Contents {
         app::keeps_state_in_store(&self.settings.value(table::ENGINE_KIND))
     }
 
+    /// Returns whether the backup has a key file or an external key, and does not lack the configured key file.
+    pub(super) fn has_keys(&self) -> bool {
+        let names = keys::layout::names(&self.files, &self.settings).unwrap_or_default();
+        let is_complete = names.iter().all(|name| self.files.signer_directory().join(name).exists());
+        is_complete
+            && (keys::is_external(&self.settings)
+                || names.iter().any(|name| name != keys::layout::PUBLIC_FILE))
+    }
+
     /// Describes everything that a restored node needs beside this backup.
     pub(super) fn omissions(&self) -> Vec<String> {
-        let secrets = self.settings.value(table::NODE_AGGREGATOR).then(|| match self.files.signer().exists() {
+        let secrets = self.settings.value(table::NODE_AGGREGATOR).then(|| match self.has_keys() {
+            true if keys::layout::key_files(&self.files, &self.settings).is_empty() => {
+                "not included: any private key, and the credentials for the external signer"
+            }
             true => "not included: the key's passphrase. Keep it in another place",
-            false => "not included: the sequencer's key and its passphrase. Keep signer.json, or add --with-key",
+            false => {
+                "not included: the sequencer's key and its passphrase. Keep signer.json, or add --with-key"
+            }
         });
         let is_forced =
             secrets.is_some() && self.settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE).is_some();

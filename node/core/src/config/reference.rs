@@ -24,7 +24,7 @@ sources, without secrets.
 
 * Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas. A `bool` flag without a value means `true`.
 * Keys in the file may have any letter case. Quotes and white space around a value are removed, but `raft.node_id` and the DA namespaces are taken from the file verbatim. Invisible characters in addresses and names are refused.
-* Paths are relative to the home, but `signer.passphrase_file` is relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
+* Paths are relative to the home, but `signer.passphrase_file` and `signer.kms.gcp.credentials_file` are relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
 
 ## All settings
 ";
@@ -80,7 +80,8 @@ const RULES: &str = "
 - `raft.tls.ca`, `raft.tls.cert` and `raft.tls.key` are set together, and exclude `raft.tls.insecure_loopback`.
 - `raft.record.url` needs a cluster member with `raft.raft_addr`, and excludes `raft.witness`. `raft.record.context` needs `raft.record.kubeconfig`.
 - `raft.record.cert` and `raft.record.key` are set together, and need `raft.record.ca`.
-- `baton start` needs `da.address`, `da.namespace` and `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
+- A [signer](guides/signers.md) that cannot sign the largest block needs `signer.data_key_from`.
+- `baton start` needs `da.address`, `da.namespace` and, with a key file, `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
   and `da.namespace`, or `p2p.peers`.
 
 [Raft's times for a network](guides/timing.md)

@@ -34,7 +34,8 @@ const BLOB_OVERHEAD: usize = 64 << 10;
 
 /// Validates the settings and returns the typed configuration with any warnings.
 pub(crate) fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
-    let warnings = treat(&settings)?;
+    let mut warnings = treat(&settings)?;
+    warnings.extend(super::signer::check(&settings, home)?);
     check_app(&settings)?;
     super::archive::check(&settings)?;
     cluster::check(&settings)?;
@@ -187,6 +188,8 @@ fn typed(home: &Path, settings: Settings) -> Config {
             interval: s.value(table::SNAPSHOT_INTERVAL),
             keep: s.size(table::SNAPSHOT_KEEP),
             join_blocks: s.history_limit(table::SNAPSHOT_JOIN_BLOCKS),
+            // `signer::check` has validated the address.
+            trusted_proposer: s.trusted_proposer().ok().flatten(),
         },
         metrics: s.value(table::INSTRUMENTATION_PROMETHEUS).then(|| Metrics {
             address: bindable(s.value(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR)),

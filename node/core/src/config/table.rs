@@ -13,7 +13,6 @@ use crate::config::value::{Kind, Rule};
 const NO_GO: &str = "there is no Go runtime";
 const NO_TRACING: &str = "spans are not exported yet";
 const ONLY_FULL_NODES: &str = "for full nodes only";
-const NO_KMS: &str = "there is no KMS signer yet";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
 /// Maps a [`Kind`] to the Rust type of its values.
@@ -57,7 +56,7 @@ settings! {
     // node
     NODE_AGGREGATOR = same("node.aggregator", Bool, "false")
         .doc("Produce blocks; otherwise follow a chain. `baton init` sets `true`, except with `node.light`.");
-    NODE_PROMOTABLE = unsupported("node.promotable", Bool, "false", &["false"], "proposer rotation is not supported yet")
+    NODE_PROMOTABLE = unsupported("node.promotable", Bool, "false", &["false"], "a full node never starts to produce; members change their key with `baton keys rotate`")
         .doc("Produce once the chain names this full node as proposer.");
     NODE_BASED_SEQUENCER = unsupported("node.based_sequencer", Bool, "false", &["false"], "based sequencing is not supported yet")
         .doc("Take transactions from DA only.");
@@ -225,6 +224,7 @@ settings! {
     SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots; 0: only `baton snapshot create` takes one. New members and full nodes start from a snapshot. A snapshot is complete once its block is final.");
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
+    SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
     // audit
     AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures.");
     AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
@@ -256,19 +256,51 @@ settings! {
     LOG_TRACE = ignored("log.trace", Bool, "false", "ev-node's logger ignores it too").doc("Stack traces in logs.");
     LOG_FILTER = own("log.filter", Text, "").rule(Rule::LogFilter).doc("Directives per module, added to `log.level`: `libp2p=warn,baton::rpc=debug`.");
     // signer
-    SIGNER_SIGNER_TYPE = unsupported("signer.signer_type", Text, "file", &["file"], "there is no KMS signer yet").doc("`file` or `kms`.");
-    SIGNER_SIGNER_PATH = same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of `signer.json` and the double-sign guard.");
-    SIGNER_PASSPHRASE_FILE = same("signer.passphrase_file", Text, "").doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required.");
-    SIGNER_KMS_PROVIDER = ignored("signer.kms.provider", Text, "", NO_KMS).doc("`aws` or `gcp`.");
-    SIGNER_KMS_AWS_KEY_ID = ignored("signer.kms.aws.key_id", Text, "", NO_KMS).doc("AWS key.");
-    SIGNER_KMS_AWS_REGION = ignored("signer.kms.aws.region", Text, "", NO_KMS).doc("AWS region.");
-    SIGNER_KMS_AWS_PROFILE = ignored("signer.kms.aws.profile", Text, "", NO_KMS).doc("AWS profile.");
-    SIGNER_KMS_AWS_TIMEOUT = ignored("signer.kms.aws.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call.");
-    SIGNER_KMS_AWS_MAX_RETRIES = ignored("signer.kms.aws.max_retries", Count, "3", NO_KMS).doc("Retries of one call.");
-    SIGNER_KMS_GCP_KEY_NAME = ignored("signer.kms.gcp.key_name", Text, "", NO_KMS).doc("GCP key version.");
-    SIGNER_KMS_GCP_CREDENTIALS_FILE = ignored("signer.kms.gcp.credentials_file", Text, "", NO_KMS).doc("GCP credentials.");
-    SIGNER_KMS_GCP_TIMEOUT = ignored("signer.kms.gcp.timeout", Duration, "10s", NO_KMS).doc("Longest time for one call.");
-    SIGNER_KMS_GCP_MAX_RETRIES = ignored("signer.kms.gcp.max_retries", Count, "3", NO_KMS).doc("Retries of one call.");
+    SIGNER_SIGNER_TYPE = same("signer.signer_type", Text, "file").rule(Rule::OneOf(&["file", "kms", "vault", "pkcs11", "grpc"])).doc("Location of the key: `file`, `kms`, `vault`, `pkcs11` or `grpc`.");
+    SIGNER_SIGNER_PATH = same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of the key files and the double-sign guard.");
+    SIGNER_PASSPHRASE_FILE = same("signer.passphrase_file", Text, "")
+        .doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required with a key file.");
+    SIGNER_MAX_UNSIGNED_BLOCKS = own("signer.max_unsigned_blocks", Count, "0").rule(Rule::Between(0, 1000))
+        .doc("Committed blocks without a signature at which production pauses; 0: 4 if all keys are files, otherwise 100.");
+    SIGNER_DATA_KEY_FROM = own("signer.data_key_from", Count, "0")
+        .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members; upgrade all full nodes first.");
+    SIGNER_ROTATED_ADDRESS = own("signer.rotated_address", Text, "")
+        .doc("Address of the configured key, in hex, if it became the proposer by a rotation; empty: it must be the genesis's.");
+    SIGNER_KMS_PROVIDER = same("signer.kms.provider", Text, "").doc("`aws` or `gcp`.");
+    SIGNER_KMS_AWS_KEY_ID = same("signer.kms.aws.key_id", Text, "").doc("Key id, `alias/NAME`, or ARN.");
+    SIGNER_KMS_AWS_REGION = same("signer.kms.aws.region", Text, "").doc("Empty: that of the ARN, the environment or the profile.");
+    SIGNER_KMS_AWS_PROFILE = same("signer.kms.aws.profile", Text, "").doc("Profile in the shared AWS files; empty: `AWS_PROFILE`.");
+    SIGNER_KMS_AWS_ENDPOINT = own("signer.kms.aws.endpoint", Text, "").rule(Rule::Url).doc("Empty: `AWS_ENDPOINT_URL_KMS`, or the region's endpoint.");
+    SIGNER_KMS_AWS_TIMEOUT = same("signer.kms.aws.timeout", Duration, "10s").doc("Timeout of one attempt.");
+    SIGNER_KMS_AWS_MAX_RETRIES = same("signer.kms.aws.max_retries", Count, "3").doc("Retries after a temporary failure.");
+    SIGNER_KMS_GCP_KEY_NAME = same("signer.kms.gcp.key_name", Text, "").doc("Full name of a key version.");
+    SIGNER_KMS_GCP_CREDENTIALS_FILE = same("signer.kms.gcp.credentials_file", Text, "").doc("Empty: the application default credentials.");
+    SIGNER_KMS_GCP_ENDPOINT = own("signer.kms.gcp.endpoint", Text, "").rule(Rule::Url).doc("Empty: the global endpoint.");
+    SIGNER_KMS_GCP_TIMEOUT = same("signer.kms.gcp.timeout", Duration, "10s").doc("Timeout of one attempt.");
+    SIGNER_KMS_GCP_MAX_RETRIES = same("signer.kms.gcp.max_retries", Count, "3").doc("Retries after a temporary failure.");
+    SIGNER_VAULT_ADDRESS = own("signer.vault.address", Text, "").rule(Rule::Url).doc("The Vault or OpenBao server; empty: `VAULT_ADDR`.");
+    SIGNER_VAULT_MOUNT = own("signer.vault.mount", Text, "transit").doc("Mount path of the transit engine.");
+    SIGNER_VAULT_KEY = own("signer.vault.key", Text, "").doc("Name of an `ed25519` key.");
+    SIGNER_VAULT_KEY_VERSION = own("signer.vault.key_version", Count, "0").doc("0: the version that was the latest when the home got the key.");
+    SIGNER_VAULT_TOKEN_FILE = own("signer.vault.token_file", Text, "").doc("File with the token, read for every request; empty: `VAULT_TOKEN`.");
+    SIGNER_VAULT_NAMESPACE = own("signer.vault.namespace", Text, "").doc("Empty: `VAULT_NAMESPACE`.");
+    SIGNER_VAULT_CA_FILE = own("signer.vault.ca_file", Text, "")
+        .doc("PEM file with the server's authority; empty: `VAULT_CACERT`, or the system's.");
+    SIGNER_VAULT_TIMEOUT = own("signer.vault.timeout", Duration, "10s").doc("Timeout of one attempt.");
+    SIGNER_VAULT_MAX_RETRIES = own("signer.vault.max_retries", Count, "3").doc("Retries after a temporary failure.");
+    SIGNER_PKCS11_MODULE = own("signer.pkcs11.module", Text, "").doc("Path of the vendor's shared library.");
+    SIGNER_PKCS11_TOKEN_LABEL = own("signer.pkcs11.token_label", Text, "").doc("Label of the token.");
+    SIGNER_PKCS11_KEY_LABEL = own("signer.pkcs11.key_label", Text, "").doc("Label of the Ed25519 key.");
+    SIGNER_PKCS11_KEY_ID = own("signer.pkcs11.key_id", Text, "").doc("Id of the key, in hex, with or instead of its label.");
+    SIGNER_PKCS11_PIN_FILE = own("signer.pkcs11.pin_file", Text, "").doc("File with the user PIN, readable by its owner only.");
+    SIGNER_PKCS11_TIMEOUT = own("signer.pkcs11.timeout", Duration, "10s").doc("Timeout of one attempt.");
+    SIGNER_PKCS11_MAX_RETRIES = own("signer.pkcs11.max_retries", Count, "3").doc("Retries after a temporary failure.");
+    SIGNER_GRPC_ADDRESS = own("signer.grpc.address", Text, "").doc("The signer service, as `host:port`.");
+    SIGNER_GRPC_CA_FILE = own("signer.grpc.ca_file", Text, "").doc("PEM file with the service's authority; empty: `raft.tls.ca`.");
+    SIGNER_GRPC_CERT_FILE = own("signer.grpc.cert_file", Text, "").doc("Client certificate; empty: `raft.tls.cert`.");
+    SIGNER_GRPC_KEY_FILE = own("signer.grpc.key_file", Text, "").doc("Its private key; empty: `raft.tls.key`.");
+    SIGNER_GRPC_TIMEOUT = own("signer.grpc.timeout", Duration, "10s").doc("Timeout of one attempt.");
+    SIGNER_GRPC_MAX_RETRIES = own("signer.grpc.max_retries", Count, "3").doc("Retries after a temporary failure.");
     // raft
     RAFT_ENABLE = translated("raft.enable", Bool, "false", "Raft always runs; `true` opens `raft.raft_addr` to other members")
         .doc("Be a cluster member; implied by `raft.join` and `raft.witness`.");

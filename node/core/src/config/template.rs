@@ -6,16 +6,21 @@ use serde_yaml_ng::Value as Yaml;
 
 use crate::config::recommended::RECOMMENDED;
 use crate::config::settings::{Setting, Settings, Source};
-use crate::config::table;
 use crate::config::value::Value;
+use crate::config::{signer, table};
 
 /// Renders the configuration file. Loading it yields the same values, except for secrets that came from the
 /// environment.
 #[must_use]
 pub fn template(settings: &Settings) -> String {
+    partial_template(settings, |_| true)
+}
+
+/// Renders a configuration file with only the selected settings.
+pub(crate) fn partial_template(settings: &Settings, is_selected: impl Fn(&Setting) -> bool) -> String {
     let mut text = "# Settings of a Baton node. Paths are relative to the home; `baton config reference` has more details.\n".to_owned();
     let mut open: Vec<&str> = vec![];
-    for setting in settings.iter().filter(|setting| has_effect(setting)) {
+    for setting in settings.iter().filter(|setting| is_selected(setting) && has_effect(settings, setting)) {
         let mut path: Vec<_> = setting.key.name.split('.').collect();
         let name = path.pop().expect("a name has a last part");
         let shared = open.iter().zip(&path).take_while(|(one, two)| one == two).count();
@@ -44,13 +49,14 @@ pub fn template(settings: &Settings) -> String {
 }
 
 /// Returns whether the setting belongs in the file. Baton ignores some keys of ev-node, and does not support
-/// some others. Such a key is omitted if it has its default value.
-fn has_effect(setting: &Setting) -> bool {
-    setting.key.has_effect() || setting.value != setting.key.default_value()
+/// some others. Such a key is omitted if it has its default value, and so is a key of another type of signer.
+fn has_effect(settings: &Settings, setting: &Setting) -> bool {
+    let is_used = setting.key.has_effect() && !signer::is_unused(settings, setting.key.name);
+    is_used || setting.value != setting.key.default_value()
 }
 
 /// Formats a value as YAML.
-pub(super) fn yaml(value: &Value) -> String {
+pub(crate) fn yaml(value: &Value) -> String {
     let value = match value {
         Value::Bool(value) => Yaml::from(*value),
         Value::Number(value) => Yaml::from(*value),

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use baton_actors::signer::files::read_private;
 use baton_messages::genesis::Genesis;
 
-use super::clock;
 use super::finding::{Finding, Level};
+use super::{clock, signers};
 use crate::cluster::certificates::read_certificates;
 use crate::cluster::tls::{self, Files};
-use crate::config::{Config, Source, recommended, table};
+use crate::config::{Config, recommended};
 use crate::exit::ExitError;
 use crate::profile::Role;
 use crate::{check, keys};
@@ -25,7 +25,9 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     if let (Some(_), Ok(Some(files))) = (&config.raft.cluster, config.raft.tls.files()) {
         findings.push(certificate(&files, &config.raft.node_id));
     }
-    findings.extend(has_key.then(|| passphrase(config)));
+    if has_key {
+        findings.extend(signers::check(config));
+    }
     // A service usually receives its passphrase in a flag, which this command then lacks.
     let passphrase_file = config.passphrase_file.clone().or_else(|| Some("-".into()));
     match check::check(&Config { passphrase_file, ..config.clone() }) {
@@ -61,15 +63,13 @@ fn skip_repeats(mut findings: Vec<Finding>) -> Vec<Finding> {
 fn permissions(config: &Config) -> Vec<Finding> {
     let files = &config.files;
     let has_key = Role::of(config) == Role::Member;
-    let secrets: Vec<PathBuf> = [
-        Some(files.signer()).filter(|_| has_key),
-        config.passphrase_file.clone().filter(|file| has_key && file != Path::new("-")),
+    let key_files = if has_key { keys::layout::key_files(files, &config.settings) } else { vec![] };
+    let others = [
+        config.passphrase_file.clone().filter(|file| !key_files.is_empty() && file != Path::new("-")),
         config.raft.tls.key.clone().filter(|_| config.raft.cluster.is_some()),
         Some(files.node_key()).filter(|file| !config.p2p.listen_address.is_empty() && file.exists()),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
+    ];
+    let secrets: Vec<PathBuf> = key_files.into_iter().chain(others.into_iter().flatten()).collect();
     // A pipe can be read only once, and the check of the passphrase needs it.
     let files = secrets.iter().filter(|path| path.is_file() || !path.exists());
     let errors = files.filter_map(|path| read_private(path, MAX_SECRET_BYTES).err());
@@ -78,23 +78,6 @@ fn permissions(config: &Config) -> Vec<Finding> {
     match failures.is_empty() {
         true => vec![Finding::ok("permissions", "the node accepts the owner and mode of its secrets")],
         false => failures,
-    }
-}
-
-fn passphrase(config: &Config) -> Finding {
-    let check = "passphrase";
-    let is_flag = matches!(config.settings.setting(table::SIGNER_PASSPHRASE_FILE).source, Source::Flag(_));
-    let Some(file) = config.passphrase_file.as_deref().filter(|file| is_flag || *file != Path::new("-"))
-    else {
-        let remedy =
-            "give the start --signer.passphrase_file; to check it here, pass the same flag, or `-` and stdin";
-        return Finding::warning(check, "not checked: no passphrase file is set", remedy);
-    };
-    match keys::read_passphrase(file).and_then(|passphrase| keys::open(&config.files, &passphrase)) {
-        Ok(_) => Finding::ok(check, "it decrypts the sequencer's key"),
-        Err(error) => {
-            Finding::failure(check, error, "use the key and the passphrase of the chain's first node")
-        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
 use baton_transport::inquiry::InquiryError;
 
@@ -183,6 +184,12 @@ impl Given<'_> {
         let unset = unset.filter(|key| !(given.value(table::NODE_ARCHIVE) && limits.contains(&key.name)));
         let values = unset.filter_map(|key| Some((key.name, fetched.settings.get(key.name)?.clone())));
         let mut adopted = Flags(values.collect());
+        let rotated = table::SIGNER_ROTATED_ADDRESS;
+        if let Some(proposer) =
+            fetched.proposer.filter(|_| role == Role::Member && !given.setting(rotated).is_set())
+        {
+            adopted.0.insert(rotated.name, proposer.to_string());
+        }
         let with = |adopted: &Flags| Flags(flags.0.clone().into_iter().chain(adopted.0.clone()).collect());
         let settings = Settings::gather(None, &with(&adopted), env)?;
         let window = table::NODE_READINESS_WINDOW_SECONDS;
@@ -200,6 +207,15 @@ impl Given<'_> {
 }
 
 impl Adopted {
+    pub(super) fn genesis(&self) -> &Genesis {
+        &self.fetched.genesis
+    }
+
+    /// Returns the current proposer, if it is not that of the genesis.
+    pub(super) fn proposer(&self) -> Option<Hash> {
+        self.fetched.proposer
+    }
+
     /// Writes the files and reports what was taken. The genesis comes last, so that an interrupted `init` fetches
     /// the profile again.
     pub(super) fn write(&self, config: &Config, args: &InitArgs) -> Result<(), ExitError> {

@@ -36,8 +36,8 @@ pub struct InitArgs {
     #[arg(long, conflicts_with = "member")]
     pub new_chain: bool,
 
-    /// Copy the key (`signer.json`) from this home or `config` directory. A restored sequencer also copies the double-sign
-    /// guard; a member gets its own.
+    /// Copy the keys and the signer's settings from this home or `config` directory. A restored sequencer also copies the
+    /// double-sign guard; a member gets its own.
     #[arg(long, value_name = "DIR")]
     pub signer_from: Option<PathBuf>,
 

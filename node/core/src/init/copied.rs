@@ -1,10 +1,11 @@
-//! Finds the engine of a chain whose genesis is copied from another home.
+//! Finds the engine and the signer of a chain whose genesis or key is copied from another home.
 
 use std::path::{Path, PathBuf};
 
-use crate::config::{Env, Flags, Settings, table};
+use crate::config::{Env, Flags, Settings, signer, table};
 use crate::exit::ExitError;
 use crate::init::args::InitArgs;
+use crate::keys::layout;
 use crate::logging::note;
 
 /// The settings that select and configure the engine, and are fixed for a chain.
@@ -16,7 +17,7 @@ const ENGINE_KEYS: [&str; 5] = [
     table::EVM_DIALECT.name,
 ];
 
-/// Adds the engine settings that are not given, from the files beside the genesis.
+/// Adds the engine settings and `signer.data_key_from`, unless they are given, from the files beside the genesis.
 pub(super) fn add_engine(
     flags: &mut Flags,
     env: &Env,
@@ -31,7 +32,8 @@ pub(super) fn add_engine(
     if let Some((path, chain)) = chain_settings(args) {
         let differs =
             |name: &&str| !given.get(name).is_set() && chain.get(name).value != given.get(name).value;
-        for setting in ENGINE_KEYS.into_iter().filter(differs).map(|name| chain.get(name)) {
+        let data_key = given.value(table::NODE_AGGREGATOR).then_some(table::SIGNER_DATA_KEY_FROM.name);
+        for setting in ENGINE_KEYS.into_iter().chain(data_key).filter(differs).map(|name| chain.get(name)) {
             note(&format!("{} is {}, as in {}", setting.key.name, setting.value, path.display()));
             flags.0.insert(setting.key.name, setting.value.to_string());
         }
@@ -46,13 +48,33 @@ pub(super) fn add_engine(
     Ok(())
 }
 
+/// Adds the signer settings that are not given, from the files beside the key of `--signer-from`.
+pub(super) fn add_signer(flags: &mut Flags, env: &Env, args: &InitArgs) -> Result<(), ExitError> {
+    let names = [layout::SETTINGS_FILE, "evnode.yaml", "config/evnode.yaml"];
+    let Some((_, other)) =
+        args.signer_from.iter().flat_map(|from| names.map(|name| from.join(name))).find_map(read)
+    else {
+        return Ok(());
+    };
+    let (given, kind) = (Settings::gather(None, flags, env)?, table::SIGNER_SIGNER_TYPE);
+    let is_same = !given.setting(kind).is_set() || given.value(kind) == other.value(kind);
+    let rotated = table::SIGNER_ROTATED_ADDRESS;
+    let copied = signer::location(&other).filter(|_| is_same);
+    let copied = copied.chain(other.non_empty(rotated).map(|_| other.setting(rotated)));
+    let unset = copied.filter(|one| !given.get(one.key.name).is_set());
+    flags.0.extend(unset.map(|one| (one.key.name, one.value.to_string())));
+    Ok(())
+}
+
 /// Reads the configuration file of the home from which the genesis or the key is copied.
 pub(super) fn chain_settings(args: &InitArgs) -> Option<(PathBuf, Settings)> {
     let beside_genesis = args.genesis.iter().map(|genesis| genesis.with_file_name("evnode.yaml"));
     let beside_key =
         args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), from.join("config/evnode.yaml")]);
-    beside_genesis.chain(beside_key).find_map(|path| {
-        let settings = Settings::gather(Some(&path), &Flags::default(), &Env::default()).ok()?;
-        Some((path, settings))
-    })
+    beside_genesis.chain(beside_key).find_map(read)
+}
+
+fn read(path: PathBuf) -> Option<(PathBuf, Settings)> {
+    let settings = Settings::gather(Some(&path), &Flags::default(), &Env::default()).ok()?;
+    Some((path, settings))
 }

@@ -3,12 +3,11 @@
 //!
 //! These functions copy the chain's files, and prevent the new home from starting a second chain.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use baton_actors::signer::FileGuard;
 use baton_actors::signer::files::{self, Overwrite};
 use baton_actors::signer::guard::{Guard, Refusal};
-use baton_actors::signer::key_file;
 use baton_actors::signer::slot::ChainId;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
@@ -19,11 +18,12 @@ use crate::home::Home;
 use crate::import::record::Record;
 use crate::init::adopt::Adopted;
 use crate::init::args::InitArgs;
+use crate::keys::Keyring;
 use crate::logging::note;
 use crate::place::put_file;
 use crate::{genesis, keys};
 
-/// Maximum size of a key or guard file, in bytes.
+/// Maximum size of a guard file, in bytes.
 const LIMIT: u64 = 64 << 10;
 
 /// Checks that the arguments and settings fit the kind of node, before any file is created.
@@ -52,10 +52,11 @@ pub(super) fn check(config: &Config, args: &InitArgs, adopted: Option<&Adopted>)
             files.genesis().display()
         )));
     }
-    if !config.raft.witness && args.signer_from.is_none() && !files.signer().exists() {
+    let has_key = args.signer_from.is_some() || keys::has_key(files) || keys::is_external(&config.settings);
+    if !config.raft.witness && !has_key {
         return Err(ExitError::usage(format!(
             "the members of a cluster share one sequencer key: set --signer-from to another member's config directory, \
-             or copy its signer.json to {}; never copy its guard",
+             give its --signer.* flags, or copy its signer.json to {}; never copy its guard",
             files.signer().display()
         )));
     }
@@ -74,18 +75,18 @@ pub(super) fn check(config: &Config, args: &InitArgs, adopted: Option<&Adopted>)
 /// in this home. Otherwise the operator must pass `--new-chain`.
 fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let files = &config.files;
-    let signer = match &args.signer_from {
-        Some(directory) => signer_in(directory)?,
-        None => files.signer(),
-    };
-    if config.node.catch_up.is_some() || !signer.exists() {
+    let origin = super::key::origin(config, args)?;
+    let genesis = args.genesis.clone().or_else(|| files.genesis().exists().then(|| files.genesis()));
+    // An external key always exists before its chain, so only a genesis or an earlier home indicates use.
+    let may_be_used = keys::has_key(&origin) || (keys::is_external(&config.settings) && genesis.is_some());
+    if config.node.catch_up.is_some() || !may_be_used {
         return Ok(());
     }
-    let address = Hash::of(&key_file::read_public(&signer).map_err(keys::KeysError::from)?);
-    let genesis = args.genesis.clone().or_else(|| files.genesis().exists().then(|| files.genesis()));
+    let (ring, signer) = (Keyring::of(&origin, &config.settings)?, origin.signer());
+    let (key, address) = (&ring.entries()[0], ring.entries()[0].address());
     let genesis = genesis.map(|path| genesis::load(&path)).transpose()?;
     // A genesis with another proposer is refused later, with a more specific error.
-    if genesis.as_ref().is_some_and(|genesis| genesis.proposer_address != address.to_bytes()) {
+    if genesis.as_ref().is_some_and(|genesis| ring.check_proposer(genesis).is_err()) {
         return Ok(());
     }
     let guard = genesis.as_ref().map(|genesis| guard_of(&signer, genesis)).transpose()?.flatten();
@@ -100,10 +101,9 @@ fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     let taken_over =
         record.filter(is_this).and_then(|record| record.finished).map(|finished| finished.height);
     let remedy = "add --node.catchup_timeout 2m to restore the sequencer, or --member to join its cluster";
-    let shown = signer.display();
     if let Some(height) = signed.max(taken_over) {
         return Err(ExitError::usage(format!(
-            "the key in {shown} has signed block {height} of this chain, and a new home would start a second chain: {remedy}"
+            "{key} has signed block {height} of this chain, and a new home would start a second chain: {remedy}"
         )));
     }
     let made_here = || {
@@ -114,7 +114,7 @@ fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
         return Ok(());
     }
     Err(ExitError::usage(format!(
-        "the key in {shown} already existed, so its chain may have blocks, and a new home would start a second chain: \
+        "{key} already existed, so its chain may have blocks, and a new home would start a second chain: \
          {remedy}; if the chain has no block yet, add --new-chain"
     )))
 }
@@ -177,9 +177,10 @@ pub(super) fn copy_chain_files(config: &Config, args: &InitArgs) -> Result<(), E
     }
     if let Some(directory) = &args.signer_from {
         crate::import::bring_record(directory, files)?;
-        let from = signer_in(directory)?;
-        let bytes = files::read_private(&from, LIMIT).map_err(keys::KeysError::from)?;
-        put_file(&files.signer(), &bytes, &from)?;
+        let origin = super::key::origin(config, args)?;
+        keys::copy_keys(&origin, files, &config.settings)?;
+        let from = Some(origin.signer()).filter(|file| file.exists());
+        let from = from.unwrap_or_else(|| origin.signer_directory().join(keys::layout::PUBLIC_FILE));
         if !args.member {
             return copy_guard(&from, files);
         }
@@ -274,14 +275,4 @@ pub(super) fn unmark(path: &Path) -> Result<(), ExitError> {
         }
         _ => Ok(()),
     }
-}
-
-/// Finds `signer.json` in `directory` or in its `config` subdirectory.
-pub(crate) fn signer_in(directory: &Path) -> Result<PathBuf, ExitError> {
-    let places = [directory.join("signer.json"), directory.join("config/signer.json")];
-    let found = places.iter().find(|place| place.exists()).cloned();
-    found.ok_or_else(|| {
-        let directory = directory.display();
-        ExitError::usage(format!("neither {directory} nor {directory}/config has a signer.json"))
-    })
 }

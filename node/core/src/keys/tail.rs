@@ -2,11 +2,12 @@
 //! lacks the last ones, and a node that follows the chain needs them all.
 
 use baton_actors::signer::audit::Event;
-use baton_actors::signer::key::{FileKey, Key};
+use baton_actors::signer::key::Key;
 use baton_messages::command::HeaderSignature;
-use baton_messages::types::Height;
+use baton_messages::types::{Hash, Height};
 use baton_storage::Reader;
 
+use super::ring::sign_verified;
 use super::{Committed, committed, guard_from_committed, record, show_guard};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -17,7 +18,7 @@ use crate::home::Home;
 /// therefore equal to any that the old leader has published (P2, P7).
 pub(crate) fn sign_tail(
     home: &Home,
-    key: &FileKey,
+    keys: &[Box<dyn Key>],
     reader: &Reader,
 ) -> Result<Vec<HeaderSignature>, ExitError> {
     let Committed { tip, last_signed } = committed(reader)?;
@@ -33,12 +34,16 @@ pub(crate) fn sign_tail(
     for height in (first.0..=tip.height.0).map(Height) {
         let Some(header) = reader.header(height)? else { continue };
         let (hash, [payload, _]) = (header.hash(), header.signature_payloads());
+        let proposer = hex::encode(&header.proposer_address);
+        let key = keys.iter().find(|key| Hash::of(&key.public()).to_bytes() == header.proposer_address);
+        let key = key.ok_or_else(|| {
+            ExitError::config(format!(
+                "block {height} is unsigned, and its key {proposer} is missing: provide that key"
+            ))
+        })?;
         record(home, Event::SignedAgain { height, hash })?;
-        signatures.push(HeaderSignature {
-            height,
-            hash,
-            signature: key.sign(&payload).map_err(ExitError::other)?,
-        });
+        let signature = sign_verified(&**key, &payload)?;
+        signatures.push(HeaderSignature { height, hash, signature });
     }
     Ok(signatures)
 }

@@ -12,12 +12,14 @@ use zeroize::Zeroizing;
 use super::file::{Plan, Role};
 use super::nodes::Node;
 use super::{Change, names_in, update};
-use crate::config::{Config, Env, Flags, Source, rules, table};
+use crate::config::{Config, Env, Flags, Source, rules, signer, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
 use crate::init::ethereum::EthereumArgs;
 use crate::init::{InitArgs, provide_genesis, provide_key};
+use crate::keys::{Keyring, layout};
+use crate::logging::note;
 use crate::place::NodeArgs;
 use crate::profile::keys::{Binding, KEYS, Values, effective, values};
 use crate::profile::{self, MAX_FILE_BYTES, chain_file};
@@ -39,8 +41,17 @@ pub(super) struct ChainFiles {
     pub(super) genesis: Vec<u8>,
     /// The engine's own genesis, if it has one.
     pub(super) engine_file: Option<Vec<u8>>,
-    pub(super) signer: Zeroizing<Vec<u8>>,
-    pub(super) passphrase: Zeroizing<Vec<u8>>,
+    pub(super) key: KeyFiles,
+}
+
+/// The files that give a member the sequencer's key.
+pub(super) enum KeyFiles {
+    Encrypted {
+        signer: Zeroizing<Vec<u8>>,
+        passphrase: Zeroizing<Vec<u8>>,
+    },
+    /// The `signer.pub` of an external key.
+    External(Vec<u8>),
 }
 
 /// Creates the chain in the first run, and otherwise checks that the plan still describes it.
@@ -68,8 +79,10 @@ pub(super) fn provide(
         ))
     };
     let recorded = files::read_public(&root.join(FIXED), MAX_BYTES).map_err(lost)?;
-    let recorded: Values = serde_json::from_slice(&recorded)
+    let mut recorded: Values = serde_json::from_slice(&recorded)
         .map_err(|error| ExitError::config(format!("{}: {error}", root.join(FIXED).display())))?;
+    // Chains of earlier versions, and those from a genesis file, got no admin from the plan.
+    recorded.entry("chain.proposer_admin".to_owned()).or_default();
     if let Some((key, was, now)) = difference(&recorded, &fixed) {
         return Err(ExitError::config(format!(
             "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
@@ -78,20 +91,26 @@ pub(super) fn provide(
         )));
     }
     let home = Home::new(&root);
-    let chain = ChainFiles {
-        change,
-        genesis: files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?,
-        signer: files::read_private(&home.signer(), MAX_BYTES).map_err(lost)?,
-        passphrase: files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?,
-        engine_file: None,
+    let genesis = files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?;
+    let check_key = || {
+        let ring = Keyring::of(&home, &at(&root, member)?.settings)?;
+        ring.check(&genesis::load(&home.genesis())?)?;
+        ring.leftovers().iter().for_each(|leftover| note(&format!("warning: {leftover}")));
+        ring.remember()
     };
-    genesis::check_proposer(
-        &home.genesis(),
-        &genesis::load(&home.genesis())?,
-        &home.signer(),
-        keys::address(&home)?,
-    )?;
-    Ok(ChainFiles { engine_file: engine_file(plan, member, &home)?, ..chain })
+    let key = if keys::is_external(&member.settings) {
+        check_key()?;
+        let public = files::read_public(&home.signer_directory().join(layout::PUBLIC_FILE), MAX_BYTES);
+        let unconfirmed =
+            |error| ExitError::retry_later(format!("the signer has not sent its public key: {error}"));
+        KeyFiles::External(public.map_err(unconfirmed)?)
+    } else {
+        let signer = files::read_private(&home.signer(), MAX_BYTES).map_err(lost)?;
+        let passphrase = files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?;
+        check_key()?;
+        KeyFiles::Encrypted { signer, passphrase }
+    };
+    Ok(ChainFiles { change, genesis, engine_file: engine_file(plan, member, &home)?, key })
 }
 
 /// Returns an empty place for a new chain. Any other file in `out` may belong to a chain whose key was removed.
@@ -110,13 +129,21 @@ fn begin(out: &Path) -> Result<PathBuf, ExitError> {
     Ok(unfinished)
 }
 
-/// Returns a member's configuration for the home `root`, with the DA token of the environment.
+/// Returns a member's configuration for the home `root`, with the DA token and the signer's credentials of the
+/// environment.
 fn at(root: &Path, member: &Config) -> Result<Config, ExitError> {
     let mut settings = member.settings.clone();
     let token = settings.setting(table::DA_AUTH_TOKEN);
     let (key, variable) = (token.key, token.key.env());
     if let Some(text) = Env::of_process().0.get(&variable).filter(|_| !token.is_set()) {
         settings.set(key, text, Source::Env(variable))?;
+    }
+    // This machine may have its credentials at other paths than the hosts.
+    let env = Env::of_process();
+    for key in table::KEYS.iter().filter(|key| signer::is_path(key.name)) {
+        if let Some(text) = env.0.get(&key.env()) {
+            settings.set(key, text, Source::Env(key.env()))?;
+        }
     }
     Ok(Config { passphrase_file: Some(root.join(PASSPHRASE)), ..rules::build(root, settings)?.0 })
 }
@@ -136,19 +163,27 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
         fund_dev_accounts: false,
         eth_chain_id: chain.eth_chain_id,
         insecure_fast_kdf,
-        ethereum: EthereumArgs::default(),
+        ethereum: EthereumArgs { proposer_admin: chain.proposer_admin.clone(), ..EthereumArgs::default() },
         node: NodeArgs { home: Some(home.root().to_owned()), flags: Flags::default() },
     };
     if let Some((kind, app)) = chain_file(config).zip(app::find(&config.settings.value(table::ENGINE_KIND))) {
         if let Some(own) = &chain.eth_genesis {
             update(&kind.path(home, &config.settings), &read_checked(kind, own)?)?;
         }
-        app.init(home, &config.settings, &args)
-            .map_err(|error| ExitError::config(error.message.replace("--fund", "chain.fund")))?;
+        app.init(home, &config.settings, &args).map_err(|error| {
+            ExitError::config(
+                error
+                    .message
+                    .replace("--fund", "chain.fund")
+                    .replace("--proposer-admin", "chain.proposer_admin"),
+            )
+        })?;
     }
-    let passphrase = Zeroizing::new(hex::encode(keys::system_random().random::<[u8; 32]>()));
-    update(&home.root().join(PASSPHRASE), passphrase.as_bytes())?;
-    provide_genesis(config, &args, provide_key(config, insecure_fast_kdf)?)?;
+    if !keys::is_external(&config.settings) {
+        let passphrase = Zeroizing::new(hex::encode(keys::system_random().random::<[u8; 32]>()));
+        update(&home.root().join(PASSPHRASE), passphrase.as_bytes())?;
+    }
+    provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.
     std::fs::remove_dir_all(home.data()).map_err(ExitError::other)?;
     let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
@@ -189,6 +224,7 @@ fn fixed_values(plan: &Plan, member: &Config) -> Values {
     if chain.eth_genesis.is_none() {
         fixed.insert("chain.eth_chain_id", chain.eth_chain_id.map(|id| id.to_string()).unwrap_or_default());
         fixed.insert("chain.fund", chain.fund.join(","));
+        fixed.insert("chain.proposer_admin", chain.proposer_admin.clone().unwrap_or_default());
     }
     let used = values(&member.settings, profile::Role::Member);
     let keys = KEYS.iter().filter(|key| key.binding == Binding::Fixed);

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use super::chain::ChainFiles;
+use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
 use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
+use crate::keys::layout;
 use crate::profile::chain_file;
 
 const UNIT: &str = include_str!("../../../../contrib/baton.service");
@@ -43,7 +44,8 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
     let settings = |settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
-    let unit = unit(role);
+    let key = (role == Role::Member).then_some(&chain.key);
+    let unit = unit(matches!(key, Some(KeyFiles::Encrypted { .. })));
     let mut files = vec![
         (home.genesis(), &chain.genesis[..]),
         (directory.join("baton.service"), unit.as_bytes()),
@@ -52,11 +54,17 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     if let Some((kind, bytes)) = chain_file(&node.config).zip(chain.engine_file.as_deref()) {
         files.push((kind.path(home, &node.config.settings), bytes));
     }
-    if role == Role::Member {
-        files.extend([
-            (home.signer(), &chain.signer[..]),
-            (directory.join("passphrase"), &chain.passphrase[..]),
-        ]);
+    match key {
+        Some(KeyFiles::Encrypted { signer, passphrase }) => {
+            files.extend([(home.signer(), &signer[..]), (directory.join("passphrase"), &passphrase[..])]);
+        }
+        Some(KeyFiles::External(public)) => {
+            files.push((home.signer_directory().join(layout::PUBLIC_FILE), public));
+            // An earlier run may have copied these from the chain's directory.
+            layout::remove(&home.signer())?;
+            layout::remove(&directory.join("passphrase"))?;
+        }
+        None => {}
     }
     if role != Role::Full {
         files.push((
@@ -72,14 +80,15 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     Ok(change.max(update(&home.config(), config.as_bytes())?))
 }
 
-/// Returns `contrib/baton.service` without its instructions, and without the passphrase on a host that has no key.
-fn unit(role: Role) -> String {
+/// Returns `contrib/baton.service` without its instructions, and without the passphrase on a host that has no key file.
+fn unit(has_key_file: bool) -> String {
     let (_, unit) = UNIT.split_once("[Unit]").expect("the file is a unit");
-    let is_needed = |line: &&str| role == Role::Member || !line.contains("Credential=");
-    let lines = unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| match role {
-        Role::Member => line,
-        Role::Witness | Role::Full => line.trim_end_matches(" --signer.passphrase_file %d/passphrase"),
-    });
+    let is_needed = |line: &&str| has_key_file || !line.contains("Credential=");
+    let lines =
+        unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| match has_key_file {
+            true => line,
+            false => line.trim_end_matches(" --signer.passphrase_file %d/passphrase"),
+        });
     format!("{GENERATED}[Unit]{}\n", lines.collect::<Vec<_>>().join("\n"))
 }
 

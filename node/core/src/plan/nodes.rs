@@ -107,8 +107,11 @@ impl<'a> Draft<'a> {
     /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
     fn of(plan: &Plan, host: &'a Host) -> Result<Self, ConfigError> {
         let mut draft = Self { host, settings: Settings::defaults() };
-        let applies =
-            |name: &str| draft.is_voter() || !(name.starts_with("raft.") || name.starts_with("control."));
+        let applies = |name: &str| match name.split('.').next() {
+            Some("raft" | "control") => draft.is_voter(),
+            Some("signer") => host.role == Role::Member,
+            _ => true,
+        };
         let shared: Vec<_> = plan.settings.iter().filter(|setting| applies(setting.key.name)).collect();
         for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
             draft.settings.put(setting.clone());

@@ -143,11 +143,16 @@ pub(crate) struct Fetched {
     pub(crate) file: Option<FileDigest>,
     pub(crate) standing: Standing,
     pub(crate) history: History,
+    /// The current proposer, if it is not that of the genesis.
+    pub(crate) proposer: Option<Hash>,
 }
 
 impl Fetched {
     fn read(reply: &[u8]) -> Result<Self, Error> {
-        let Reply { profile, standing, history } = serde_json::from_slice(reply).map_err(invalid)?;
+        let Reply { profile, standing, history, proposer } =
+            serde_json::from_slice(reply).map_err(invalid)?;
+        let proposer = proposer.as_deref().map(crate::keys::parse_address).transpose();
+        let proposer = proposer.map_err(|_| invalid("the proposer is not an address"))?;
         let hash = Hash::of(profile.as_bytes());
         let Profile { genesis, settings, file } = serde_json::from_str(&profile).map_err(invalid)?;
         let genesis = Genesis::from_json(&genesis).map_err(invalid)?;
@@ -169,6 +174,15 @@ impl Fetched {
         if !settings.contains_key(table::ENGINE_KIND.name) {
             return Err(invalid("engine.kind is missing"));
         }
-        Ok(Self { hash, genesis, settings, ignored: ignored.into_keys().collect(), file, standing, history })
+        Ok(Self {
+            hash,
+            genesis,
+            settings,
+            ignored: ignored.into_keys().collect(),
+            file,
+            standing,
+            history,
+            proposer,
+        })
     }
 }

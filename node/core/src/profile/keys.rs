@@ -67,6 +67,7 @@ pub(crate) const KEYS: &[Key] = {
         key(&table::NODE_MAX_PENDING_HEADERS_AND_DATA, Shared, PRODUCERS),
         key(&table::SEQUENCER_REPLAY_WINDOW, Shared, EXECUTORS),
         key(&table::SEQUENCER_ACKNOWLEDGE, Shared, PRODUCERS),
+        key(&table::SIGNER_DATA_KEY_FROM, Shared, PRODUCERS),
         key(&table::RPC_READS, Shared, VOTERS),
         key(&table::ENGINE_KV_POOL, Shared, PRODUCERS).with(&["kv"]),
         key(&table::ETH_ORDER, Shared, EXECUTORS).with(&["evm", "engine-api"]),

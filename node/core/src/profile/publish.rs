@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::keys::{self, Values};
 use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Role, Standing, chain_file};
-use crate::config::Config;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::rpc::ProfileSource;
 
@@ -80,8 +80,12 @@ impl Publisher {
     fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
         match serde_json::from_slice(request).map_err(|_| "unknown request".to_owned())? {
             Request::Profile => {
-                let reply =
-                    Reply { profile: self.profile()?, standing: self.standing(), history: self.history() };
+                let reply = Reply {
+                    profile: self.profile()?,
+                    standing: self.standing(),
+                    history: self.history(),
+                    proposer: self.proposer(),
+                };
                 Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON").into())
             }
             Request::File { offset } => {
@@ -109,6 +113,8 @@ impl Publisher {
             }
             settings = keys::with_recorded(settings, &record.settings.values);
         }
+        // Without the data key, the profile has the same hash as in earlier versions.
+        settings.retain(|name, value| name != table::SIGNER_DATA_KEY_FROM.name || value != "0");
         let profile = Profile { genesis: self.genesis.clone(), settings, file: self.digest.clone() };
         Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))
     }
@@ -118,6 +124,12 @@ impl Publisher {
         // A full node stores a block only if its own state root before that block is right.
         let follows = reader.follow().is_some() && reader.tip().height > reader.initial_height();
         if follows || self.store.cluster().is_some() { Standing::Established } else { self.first_standing }
+    }
+
+    fn proposer(&self) -> Option<String> {
+        let reader = self.store.reader();
+        let proposer = reader.tip_proposer().ok()?;
+        (proposer != reader.genesis().proposer_address).then(|| hex::encode(proposer))
     }
 
     fn history(&self) -> History {

@@ -5,6 +5,7 @@ use baton_messages::settings::{ClusterSettings, MAX_SETTING_BYTES, Rules};
 use baton_messages::types::Hash;
 
 use crate::app::Opened;
+use crate::config::signer::data_key_from;
 use crate::config::{Config, table};
 
 /// Returns the settings that must be equal on all members. `app` is `None` for the key-value app.
@@ -20,6 +21,7 @@ pub(super) fn of(config: &Config, app: Option<&Opened>) -> ClusterSettings {
         (table::DA_FORCED_INCLUSION_NAMESPACE.name, config.da.forced_namespace.clone().unwrap_or_default()),
         (table::SEQUENCER_REPLAY_WINDOW.name, config.replay_window.to_string()),
         (table::ENGINE_KIND.name, config.settings.value(table::ENGINE_KIND)),
+        (table::SIGNER_DATA_KEY_FROM.name, config.settings.value(table::SIGNER_DATA_KEY_FROM).to_string()),
         // Named so that it sorts after the settings that it may repeat.
         ("summary of the engine", agreement.to_owned()),
     ];
@@ -56,5 +58,26 @@ fn hash(config: &Config, agreement: &str) -> Hash {
         text.push_str("\nforced ");
         text.push_str(namespace);
     }
+    if let Some(height) = data_key_from(&config.settings) {
+        text.push_str("\ndata key ");
+        text.push_str(&height.to_string());
+    }
     Hash::of(text.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Env, Flags};
+
+    #[test]
+    fn the_data_key_changes_the_hash_only_once_it_is_set() {
+        let [never, later] = ["0", "9"].map(|from| {
+            let flags = Flags([("da.namespace", "n".into()), ("signer.data_key_from", from.into())].into());
+            of(&Config::without_file("/h".as_ref(), &flags, &Env::default()).unwrap().0, None)
+        });
+        assert_eq!(never.hash, Hash::of(b"n\nn\n1000"));
+        assert_ne!(later.hash, never.hash);
+        assert_eq!(never.difference(&later).unwrap().to_string(), "signer.data_key_from is 0 instead of 9");
+    }
 }

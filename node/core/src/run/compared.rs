@@ -15,7 +15,7 @@ const EVERYWHERE: [&str; 5] = [
 ];
 
 /// Settings that should be equal on all members that have an engine.
-const WITH_ENGINE: [&str; 15] = [
+const WITH_ENGINE: [&str; 16] = [
     table::ENGINE_KIND.name,
     table::ENGINE_KV_ROOTS.name,
     table::ENGINE_KV_POOL.name,
@@ -31,6 +31,7 @@ const WITH_ENGINE: [&str; 15] = [
     table::DA_BLOCK_TIME.name,
     table::DA_BATCHING_STRATEGY.name,
     table::DA_MAX_BLOB_BYTES.name,
+    table::SIGNER_DATA_KEY_FROM.name,
 ];
 
 /// Returns this node's values of the compared settings, and its version.

@@ -15,6 +15,7 @@ use baton_storage::Store;
 use super::{cluster_settings, compared, members, snapshots};
 use crate::app::Opened;
 use crate::config::celestia::celestia_config;
+use crate::config::signer::{data_key_from, max_unsigned};
 use crate::config::{Config, table};
 use crate::kv_http;
 use crate::wiring::Settings;
@@ -33,6 +34,7 @@ pub(super) fn settings(
     genesis: &Genesis,
     store: &Store,
     signer: &Signer,
+    has_external_key: bool,
     app: Option<&Opened>,
 ) -> Settings {
     let cluster_settings = cluster_settings::of(config, app);
@@ -91,6 +93,7 @@ pub(super) fn settings(
             },
             reply_within,
             retry_after,
+            max_unsigned: max_unsigned(&config.settings, has_external_key),
             signs_ahead: executor::signs_ahead(config.node.block_time),
             record_signature_after: (config.node.block_time * 2).max(Duration::from_millis(50)),
             rising_seconds: app.is_some_and(|app| app.rising_seconds),
@@ -110,6 +113,7 @@ pub(super) fn settings(
             header_namespace: Namespace::of(&config.da.namespace),
             data_namespace: Namespace::of(&config.da.data_namespace),
             signer: signer.clone(),
+            data_key_from: data_key_from(&config.settings),
             batching: match config.da.forced_namespace {
                 Some(_) => {
                     let quarter = u32::try_from(genesis.da_epoch_forced_inclusion / 4).unwrap_or(u32::MAX);

@@ -1,0 +1,93 @@
+//! Tests each key, and compares its latency with the block time.
+
+use std::path::Path;
+use std::time::Duration;
+
+use baton_actors::signer::key::Key;
+
+use super::finding::Finding;
+use crate::config::{Config, Source, table};
+use crate::exit::ExitError;
+use crate::keys::{self, Entry, Keyring};
+
+const CHECK: &str = "signer";
+/// Number of timed signatures per key.
+const SAMPLES: usize = 3;
+const REMEDY: &str = "check the signer's address, credentials and permissions: docs/guides/signers.md";
+
+pub(super) fn check(config: &Config) -> Vec<Finding> {
+    let ring = match Keyring::of(&config.files, &config.settings) {
+        Ok(ring) => ring,
+        Err(error) if keys::is_external(&config.settings) => {
+            return vec![Finding::failure(CHECK, error, REMEDY)];
+        }
+        Err(error) => return vec![wrong_key_file(&error)],
+    };
+    let mut findings = if ring.needs_passphrase() { key_files(config, &ring) } else { vec![] };
+    findings.extend(ring.external().map(|entry| match entry.open(None) {
+        Ok(key) => test(config, entry, &*key),
+        Err(error) => Finding::failure(CHECK, error, REMEDY),
+    }));
+    let remedy = "delete the file and its copies once the node's signer works";
+    findings.extend(ring.leftovers().iter().map(|leftover| Finding::warning(CHECK, leftover, remedy)));
+    findings
+}
+
+fn key_files(config: &Config, ring: &Keyring) -> Vec<Finding> {
+    let is_flag = matches!(config.settings.setting(table::SIGNER_PASSPHRASE_FILE).source, Source::Flag(_));
+    let Some(file) = config.passphrase_file.as_deref().filter(|file| is_flag || *file != Path::new("-"))
+    else {
+        let remedy =
+            "give the start --signer.passphrase_file; to check it here, pass the same flag, or `-` and stdin";
+        return vec![Finding::warning("passphrase", "not checked: no passphrase file is set", remedy)];
+    };
+    let entries = ring.entries().iter().filter(|entry| entry.source == keys::Source::File);
+    let tested = keys::read_passphrase(file).map_err(ExitError::from).and_then(|passphrase| {
+        entries.map(|entry| Ok(test(config, entry, &*entry.open(Some(&passphrase))?))).collect()
+    });
+    match tested {
+        Ok(tested) => [vec![Finding::ok("passphrase", "it decrypts the sequencer's key")], tested].concat(),
+        Err(error) => vec![wrong_key_file(&error)],
+    }
+}
+
+fn wrong_key_file(error: &ExitError) -> Finding {
+    Finding::failure("passphrase", error, "use the key and the passphrase of the chain's first node")
+}
+
+fn test(config: &Config, entry: &Entry, key: &dyn Key) -> Finding {
+    // The first signature includes connecting and logging in.
+    let times: Result<Vec<_>, _> =
+        keys::probe(key).and_then(|_| (0..SAMPLES).map(|_| keys::probe(key)).collect());
+    match times {
+        Ok(mut times) => {
+            times.sort();
+            latency(&entry.to_string(), times[SAMPLES / 2], config.node.block_time)
+        }
+        Err(error) => Finding::failure(CHECK, error, REMEDY),
+    }
+}
+
+fn latency(key: &str, median: Duration, block_time: Duration) -> Finding {
+    let found = format!("{key} signs in {median:.1?}; the block time is {block_time:?}");
+    let remedy = "headers are signed one at a time: use a closer signer, or raise node.block_time";
+    if median >= block_time {
+        Finding::failure(CHECK, found, remedy)
+    } else if median > block_time / 2 {
+        Finding::warning(CHECK, found, remedy)
+    } else {
+        Finding::ok(CHECK, found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::finding::Level;
+
+    #[test]
+    fn a_signer_must_be_faster_than_the_block_time() {
+        let level = |ms| latency("k", Duration::from_millis(ms), Duration::from_millis(100)).level;
+        assert_eq!([50, 51, 99, 100].map(level), [Level::Ok, Level::Warning, Level::Warning, Level::Failure]);
+    }
+}
