@@ -259,6 +259,7 @@ fn parts(directory: Option<&TempDir>, store: &Store, key: FileKey) -> Parts {
         da: Some(Rc::new(Accepting::default())),
         signer: Some(signer::Parts {
             key: Box::new(key),
+            other_keys: vec![],
             guard,
             audit,
             now: Arc::new(|| SystemClock.now()),
@@ -303,6 +304,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
         executor: executor::Config {
             block_time: Duration::ZERO,
             lazy: pace.lazy,
+            max_unsigned: executor::MAX_UNSIGNED,
             lazy_interval: Duration::from_secs(3_600),
             max_bytes: pace.max_txs * ENCODED_TX_BYTES,
             max_da_backlog: 0,
@@ -318,6 +320,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
         da_submitter: da_submitter::Config {
             header_namespace: Namespace::of("headers"),
             data_namespace: Namespace::of("data"),
+            data_key_from: None,
             signer: signer.clone(),
             batching: da_submitter::batching::Batching::default(),
             max_bytes: 8 << 20,

@@ -57,6 +57,7 @@ use bytes::Bytes;
 
 use crate::app::{ChainApp, SimPools};
 use crate::history::Tuning;
+use crate::key::KeyPlan;
 use crate::net::{Net, Weather};
 use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
 use crate::p2p_net::P2pNet;
@@ -164,6 +165,8 @@ pub struct ClusterPlan {
     pub readers: Option<Readers>,
     /// The store of the vote record. If there is one, every member is configured to use it.
     pub vote_store: Option<FakeVoteStore>,
+    /// The chain's keys and rotations.
+    pub keys: KeyPlan,
 }
 
 impl Default for ClusterPlan {
@@ -193,6 +196,7 @@ impl Default for ClusterPlan {
             delays_replies: false,
             readers: None,
             vote_store: None,
+            keys: KeyPlan::default(),
         }
     }
 }
@@ -293,6 +297,9 @@ impl Cluster {
                 let mut machine = Machine::new(self.seed);
                 machine.app = self.plan.app.clone();
                 machine.genesis.da_epoch_forced_inclusion = self.plan.forced_epoch.unwrap_or(50);
+                if self.plan.keys != KeyPlan::default() {
+                    machine.plan_keys(self.plan.keys.clone());
+                }
                 machine
             }
         };

@@ -14,6 +14,7 @@ use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::key::Keys;
 use crate::power::Power;
 
 /// A header that was included on DA.
@@ -45,6 +46,10 @@ struct Inner {
     pending: Vec<PendingSubmission>,
     /// DA height of each included submission, keyed by submission number.
     included: BTreeMap<u64, DaHeight>,
+    /// The keys against which submitted blobs are verified.
+    keys: Option<Arc<Keys>>,
+    /// The indices of the blocks from `append_forged`.
+    forged: BTreeSet<usize>,
     submissions: u64,
     unavailable: bool,
     slow: Duration,
@@ -54,6 +59,11 @@ struct Inner {
 }
 
 impl Inner {
+    /// Returns each block with its index, except those from `append_forged`.
+    fn genuine_blocks(&self) -> impl Iterator<Item = (usize, &Vec<Blob>)> {
+        self.blocks.iter().enumerate().filter(|(index, _)| !self.forged.contains(index))
+    }
+
     /// Creates a DA block for each pending submission that is due.
     fn include_due(&mut self, now: Instant) {
         let (due, pending) =
@@ -80,6 +90,10 @@ impl Inner {
             Ok(envelope) if !envelope.envelope_signature.is_empty() => {
                 let header = &envelope.signed.header;
                 let (height, hash) = (header.height, header.hash());
+                if let Some(keys) = &self.keys {
+                    keys.check_header(&envelope.signed, "on DA");
+                    assert!(envelope.verify(true).is_ok(), "P7: envelope {height} has a bad signature");
+                }
                 self.posted.push(Posted { height, hash, poster });
                 let before = self.headers.insert(height, hash);
                 assert!(
@@ -88,10 +102,11 @@ impl Inner {
                 );
                 Some(height)
             }
-            _ => {
-                let signed = SignedData::decode(&blob.data).ok();
-                signed.and_then(|signed| signed.data.metadata.map(|metadata| metadata.height))
-            }
+            _ => SignedData::decode(&blob.data).ok().and_then(|signed| {
+                let height = signed.data.metadata.as_ref()?.height;
+                self.keys.iter().for_each(|keys| keys.check_data(&signed, height));
+                Some(height)
+            }),
         };
         if let Some(height) = height {
             let hash = Hash::of(&blob.data);
@@ -108,6 +123,11 @@ pub struct Ledger(Arc<Mutex<Inner>>);
 impl Ledger {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Requires that submitted blobs are signed with the due keys.
+    pub(crate) fn expect_signers(&self, keys: Arc<Keys>) {
+        self.lock().keys = Some(keys);
     }
 
     /// Appends an empty DA block.
@@ -171,7 +191,7 @@ impl Ledger {
     #[must_use]
     pub fn data(&self) -> BTreeMap<Height, SignedData> {
         let inner = self.lock();
-        let all = inner.blocks.iter().flatten();
+        let all = inner.genuine_blocks().flat_map(|(_, block)| block);
         let signed = all.filter_map(|blob| SignedData::decode(&blob.data).ok());
         let named = signed.filter_map(|signed| Some((signed.data.metadata.as_ref()?.height, signed)));
         named.filter(|(_, signed)| !signed.data.txs.is_empty()).collect()
@@ -196,7 +216,7 @@ impl Ledger {
     /// Returns the height and DA height of every header on DA, including duplicates.
     pub(crate) fn header_copies(&self) -> BTreeSet<(Height, DaHeight)> {
         let mut copies = BTreeSet::new();
-        for (index, block) in self.lock().blocks.iter().enumerate() {
+        for (index, block) in self.lock().genuine_blocks() {
             for envelope in block.iter().filter_map(|blob| DaHeaderEnvelope::decode(&blob.data).ok()) {
                 if !envelope.envelope_signature.is_empty() {
                     copies.insert((envelope.signed.header.height, DaHeight(index as u64 + 1)));
@@ -210,7 +230,7 @@ impl Ledger {
     #[must_use]
     pub fn data_places(&self) -> BTreeMap<Height, DaHeight> {
         let mut places = BTreeMap::new();
-        for (index, block) in self.lock().blocks.iter().enumerate() {
+        for (index, block) in self.lock().genuine_blocks() {
             let signed = block.iter().filter_map(|blob| SignedData::decode(&blob.data).ok());
             for metadata in signed.filter_map(|signed| signed.data.metadata) {
                 places.entry(metadata.height).or_insert(DaHeight(index as u64 + 1));
@@ -242,6 +262,13 @@ impl Ledger {
         let mut inner = self.lock();
         inner.blocks.push(blobs);
         DaHeight(inner.blocks.len() as u64)
+    }
+
+    /// Appends a DA block of forgeries, which nodes read and the checks ignore.
+    pub(crate) fn append_forged(&self, blobs: Vec<Blob>) {
+        let inner = &mut *self.lock();
+        inner.forged.insert(inner.blocks.len());
+        inner.blocks.push(blobs);
     }
 
     /// Returns a new ledger with the same blobs in shuffled order, one per DA block.

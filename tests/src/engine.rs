@@ -21,6 +21,7 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use crate::app::ChainApp;
+use crate::key::{Keys, rotating};
 use crate::node::{Machine, MakeEngine};
 
 #[derive(Debug, Default)]
@@ -154,6 +155,7 @@ pub struct FakeEngine {
     inner: Box<dyn Execution>,
     place: StateDisk,
     app: ChainApp,
+    keys: Arc<Keys>,
     reader: Reader,
     script: Script,
     /// Whether a snapshot import has begun since the engine's last restart.
@@ -175,12 +177,12 @@ impl FakeEngine {
     }
 
     fn at(machine: &Machine, script: &Script, place: impl Fn(&Store) -> StateDisk + 'static) -> MakeEngine {
-        let (app, script) = (machine.app.clone(), script.clone());
+        let (app, keys, script) = (machine.app.clone(), machine.keys.clone(), script.clone());
         Box::new(move |store| {
             let place = place(store);
-            let inner = app.open(place.attach()).expect("the engine's state opens");
-            let (app, script) = (app.clone(), script.clone());
-            Box::new(Self { inner, place, app, reader: store.reader(), script, importing: false })
+            let inner = rotating(app.open(place.attach()).expect("the engine's state opens"), &keys);
+            let (app, keys, script) = (app.clone(), keys.clone(), script.clone());
+            Box::new(Self { inner, place, app, keys, reader: store.reader(), script, importing: false })
         })
     }
 
@@ -197,9 +199,13 @@ impl FakeEngine {
             if let StateDisk::Own(disk) = &self.place {
                 disk.crash(keep);
             }
-            self.inner = self.app.open(self.place.attach())?;
+            self.inner = rotating(self.app.open(self.place.attach())?, &self.keys);
             self.importing = false;
         }
+        self.check_available(call)
+    }
+
+    fn check_available(&self, call: &'static str) -> Result<(), EngineError> {
         match self.script.state().unavailable.contains(call) {
             true => Err(EngineError::Unavailable(format!("scripted {call}"))),
             false => Ok(()),
@@ -301,6 +307,12 @@ impl Execution for FakeEngine {
 
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
         self.inner.execution_info().await
+    }
+
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        // Engines usually keep this answer in memory, so the call can fail but takes no time.
+        self.check_available("position")?;
+        self.inner.next_proposer(height).await
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {

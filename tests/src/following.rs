@@ -132,7 +132,7 @@ impl FollowingNode {
         let alarms: Rc<RefCell<Vec<String>>> = Rc::default();
         let integrity_stop = AlarmRecorder(alarms.clone()).start().recipient();
         let execution = (!plan.light).then(|| {
-            let app = SendOnSameThread(machine.app.open(store.backend()).expect("the app's state opens"));
+            let app = SendOnSameThread(machine.open_engine(&store));
             Box::new(move || app.take()) as Make<_>
         });
         let clock = SimClock::showing(Timestamp(START.0.saturating_add_signed(plan.clock_offset)));

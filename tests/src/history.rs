@@ -27,6 +27,7 @@ mod forgeries;
 mod form;
 mod full;
 mod invalid_requests;
+mod keys;
 mod mistakes;
 mod operator;
 pub(crate) mod panics;
@@ -44,6 +45,7 @@ use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
 
 use crate::app::{ChainApp, SimApp};
+use crate::key::{KeyFault, KeyPlan};
 use crate::net::Weather;
 use crate::node::{QUEUE_TXS, REPLAY_WINDOW};
 use drive::Adjust;
@@ -123,6 +125,9 @@ pub struct Shape {
     /// Settings that select rarely used code paths in all members.
     #[serde(default)]
     pub tuning: Tuning,
+    /// The chain's keys and rotations.
+    #[serde(default)]
+    pub keys: KeyPlan,
 }
 
 /// Settings that select rarely used paths in all members.
@@ -282,6 +287,8 @@ pub enum What {
     LowSpace { node: Who, for_ms: u64 },
     /// A fault that affects the vote record.
     Record(RecordDeed),
+    /// The external key service has a temporary fault for one node, or with `None` for all nodes.
+    Key { node: Option<Who>, fault: KeyFault, for_ms: u64 },
 }
 
 /// A port whose replies can be delayed.
@@ -470,6 +477,7 @@ impl History {
             snapshots_every: 0,
             limits: Limits::default(),
             tuning: Tuning::default(),
+            keys: KeyPlan::default(),
         };
         Self { seed, form: Form::USUAL, shape, span_ms: 10_000, deeds: vec![] }
     }
@@ -485,6 +493,8 @@ impl History {
 
     /// Like `run`, but calls `adjust` with a node's index and wiring each time the node starts. This lets a
     /// test replace actors while all checks still apply.
+    ///
+    /// `Shape::keys` is ignored, because a replaced engine or signer does not know the planned keys.
     #[must_use]
     pub fn run_with(&self, adjust: impl Fn(usize, &mut Wiring) + Send + 'static) -> Outcome {
         drive::run(self, ChainApp::default(), Adjust { member: Some(Box::new(adjust)), full: None })

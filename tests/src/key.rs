@@ -6,6 +6,10 @@
 //! The key also registers each of its signatures as valid with `keys::vouch`. Simulated nodes do not verify a
 //! registered signature, which saves more time. All other signatures are verified as usual.
 
+mod plan;
+mod rotating;
+mod service;
+
 use std::fmt;
 
 use baton_actors::signer::key::{Key, KeyFailure};
@@ -15,6 +19,10 @@ use bytes::Bytes;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use sha2::{Digest, Sha512};
+
+pub use plan::{KeyPlan, Keys, Rotation};
+pub(crate) use rotating::rotating;
+pub use service::{KeyFault, KeyService};
 
 /// A signing key derived from a seed.
 #[derive(Clone)]

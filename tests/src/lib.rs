@@ -1,7 +1,7 @@
 //! Deterministic simulation of Baton: nodes run in one thread, on virtual time, from one seed.
 //!
 //! The actors, openraft and the storage logic are the real ones. Everything outside the process is replaced
-//! by a strict fake: the disk, the guard file, the DA layer, the clock and the clients. A simulated power
+//! by a strict fake: the disk, the guard file, the key service, the DA layer, the clock and the clients. A power
 //! failure can strike just before any disk write, sync or DA submission. The failure loses unsynced data, and
 //! can leave the guard file partly written.
 //!
@@ -82,7 +82,7 @@ pub use cluster::{
 pub use da::{FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};
 pub use following::{FollowPlan, FollowingNode, check_follows};
-pub use key::SimKey;
+pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};
 pub use neighbours::Neighbours;
 pub use net::{Net, SeenLives, Weather};
 pub use node::{Adjust, MAX_CLOCK_DRIFT, Machine, MakeEngine, Node, Plan, check_chain, check_chains};

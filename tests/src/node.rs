@@ -37,7 +37,7 @@ use bytes::Bytes;
 use crate::app::ChainApp;
 use crate::client::{Ack, Oracle};
 use crate::da::{FakeDa, Ledger};
-use crate::key::SimKey;
+use crate::key::{KeyPlan, KeyService, Keys, SimKey, rotating};
 use crate::net::SeenLives;
 use crate::p2p_net::Peering;
 use crate::power::Power;
@@ -69,6 +69,10 @@ pub struct Machine {
     pub storage: uuid::Uuid,
     /// The latest boot of each peer that this machine has seen.
     pub lives: SeenLives,
+    /// The chain's keys.
+    pub keys: Arc<Keys>,
+    /// The machine's access to the keys.
+    pub key_service: KeyService,
     seed: u64,
     key: SimKey,
 }
@@ -94,6 +98,8 @@ impl Machine {
             ledger: Ledger::default(),
             audit: MemoryAudit::default(),
             oracle: Oracle::default(),
+            keys: Arc::new(Keys::new(seed, KeyPlan::default(), &genesis)),
+            key_service: KeyService::default(),
             genesis,
             app: ChainApp::default(),
             storage: uuid::Uuid::from_u64_pair(seed, 1),
@@ -101,6 +107,27 @@ impl Machine {
             seed,
             key,
         }
+    }
+
+    /// Gives a new chain the keys of `plan`. Its genesis must be complete, because it determines the data key.
+    pub fn plan_keys(&mut self, plan: KeyPlan) {
+        self.keys = Arc::new(Keys::new(self.seed, plan, &self.genesis));
+        self.ledger.expect_signers(self.keys.clone());
+    }
+
+    /// Opens the chain's engine on the node's store.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the engine's state cannot be read.
+    #[must_use]
+    pub fn open_engine(&self, store: &Store) -> Box<dyn Execution> {
+        rotating(self.app.open(store.backend()).expect("the app's state opens"), &self.keys)
+    }
+
+    /// Returns the identity of the first key that this machine holds.
+    fn own_signer(&self) -> Signer {
+        Signer::ed25519(&self.key_service.held(&self.keys)[0].public())
     }
 
     /// Creates another machine for the same chain. It has its own disks and guard, and shares the key, DA
@@ -115,6 +142,7 @@ impl Machine {
             snapshots: MemoryFiles::default(),
             audit: MemoryAudit::default(),
             storage,
+            key_service: KeyService::default(),
             lives: SeenLives::default(),
             ..self.clone()
         }
@@ -130,6 +158,7 @@ impl Machine {
             guard: MemoryGuard::default(),
             snapshots: MemoryFiles::default(),
             audit: MemoryAudit::default(),
+            key_service: KeyService::default(),
             lives: SeenLives::default(),
             ..self.clone()
         };
@@ -160,13 +189,13 @@ impl Machine {
         self.disk.crash(keep);
     }
 
-    /// Returns the chain's proposer.
+    /// Returns the genesis proposer.
     #[must_use]
     pub fn signer(&self) -> Signer {
         Signer::ed25519(&self.key.public())
     }
 
-    /// Returns the chain's signing key.
+    /// Returns the genesis proposer's key.
     #[must_use]
     pub const fn key(&self) -> &SimKey {
         &self.key
@@ -567,7 +596,7 @@ pub(crate) fn hook(power: &Power) -> Hook {
 fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Parts {
     let execution: Box<dyn Execution> = match &plan.execution {
         Some(make) => make(store),
-        None => machine.app.open(store.backend()).expect("the app's state opens"),
+        None => machine.open_engine(store),
     };
     let execution = SendOnSameThread(execution);
     Parts {
@@ -588,17 +617,19 @@ fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Par
             let files = Arc::new(machine.snapshots.clone());
             let snapshots = Snapshots::open(files, machine.genesis.hash(), 2).expect("memory can be read");
             let snapshots = snapshots.in_chunks_of(CHUNK);
-            engine::SnapshotPlan::new(snapshots, store.clone(), machine.signer(), every)
+            engine::SnapshotPlan::new(snapshots, store.clone(), machine.own_signer(), every)
         }),
     }
 }
 
 /// Returns the signer's key, guard and audit log for a machine.
 pub(crate) fn signer_parts(power: &Power, machine: &Machine, clock: &SimClock) -> signer::Parts {
+    let mut keys = machine.key_service.open(&machine.keys, power);
     let (power, now) = (power.clone(), clock.clone());
     let effects: signer::Effects = Arc::new(move |name| power.effect(name));
     signer::Parts {
-        key: Box::new(machine.key.clone()),
+        key: keys.remove(0),
+        other_keys: keys,
         guard: Box::new(machine.guard.restart(effects)),
         audit: Box::new(machine.audit.clone()),
         now: Arc::new(move || now.now()),
@@ -676,6 +707,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             retry_after: Duration::from_millis(100),
             record_signature_after: plan.block_time * 3,
             signs_ahead: false,
+            max_unsigned: executor::MAX_UNSIGNED,
             rising_seconds: false,
         },
         reaper: plan.pool.then(|| reaper::Config {
@@ -688,7 +720,8 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
         da_submitter: da_submitter::Config {
             header_namespace: Namespace::of("headers"),
             data_namespace: Namespace::of("data"),
-            signer: plan.machine.signer(),
+            signer: plan.machine.own_signer(),
+            data_key_from: plan.machine.keys.plan().data_key_from.map(Height),
             batching: da_submitter::batching::Batching::default(),
             max_bytes: 20_000,
             max_blobs: 16,
@@ -725,7 +758,7 @@ fn settings(plan: &Plan, store: &Store) -> Settings {
             chain: ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() },
             initial_height: genesis.initial_height,
         },
-        p2p: plan.peering.as_ref().map(|peering| peering.config(plan.machine.signer())),
+        p2p: plan.peering.as_ref().map(|peering| peering.config(plan.machine.own_signer())),
         snapshots: plan.snapshots_every.map(|every| syncer::snapshots::Config {
             min_gain: every,
             reply_within,
@@ -839,6 +872,11 @@ fn check_one(machine: &Machine) -> StoredChain {
             let index = u32::try_from(index).expect("small");
             let place = Place { height, index, header_hash: block.hash() };
             places.entry(tx.hash()).or_default().push(place);
+        }
+        if *machine.keys.plan() != KeyPlan::default()
+            && let Ok(Some(signed)) = reader.signed_header(height, &machine.keys.proposer_at(height))
+        {
+            machine.keys.check_header(&signed, "in a member's store");
         }
         hashes.insert(height, block.hash());
         parent = Some(block);

@@ -10,8 +10,8 @@ pub use baton::wiring::{
 pub use baton_messages::cluster::{ForwardError, ForwardedTxs};
 pub use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
 pub use baton_messages::engine::{
-    EngineError, EnginePosition, ExecuteBlock, Executed, FilterStatus, FilterTxs, GetPosition, InitChain,
-    PendingTxs, Rollback, SetFinal,
+    EngineError, EnginePosition, ExecuteBlock, Executed, FilterStatus, FilterTxs, GetNextProposer,
+    GetPosition, InitChain, PendingTxs, Rollback, SetFinal,
 };
 pub use baton_messages::p2p::{
     FetchByHash, FetchData, FetchError, FetchHead, FetchHeaders, GetNetInfo, NetView, PublishBlock,

@@ -185,6 +185,7 @@ impl Rate {
             retry_after,
             record_signature_after,
             signs_ahead,
+            max_unsigned,
             rising_seconds,
         } = config;
         executor::Config {
@@ -198,6 +199,7 @@ impl Rate {
             retry_after: self.takes(retry_after),
             record_signature_after: self.takes(record_signature_after),
             signs_ahead,
+            max_unsigned,
             rising_seconds,
         }
     }
@@ -226,6 +228,7 @@ impl Rate {
         let da_submitter::Config {
             header_namespace,
             data_namespace,
+            data_key_from,
             signer,
             batching,
             max_bytes,
@@ -244,6 +247,7 @@ impl Rate {
         da_submitter::Config {
             header_namespace,
             data_namespace,
+            data_key_from,
             signer,
             batching,
             max_bytes,

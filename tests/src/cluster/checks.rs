@@ -7,6 +7,7 @@
 //! Codes such as I2, L1 and A8 refer to `docs/hazards.md`.
 
 mod followed;
+mod keys;
 mod log;
 mod notes;
 mod replicated;
@@ -405,6 +406,9 @@ impl Checks {
                     host.index()
                 );
                 let header = node.reader().header(height).ok().flatten();
+                if let Some(header) = header.as_ref().filter(|_| before.is_none()) {
+                    keys::check_proposer(host, header, &mut self.notes);
+                }
                 let below = self.committed.get(&height.previous());
                 if let (Some(header), Some(below)) = (header, below) {
                     assert_eq!(header.last_header_hash, below.to_bytes(), "I6: the parent is linked");
@@ -469,6 +473,7 @@ impl Checks {
     /// Only one header is signed per height (I1), and that header is committed (P2). The term never decreases
     /// (I5). The guard is on disk before the signature is made (I11).
     pub(super) fn signatures(&mut self, host: &Host, up_to: usize) {
+        keys::check_service(host, &self.committed);
         let index = host.index();
         let tracked = self.tracked.entry(index).or_default();
         let mut lines = host.with_machine(|machine| machine.audit.since(tracked.audited));
@@ -492,11 +497,14 @@ impl Checks {
                         Some(&hash),
                         "P2: n{index} signed {hash} of height {height}, which is not what is committed"
                     );
+                    // A key service can reply to an older term's request after a newer term has signed that header.
+                    let is_late_reply = before.is_some()
+                        && host.with_machine(|machine| machine.keys.plan().external_ms.is_some());
                     assert!(
-                        term >= tracked.signed_under,
+                        term >= tracked.signed_under || is_late_reply,
                         "I5: n{index} signed under {term} after a newer term"
                     );
-                    tracked.signed_under = term;
+                    tracked.signed_under = tracked.signed_under.max(term);
                     let guarded = guarded();
                     assert!(
                         guarded.is_some_and(|(at, what)| at > height || (at == height && what == hash))
@@ -580,9 +588,10 @@ impl Checks {
                 continue;
             }
             let index = sender.index();
-            let decoded = P2pSignedHeader::decode(message).map(|decoded| decoded.signed.header);
-            let Ok(header) = decoded else { panic!("I3: n{index} told peers something that is no header") };
-            let (height, hash) = (header.height, header.hash());
+            let decoded = P2pSignedHeader::decode(message).map(|decoded| decoded.signed);
+            let Ok(signed) = decoded else { panic!("I3: n{index} told peers something that is no header") };
+            sender.with_machine(|machine| machine.keys.check_header(&signed, "in gossip"));
+            let (height, hash) = (signed.header.height, signed.header.hash());
             assert_eq!(
                 self.committed.get(&height),
                 Some(&hash),

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use baton::following::Following;
-use baton_messages::types::{Height, Tip};
+use baton_actors::signer::key::Key;
+use baton_messages::types::{Hash, Height, Tip};
 use baton_storage::LeftOut;
 use baton_storage::memory::Keep;
 use futures::future::LocalBoxFuture;
@@ -192,6 +193,13 @@ impl Cluster {
     /// Panics if the cluster uses simulated TCP or has no member yet.
     pub fn add_full(&mut self, sources: Sources, light: bool) {
         self.add_adjusted_full(sources, light, None);
+    }
+
+    /// Like [`Self::add_full`], for a node that accepts only the snapshots of the key that proposes block `height`.
+    pub fn add_trusting_full(&mut self, sources: Sources, height: Height) {
+        let key = Hash::of(&self.hosts[0].machine().keys.due(height).public());
+        let trust = move |node: &mut Following| node.settings.follow.trusted_proposer = Some(key);
+        self.add_adjusted_full(sources, false, Some(Box::new(trust)));
     }
 
     /// Like [`Self::add_full`], with a function that changes the node's wiring before each start.

@@ -103,6 +103,10 @@ pub enum Situation {
     ForcedAcrossFailover,
     /// A leader that could not write its guard was replaced.
     GuardFailed,
+    /// A leader that had lost its key service was replaced.
+    KeyFailed,
+    /// The proposer changed.
+    Rotated,
     /// A pool replaced a transaction.
     TxReplaced,
     /// A transaction expired in a pool.
@@ -121,7 +125,7 @@ impl Situation {
         [Self::TxReplaced, Self::TxExpired, Self::TxEvicted, Self::TxNonceUsed, Self::TxDroppedByLeader];
 
     /// All situations that the key-value app reaches.
-    pub const ALL: [Self; 46] = [
+    pub const ALL: [Self; 48] = [
         Self::CrashBetweenCommitAndSign,
         Self::CrashBetweenSignAndDa,
         Self::CrashBetweenDaAndRecord,
@@ -168,6 +172,8 @@ impl Situation {
         Self::P2pFenced,
         Self::ForcedAcrossFailover,
         Self::GuardFailed,
+        Self::KeyFailed,
+        Self::Rotated,
     ];
 }
 
@@ -220,6 +226,8 @@ impl fmt::Display for Situation {
             Self::P2pFenced => "older term refused by the peer-to-peer actor",
             Self::ForcedAcrossFailover => "forced transactions left to the next leader",
             Self::GuardFailed => "leader without a guard succeeded",
+            Self::KeyFailed => "leader without its key replaced",
+            Self::Rotated => "key rotated",
             Self::TxReplaced => "transaction replaced",
             Self::TxExpired => "transaction expired",
             Self::TxEvicted => "transaction evicted",

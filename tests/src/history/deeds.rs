@@ -60,6 +60,7 @@ pub(super) enum Action {
     Da,
     DaOf(usize),
     Guard(usize),
+    Key(usize),
     /// Ends a fault of the vote record for one node, or for all nodes.
     Record(Option<usize>),
     Resume,
@@ -403,6 +404,7 @@ impl Driver {
                 self.schedule(*for_ms, Action::SpaceFreed(index));
             }
             What::Record(deed) => return self.record_deed(*deed),
+            What::Key { node, fault, for_ms } => return self.key_deed(*node, *fault, *for_ms),
             What::Rejected { node } => {
                 let index =
                     self.serving(*node).filter(|index| self.cluster.machine(*index).app.is_key_value())?;
@@ -541,6 +543,7 @@ impl Driver {
             Action::Da => self.cluster.ledger().heal(),
             Action::DaOf(index) => self.cluster.cut_da(index, false),
             Action::Guard(index) => self.cluster.machine(index).guard.fail(false),
+            Action::Key(index) => self.cluster.machine(index).key_service.set_fault(None),
             Action::Record(node) => {
                 self.cluster.vote_store().iter().for_each(|store| store.set_fault(node, None))
             }

@@ -7,6 +7,7 @@
 //! an existing seed's history.
 
 mod full;
+mod keys;
 mod limits;
 mod record;
 mod stress;
@@ -18,6 +19,7 @@ use super::{
     Among, DaFault, Deed, DiskFault, EngineFault, Form, History, Left, Limits, Shape, Storm, Tuning, What,
     Who,
 };
+use crate::key::KeyPlan;
 
 /// Duration of the fault phase.
 const SPAN_MS: u64 = 20_000;
@@ -171,6 +173,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
         None => shape,
     };
     deeds.extend(stress::deeds(seed, &mut shape));
+    deeds.extend(keys::deeds(seed, &mut shape));
     deeds.sort_by_key(|deed| deed.at_ms);
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }
@@ -279,6 +282,7 @@ fn shape(rng: &mut SeededRng, form: Form) -> Shape {
         snapshots_every: 0,
         limits: Limits::default(),
         tuning: Tuning::default(),
+        keys: KeyPlan::default(),
     }
 }
 
@@ -451,7 +455,7 @@ mod tests {
                 );
             }
         }
-        assert_eq!(names.len(), 40, "{names:?}");
+        assert_eq!(names.len(), 41, "{names:?}");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use baton::wiring::Wiring;
 use baton_messages::command::{PAUSE_VERSION, SHARED_VERSION};
 use baton_messages::mutation::inherit;
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Height};
 use baton_storage::runtime::seed_rng;
 
 use super::clients::Clients;
@@ -27,6 +27,7 @@ use super::{
 };
 use crate::app::{ChainApp, SimPools};
 use crate::cluster::{ALARM, AdjustFull, AdjustNode, Cluster, ClusterPlan, Readers};
+use crate::key::KeyPlan;
 use crate::net::Weather;
 use crate::p2p_net::P2pNet;
 use crate::rate::Rate;
@@ -171,6 +172,7 @@ impl Driver {
             fsync: Duration::from_millis(shape.fsync_ms),
             witness: shape.witness.then(|| shape.voters.saturating_sub(1)),
             observed: true,
+            keys: if adjust.member.is_some() { KeyPlan::default() } else { shape.keys.clone() },
             adjust: adjust.member.map(|adjust| Rc::new(adjust) as AdjustNode),
             command_versions: command_versions.clone(),
             rates_ppm: shape.rates_ppm.clone(),
@@ -195,8 +197,14 @@ impl Driver {
             cluster.restart(index);
         }
         if let Some(full) = shape.full {
-            cluster.add_adjusted_full(full.sources, full.light, adjust.full);
+            // Half of the full nodes take snapshots from the second proposer, and not from the first.
+            let rotation = cluster.machine(0).keys.plan().rotations.first().copied();
+            match rotation.filter(|_| !full.light && history.seed.is_multiple_of(2)) {
+                Some(rotation) => cluster.add_trusting_full(full.sources, Height(rotation.from)),
+                None => cluster.add_adjusted_full(full.sources, full.light, adjust.full),
+            }
         }
+        let full_faults = FullFaults::new(history.seed, cluster.machine(0).keys, p2p);
         Self {
             cluster,
             coverage: Coverage::default(),
@@ -214,7 +222,7 @@ impl Driver {
             pending_verdicts: vec![],
             refusals: Refusals::default(),
             slowest: Rate { ppm: shape.rates_ppm.iter().copied().min().unwrap_or_default().min(0) },
-            full_faults: FullFaults::new(history.seed, p2p),
+            full_faults,
             voters: shape.voters,
             command_versions,
             newer_version,

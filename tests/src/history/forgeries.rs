@@ -6,8 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baton_actors::p2p::network::AskFailure;
-use baton_messages::chain::{DaHeaderEnvelope, Header, P2pData, P2pSignedHeader, SignedHeader, Signer};
+use baton_actors::signer::key::{Key, data_key};
+use baton_messages::chain::{
+    DaHeaderEnvelope, Header, P2pData, P2pSignedHeader, SignedData, SignedHeader, Signer,
+};
 use baton_messages::da::{Blob, Namespace};
+use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Timestamp, Tx};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
@@ -15,6 +19,7 @@ use baton_storage::Reader;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::key::Keys;
 use crate::node::Machine;
 
 /// The misbehaviour of a hostile peer.
@@ -38,10 +43,12 @@ pub enum Lie {
     Silent,
     /// The peer sends far more items than requested.
     TooMuch,
+    /// The peer has a retired key, and signs later headers as if that key were still the proposer.
+    RetiredKey,
 }
 
 impl Lie {
-    /// All kinds of misbehaviour.
+    /// All kinds of misbehaviour that need no key of the chain.
     pub const ALL: [Self; 8] = [
         Self::Forged,
         Self::OtherKey,
@@ -65,6 +72,7 @@ pub(super) struct Forger {
     known: Arc<Mutex<ChainCopy>>,
     /// An unrelated machine, whose key signs the forgeries.
     stranger: Machine,
+    keys: Arc<Keys>,
 }
 
 struct ChainCopy {
@@ -73,9 +81,9 @@ struct ChainCopy {
 }
 
 impl Forger {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, keys: Arc<Keys>) -> Self {
         let known = ChainCopy { headers: BTreeMap::new(), data: BTreeMap::new() };
-        Self { known: Arc::new(Mutex::new(known)), stranger: Machine::new(!seed) }
+        Self { known: Arc::new(Mutex::new(known)), stranger: Machine::new(!seed), keys }
     }
 
     fn known(&self) -> MutexGuard<'_, ChainCopy> {
@@ -83,11 +91,11 @@ impl Forger {
     }
 
     /// Copies the new signed blocks from a member's store.
-    pub(super) fn learn(&self, reader: &Reader, signer: &Signer) {
+    pub(super) fn learn(&self, reader: &Reader) {
         let mut known = self.known();
         let next = known.headers.last_key_value().map_or(1, |(height, _)| height + 1);
         for height in (next..=reader.tip().height.0).map(Height) {
-            let signed = reader.signed_header(height, signer).ok().flatten();
+            let signed = reader.signed_header(height, &self.keys.proposer_at(height)).ok().flatten();
             let (Some(signed), Ok(Some(block))) = (signed, reader.block(height)) else { continue };
             known.headers.insert(height.0, signed);
             known.data.insert(height.0, P2pData { data: block.data().clone(), da_height_hint: 0 });
@@ -101,6 +109,42 @@ impl Forger {
         SignedHeader { header, signature: self.stranger.sign(&payload), signer }
     }
 
+    /// Signs a header as the proposer that was retired before its height, if there is one.
+    fn sign_as_retired(&self, header: &Header) -> Option<DaHeaderEnvelope> {
+        let key = self.keys.retired_at(header.height)?;
+        let signer = Signer::ed25519(&key.public());
+        let header = Header { proposer_address: signer.address.clone(), ..header.clone() };
+        let signed = SignedHeader { signature: key.sign(&header.encode()).ok()?, header, signer };
+        Some(DaHeaderEnvelope { envelope_signature: key.sign(&signed.encode()).ok()?, signed })
+    }
+
+    /// Forges headers with retired keys: the next one, the newest one, and the first one of each later key.
+    fn retired_headers(&self) -> Vec<DaHeaderEnvelope> {
+        let (next, known) = (self.next(Lie::Forged), self.known());
+        let first =
+            self.keys.plan().rotations.iter().filter_map(|rotation| known.headers.get(&rotation.from));
+        let models = next.iter().chain(known.headers.values().next_back()).chain(first);
+        models.filter_map(|signed| self.sign_as_retired(&signed.header)).collect()
+    }
+
+    /// Forges the next block's data with the data key, which anyone can derive.
+    fn data_key_blob(&self, genesis: &Genesis) -> Option<SignedData> {
+        let key = self.keys.plan().data_key_from.map(|_| data_key(genesis))?;
+        let newest = self.known().data.values().next_back()?.clone();
+        let mut data = other_data(Lie::OtherData, &newest).data;
+        let metadata = data.metadata.as_mut()?;
+        (metadata.height, metadata.last_data_hash) = (metadata.height.next(), newest.data.hash().to_bytes());
+        let address = self.keys.proposer_at(metadata.height).address;
+        let signer = Signer { address, ..Signer::ed25519(&key.public()) };
+        Some(SignedData { signature: key.sign(&data.encode()).ok()?, data, signer })
+    }
+
+    /// Returns forged blobs with valid signatures of keys that have no authority.
+    pub(super) fn validly_signed_blobs(&self, genesis: &Genesis) -> Vec<Blob> {
+        let headers = self.retired_headers().into_iter().map(|envelope| blob("headers", envelope.encode()));
+        headers.chain(self.data_key_blob(genesis).map(|signed| blob("data", signed.encode()))).collect()
+    }
+
     /// Returns the header that a hostile peer sends in place of `signed`.
     fn other(&self, lie: Lie, signed: &SignedHeader) -> SignedHeader {
         let later = Timestamp(signed.header.time.0 + 1);
@@ -111,6 +155,9 @@ impl Forger {
             Lie::Ahead => {
                 let height = Height(signed.header.height.0 + AHEAD);
                 SignedHeader { header: Header { height, ..header }, ..signed.clone() }
+            }
+            Lie::RetiredKey => {
+                self.sign_as_retired(&signed.header).map_or_else(|| signed.clone(), |forged| forged.signed)
             }
             _ => signed.clone(),
         }
@@ -200,6 +247,10 @@ impl Forger {
                 let newest = known.data.last_key_value();
                 gossip.extend(newest.map(|(_, data)| (Service::Data, other_data(lie, data).encode())));
             }
+            Lie::RetiredKey => {
+                let forged = self.retired_headers().into_iter();
+                gossip.extend(forged.map(|envelope| (Service::Headers, header(envelope.signed))));
+            }
             Lie::Garbage => {
                 gossip.push((Service::Headers, vec![0xff; 40]));
                 gossip.push((Service::Data, vec![0xff; 40]));
@@ -211,7 +262,6 @@ impl Forger {
 
     /// Returns forged and invalid blobs for the chain's DA namespaces.
     pub(super) fn forged_blobs(&self) -> Vec<Blob> {
-        let blob = |namespace, data: Vec<u8>| Blob { namespace: Namespace::of(namespace), data: data.into() };
         let mut blobs = vec![blob("headers", vec![0xff; 60]), blob("data", vec![0xff; 60])];
         let next = [Lie::Forged, Lie::OtherKey].map(|lie| self.next(lie));
         let known = self.known();
@@ -223,6 +273,10 @@ impl Forger {
         }
         blobs
     }
+}
+
+fn blob(namespace: &str, data: Vec<u8>) -> Blob {
+    Blob { namespace: Namespace::of(namespace), data: data.into() }
 }
 
 /// Returns an honest reply with the newest header or data.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::engine::GetPosition;
@@ -15,6 +16,7 @@ use super::forced::Rule;
 use super::forgeries::{Forger, Lie};
 use super::{DiskFault, EventKind, Left, Situation};
 use crate::cluster::{FULL, FULL_NAME, Sources};
+use crate::key::Keys;
 use crate::node::START;
 use crate::p2p_net::P2pNet;
 
@@ -70,8 +72,8 @@ pub(super) struct FullFaults {
 }
 
 impl FullFaults {
-    pub(super) fn new(seed: u64, net: Option<P2pNet>) -> Self {
-        Self { forger: Forger::new(seed), net, hostile_peers: 0, pending_crash: None, away: false }
+    pub(super) fn new(seed: u64, keys: Arc<Keys>, net: Option<P2pNet>) -> Self {
+        Self { forger: Forger::new(seed, keys), net, hostile_peers: 0, pending_crash: None, away: false }
     }
 }
 
@@ -117,6 +119,10 @@ impl Driver {
                 self.learn();
                 let blobs = self.full_faults.forger.forged_blobs();
                 self.cluster.ledger().append(blobs);
+                let signed = self.full_faults.forger.validly_signed_blobs(&full.machine().genesis);
+                if !signed.is_empty() {
+                    self.cluster.ledger().append_forged(signed);
+                }
             }
         }
         Some(())
@@ -125,8 +131,7 @@ impl Driver {
     /// Updates the hostile peers' copy of the chain from the leader.
     fn learn(&self) {
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
-        let signer = self.cluster.machine(leader).signer();
-        self.full_faults.forger.learn(&self.cluster.reader(leader), &signer);
+        self.full_faults.forger.learn(&self.cluster.reader(leader));
     }
 
     /// Sends a hostile peer's next round of gossip, or disconnects the peer once `until_ms` is reached.

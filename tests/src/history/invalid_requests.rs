@@ -185,7 +185,7 @@ impl Driver {
         let (height, _) = signed.filter(|(_, under)| *under == seen && seen.0 == term && term > 1)?;
         let block = self.cluster.reader(leader).block(height).ok().flatten()?;
         let (old, now) = (Grant { term: Term(term - 1) }, Grant { term: Term(term) });
-        let (other, identity) = (sibling(&block), host.machine().signer());
+        let (other, identity) = (sibling(&block), host.machine().keys.proposer_at(height));
         let verdicts = self.cluster.begin(leader, move |node| async move {
             let mut answers: Vec<Verdict> = vec![];
             let signer = &node.ports().signer.sign;

@@ -61,6 +61,7 @@ impl Driver {
         // pause has ended. The pause can outlast the first resume request, because a request has no effect
         // while the pause's log entry is still in flight.
         self.wait("L1: the pause does not end", RESUMED_MS, |drive| !drive.is_paused());
+        self.wait_for_signatures();
         self.pass(self.slowed(ELECTION_GRACE_MS));
         self.full_rate(block_time);
         self.broken_connection();
@@ -110,6 +111,7 @@ impl Driver {
         if history.seed.is_multiple_of(HAND_OFF_EVERY) {
             self.hand_off(block_time);
         }
+        self.key_trial(history);
         self.record_trial();
         self.trial(history);
         self.second_trial(history);
@@ -139,6 +141,7 @@ impl Driver {
             self.cluster.freeze(index, false);
             self.cluster.host(index).power().disarm();
             self.cluster.machine(index).guard.fail(false);
+            self.cluster.machine(index).key_service.set_fault(None);
         }
         for index in self.cluster.lost_power() {
             self.crash(index, Left::All, 0, "power lost at an effect");

@@ -140,7 +140,7 @@ impl Driver {
     }
 
     /// Returns another running voter that is not a witness.
-    fn successor(&self, leader: usize) -> Option<usize> {
+    pub(super) fn successor(&self, leader: usize) -> Option<usize> {
         let successor = |index: &usize| *index != leader && !self.cluster.host(*index).is_witness();
         self.voters_up().into_iter().find(successor)
     }

@@ -22,7 +22,7 @@ fn hand_off(cluster: &mut Cluster, from: usize, to: Option<usize>) -> Result<Han
 
 /// Returns the longest interval between two consecutive headers, starting at height `from`. The unit is the
 /// configured block time.
-fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
+pub(super) fn longest_gap(cluster: &Cluster, from: u64) -> f64 {
     let reader = cluster.reader(cluster.up().next().expect("somebody is up"));
     let time = |height| reader.header(Height(height)).expect("readable").expect("there").time.0;
     let tip = reader.tip().height.0;

@@ -12,7 +12,9 @@ use baton_messages::types::Height;
 use baton_storage::Snapshots;
 use baton_storage::memory::Keep;
 use sim::evm::EvmChain;
-use sim::{ChainApp, Cluster, ClusterPlan, P2pNet, Sender, SimApp, Sources, cluster_run, name};
+use sim::{
+    ChainApp, Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sender, SimApp, Sources, cluster_run, name,
+};
 
 /// Height of the first snapshot. It leaves out blocks 1 to 24.
 const SNAPSHOT: u64 = 280;
@@ -113,6 +115,28 @@ fn a_full_node_passes_over_peers_with_false_history() {
 #[test]
 fn a_full_node_passes_over_peers_with_false_signatures() {
     passes_over(|item| item.block.iter_mut().for_each(|block| block.signature = Some(vec![7; 64].into())));
+}
+
+#[test]
+fn a_full_node_learns_earlier_keys_with_the_history() {
+    cluster_run(54, |seed| {
+        let rotations = vec![Rotation { from: 10, key: 1 }, Rotation { from: 100, key: 2 }];
+        let (net, keys) = (P2pNet::new(seed), KeyPlan { rotations, ..KeyPlan::default() });
+        let mut cluster =
+            with_a_snapshot(seed, ClusterPlan { p2p: Some(net.clone()), keys, ..ClusterPlan::default() });
+        cluster.add_trusting_full(Sources { peers: true, da: false }, Height(SNAPSHOT));
+        cluster.start_full();
+        cluster.until("fetched history", |cluster| {
+            cluster.full_node().is_some_and(|node| is_complete(&node.metrics.history))
+        });
+        let reader = cluster.full_node().expect("it runs").reader();
+        for height in [1, 9, 10, 99, 100].map(Height) {
+            let signed =
+                reader.signed_header(height, &Default::default()).expect("readable").expect("stored");
+            cluster.machine(0).keys.check_header(&signed, "in the history");
+        }
+        assert_eq!(net.bans(), []);
+    });
 }
 
 /// One peer forges history, one has none, and the third serves it only after the first is banned.

@@ -12,6 +12,7 @@ mod gossip;
 mod handoff;
 mod hints;
 mod history;
+mod keys;
 mod log;
 mod membership;
 mod pause;

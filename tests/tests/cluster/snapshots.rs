@@ -9,7 +9,7 @@ use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::types::Height;
 use baton_storage::Snapshots;
 use bytes::Bytes;
-use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run, name};
+use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sources, cluster_run, name};
 
 use super::highest_tip;
 
@@ -192,6 +192,30 @@ fn a_full_node_joins_through_a_snapshot_of_its_peers() {
         });
         cluster.come_to_rest();
     });
+}
+
+#[test]
+fn a_full_node_takes_only_snapshots_of_the_trusted_key() {
+    // Each case has the first height of the second key, whether the node trusts that key, and the result.
+    for (from, trusts_second, imports) in [(10, true, true), (10, false, false), (9_000, true, false)] {
+        cluster_run(45, move |seed| {
+            let keys = KeyPlan { rotations: vec![Rotation { from, key: 1 }], ..KeyPlan::default() };
+            let (net, sources) = (P2pNet::new(seed), Sources { peers: true, da: false });
+            let mut cluster =
+                Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), keys, ..plan() });
+            grow(&mut cluster, 40);
+            match trusts_second {
+                true => cluster.add_trusting_full(sources, Height(from)),
+                false => cluster.add_full(sources, false),
+            }
+            cluster.start_full();
+            cluster
+                .until("a block", |cluster| cluster.full_node().is_some_and(|node| node.tip().height.0 > 45));
+            let first = cluster.full_node().expect("it runs").reader().header(Height(1)).expect("readable");
+            assert_eq!(first.is_none(), imports, "from {from}, trusted: {trusts_second}");
+            assert_eq!(net.bans(), []);
+        });
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Checks the full node after every effect.
 //!
-//! The node must store only committed blocks that are signed with the chain's key. Its tip must not decrease
+//! The node must store only committed blocks that are signed with the due key. Its tip must not decrease
 //! unless it restarts or reopens its store.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -162,8 +162,7 @@ impl FullNodeChecks {
             let Ok(signed) = reader.signed_header(*height, &signer) else { continue };
             let signed =
                 signed.unwrap_or_else(|| panic!("P2: the full node has {height} without a signature"));
-            let verified = signed.verify_signature();
-            assert!(verified.is_ok(), "P2: the full node has {height}, which nobody signed: {verified:?}");
+            full.machine().keys.check_header(&signed, "of the full node");
             let Ok(block) = reader.block(*height) else { continue };
             assert_eq!(block.is_none(), full.is_light(), "P1: a light node has no bodies, a full node all");
             let others = chain.hosts.iter().filter_map(|host| host.node());

@@ -16,7 +16,7 @@ use baton_messages::engine::{
 };
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
-use baton_messages::types::{Height, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, Reader, StateExport};
 
 use crate::client::Oracle;
@@ -257,6 +257,10 @@ impl Execution for Observed {
 
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
         self.inner.execution_info().await
+    }
+
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        self.inner.next_proposer(height).await
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {

@@ -1,0 +1,37 @@
+//! Checks that blocks name the due proposer, and that only its key signs them (P2).
+
+use std::collections::BTreeMap;
+
+use baton_messages::chain::{Header, Signer};
+use baton_messages::types::{Hash, Height};
+
+use super::notes::Recorder;
+use crate::cluster::host::Host;
+use crate::history::Situation;
+
+/// Checks the proposer of a newly committed header.
+pub(super) fn check_proposer(host: &Host, header: &Header, notes: &mut Recorder) {
+    let (keys, height) = (host.with_machine(|machine| machine.keys.clone()), header.height);
+    assert!(
+        header.proposer_address == keys.proposer_at(height).address,
+        "P2: block {height} names a proposer whose key is not due"
+    );
+    if keys.changes_at(height) {
+        notes.reached(Situation::Rotated);
+    }
+}
+
+/// Checks the headers that the key service has signed for a node. The audit log lacks those whose reply was lost.
+pub(super) fn check_service(host: &Host, committed: &BTreeMap<Height, Hash>) {
+    for (header, public) in host.with_machine(|machine| machine.key_service.take_signed()) {
+        let (index, height) = (host.index(), header.height);
+        assert!(
+            committed.get(&height) == Some(&header.hash()),
+            "P2: n{index} sent an uncommitted header of height {height} to the key service"
+        );
+        assert!(
+            Signer::ed25519(&public) == host.with_machine(|machine| machine.keys.proposer_at(height)),
+            "P2: n{index} signed {height} with a key that is not due"
+        );
+    }
+}
