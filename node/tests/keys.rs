@@ -199,6 +199,12 @@ fn settings_can_move_a_key_but_not_replace_it() {
         78,
         AwsKms::ARN,
     );
+    let (proposer, member) = ("ab".repeat(32), "init --home b --member --genesis other/config/genesis.json");
+    site.refused(
+        &format!("{member} {aws} --signer.rotated_address={proposer}"),
+        78,
+        &format!("rotated to {proposer}"),
+    );
     assert!(!site.path("b").exists() && !site.path("other/config/signer.pub").exists());
 
     let key = FileKey::from_seed(&AwsKms::SEED);
@@ -288,6 +294,13 @@ fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {
     let node = site.spawn("start --home a");
     site.until("keys status --home a", "not needed");
     site.ok(&retire);
+    site.refused(&format!("keys rotate {old} --home a --check"), 64, "retired or deleted");
+    fs::rename(site.path("a/config/keys"), site.path("moved")).unwrap();
+    fs::rename(site.path("a/config/signer.pub"), site.path("moved.pub")).unwrap();
+    site.write(key_file, &encrypted);
+    site.refused("doctor --home a", 78, "lacks the proposer's key");
+    fs::rename(site.path("moved"), site.path("a/config/keys")).unwrap();
+    fs::rename(site.path("moved.pub"), site.path("a/config/signer.pub")).unwrap();
     drop(node);
 
     // The state after a crash in the middle of `keys retire`.
@@ -310,7 +323,9 @@ fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {
     site.ok("config check --home b");
     site.ok("backup create backup --home a");
     drop(node);
-    site.ok("backup restore backup --home c --others-are-gone");
+    site.ok("backup restore backup --home c --others-are-gone --signer.kms.aws.max_retries=7");
+    let has_flag = |file: &str| fs::read_to_string(site.path(file)).unwrap().contains("max_retries: 7");
+    assert!(has_flag(&format!("c/config/keys/{new}/signer.yaml")) && !has_flag("c/config/evnode.yaml"));
     site.ok("config check --home c");
     assert_eq!(site.keys("c"), [new]);
 }

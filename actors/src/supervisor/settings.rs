@@ -91,6 +91,15 @@ impl Supervisor {
         let (settings, conflict) = (scene.settings_trouble(), scene.conflict());
         if conflict != self.conflict {
             match &conflict {
+                // A rule that is scheduled by height has no time. The engine reports it if it affects a block.
+                Some(Conflict { from: Timestamp(u64::MAX), difference })
+                    if self.config.settings.rules.forks.contains_key(&difference.name) =>
+                {
+                    info!(
+                        rule = %difference.name,
+                        "the cluster's record lacks a rule of this node, as expected during a rollout or a replay of the log"
+                    )
+                }
                 Some(Conflict { from, difference }) => warn!(
                     %difference, %from,
                     "this node's rules differ from the cluster's: it will neither produce nor execute blocks from that \

@@ -83,13 +83,14 @@ pub fn evnode_level(level: &str) -> Option<&'static str> {
 /// - `openraft::raft` and openraft's heartbeat tasks log errors when they outlive a clean stop. Silencing them
 ///   loses nothing, because Baton itself logs every other reason why Raft stops.
 /// - libp2p's Kademlia warns until the node knows a peer.
+/// - libp2p logs the random identity of each temporary swarm.
 /// - The HTTP libraries log every message.
 #[must_use]
 pub fn directives(log: &Log) -> String {
     let level = evnode_level(&log.level).unwrap_or(&log.level);
     let quiet = match level {
         "info" => {
-            ",openraft=error,openraft::raft=off,openraft::core::heartbeat=off,libp2p_kad=error,hyper=warn,h2=warn,tower=warn"
+            ",openraft=error,openraft::raft=off,openraft::core::heartbeat=off,libp2p_kad=error,libp2p_swarm=warn,hyper=warn,h2=warn,tower=warn"
         }
         "warn" => ",openraft=error,openraft::raft=off,openraft::core::heartbeat=off,libp2p_kad=error",
         "debug" => ",openraft=info,hyper=info,h2=info,tower=info",

@@ -174,6 +174,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let mut wiring = Wiring::new(settings, parts, alarm.start().recipient());
     let admit = outside.app.as_ref().filter(|app| app.pool.is_none()).and_then(|app| app.admit.clone());
     wiring.pool = outside.app.as_mut().and_then(|app| app.pool.take());
+    wiring.stored_keys = signing::stored_keys(&config, wiring.parts.signer.as_ref());
     wiring.third_vote = config.raft.record.third_vote();
     wiring.blocks = vec![journal.clone().recipient()];
     wiring.leadership_audit = vec![journal.clone().recipient()];

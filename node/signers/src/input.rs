@@ -1,5 +1,6 @@
 //! Reads the files and environment variables that settings refer to.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use baton_actors::signer::files::{self, FileError};
@@ -31,6 +32,17 @@ fn read_text(
     read: impl FnOnce() -> Result<Zeroizing<Vec<u8>>, FileError>,
 ) -> Result<Zeroizing<String>, Error> {
     let invalid = |flaw| Error::Settings(format!("`{setting}`: {} {flaw}", path.display()));
+    // The value may be a secret that was given in place of its file, so only the part that exists is shown.
+    if path
+        .symlink_metadata()
+        .is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidFilename))
+    {
+        let directory = path.ancestors().find(|parent| parent.is_dir()).unwrap_or(Path::new("."));
+        return Err(Error::Settings(format!(
+            "`{setting}`: the file does not exist below {}; give its path, not its contents",
+            directory.display()
+        )));
+    }
     // Opening a pipe would block the key's thread.
     if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(invalid("is not a regular file"));

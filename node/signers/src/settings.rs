@@ -53,7 +53,10 @@ impl Provider {
 impl fmt::Display for Provider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Vault(vault) => write!(f, "Vault key {}/{}", vault.mount.trim_matches('/'), vault.key),
+            Self::Vault(vault) => {
+                write!(f, "Vault key {}/{}", vault.mount.trim_matches('/'), vault.key)?;
+                vault.key_version.map_or(Ok(()), |version| write!(f, " (version {version})"))
+            }
             Self::Pkcs11(hsm) => {
                 let key = hsm.key_label.as_deref().or(hsm.key_id.as_deref()).unwrap_or_default();
                 write!(f, "PKCS#11 key {}/{key}", hsm.token_label)

@@ -52,6 +52,9 @@ impl Client {
         let invalid = |text: &str| Error::Settings(text.to_owned());
         let address = or_env(settings.address.as_deref(), &["VAULT_ADDR", "BAO_ADDR"]);
         let url = parse_url("address", &address.ok_or_else(|| invalid("set `address` or VAULT_ADDR"))?)?;
+        if url.path().trim_end_matches('/').ends_with("/v1") {
+            return Err(invalid("`address` must be the server's URL, without /v1"));
+        }
         if url.scheme() == "http" && !is_local(&url) {
             warn!(%url, "the Vault token is sent unencrypted: use an https address");
         }

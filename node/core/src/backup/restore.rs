@@ -11,7 +11,7 @@ use baton_actors::signer::guard::Guard;
 use baton_actors::signer::key::Key;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{Height, Member};
+use baton_messages::types::{Hash, Height, Member};
 use baton_storage::{OpenOptions, Store};
 use uuid::Uuid;
 
@@ -21,7 +21,7 @@ use super::transfer;
 use super::verify::{Contents, difference, verify};
 use crate::config::settings::Source;
 use crate::config::template::template;
-use crate::config::{Config, Env, Flags, Settings, table};
+use crate::config::{Config, Env, Flags, Settings, signer, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::finish::read_guard;
@@ -57,6 +57,8 @@ struct Signing {
     keys: Vec<Box<dyn Key>>,
     /// The new home, with the keys at the place that they are copied from.
     key_at: Home,
+    /// The settings of the added external keys, with the flags applied.
+    locations: Vec<(Hash, Settings)>,
     /// The guard and its path.
     guard: Option<(Guard, PathBuf)>,
 }
@@ -179,9 +181,16 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
             ));
         }
     };
-    let ring = Keyring::of(&key_at, &config.settings)?;
+    let mut ring = Keyring::of(&key_at, &config.settings)?;
+    let locations = ring.apply_flags()?;
     ring.check(&contents.genesis)?;
-    let (keys, proposer) = (ring.open()?, contents.store.reader().tip_proposer()?);
+    let keys = ring.open().map_err(|mut error| {
+        if ring.external().next().is_some() {
+            error.message += "; a backup has no credentials: keep them outside the new home, and name them with --signer.* flags";
+        }
+        error
+    })?;
+    let proposer = contents.store.reader().tip_proposer()?;
     if ring.entries().iter().all(|entry| entry.address().to_bytes() != proposer) {
         note(&format!(
             "warning: key {} of the backup's last block is missing: unless the chain has rotated since, add it with \
@@ -196,7 +205,7 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
         guards.extend(guard.map(|guard| (guard, home.guard())));
     }
     let guard = guards.into_iter().max_by_key(|(guard, _)| (guard.record().height, guard.record().term));
-    Ok(Signing { keys, key_at, guard })
+    Ok(Signing { keys, key_at, locations, guard })
 }
 
 /// Requires that no member of the old cluster runs. A paused cluster would look like a lost one to the restored node.
@@ -230,6 +239,16 @@ fn copy(backup: &Path, file: &Listed, to: &Path) -> Result<(), ExitError> {
         .map_or(Ok(()), |fault| Err(ExitError::integrity(format!("the backup has changed: {fault}"))))
 }
 
+/// Resets the flags that apply only to added keys, which would cause a warning at every start.
+fn without_unused_flags(given: &Settings) -> Result<Settings, ExitError> {
+    let (defaults, mut settings) =
+        (Settings::gather(None, &Flags::default(), &Env::default())?, given.clone());
+    let unused =
+        given.iter().filter(|one| signer::is_access_flag(one) && signer::is_unused(given, one.key.name));
+    unused.for_each(|one| settings.put(defaults.get(one.key.name).clone()));
+    Ok(settings)
+}
+
 fn write_files(
     backup: &Path,
     manifest: &Manifest,
@@ -238,7 +257,7 @@ fn write_files(
 ) -> Result<(), ExitError> {
     let files = &config.files;
     // The settings are first, so that the key is never in a home without `node.catchup_timeout`.
-    let settings = template(&config.settings);
+    let settings = template(&without_unused_flags(&config.settings)?);
     files::write_private(&files.config(), settings.as_bytes(), Overwrite::Replace)
         .map_err(ExitError::other)?;
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
@@ -251,7 +270,7 @@ fn write_files(
         }
     }
     transfer::sync_directory(&files.root().join(CONFIG))?;
-    let Some(Signing { key_at, guard, .. }) = signing else { return Ok(()) };
+    let Some(Signing { key_at, locations, guard, .. }) = signing else { return Ok(()) };
     mark(&files.restored_mark(), "Restored from a backup: this node never starts a new chain.")?;
     if let Some((_, from)) = guard {
         transfer::remove(&files.guard())?;
@@ -261,7 +280,8 @@ fn write_files(
     // An interrupted restore may have left other files under these names.
     let names = layout::names(key_at, &config.settings)?;
     names.iter().try_for_each(|name| transfer::remove(&files.signer_directory().join(name)))?;
-    keys::copy_keys(key_at, files, &config.settings)
+    keys::copy_keys(key_at, files, &config.settings)?;
+    locations.iter().try_for_each(|(address, settings)| layout::write_location(files, *address, settings))
 }
 
 /// Copies and converts the store, and puts it in place. Returns the height of its last block.

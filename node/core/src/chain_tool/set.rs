@@ -92,6 +92,13 @@ fn check_admin(report: &Report) -> Result<(), ExitError> {
 }
 
 pub(super) fn read_key(file: &Path) -> Result<Key, ExitError> {
+    // The errors below show the path, which must not be a key, even a mistyped one.
+    let has_key = file.to_string_lossy().split(|c: char| !c.is_ascii_hexdigit()).any(|run| run.len() > 40);
+    if has_key && !file.exists() {
+        return Err(ExitError::usage(
+            "--key-file names no file: give a path, or - for stdin, not the key itself",
+        ));
+    }
     let bytes = utf8(keys::read_private_hex(file)?);
     let key =
         std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().parse::<B256>().ok()).and_then(Key::new);
@@ -121,6 +128,12 @@ mod tests {
         let set =
             Set::try_parse_from(format!("set {flags}").split(' ')).map_err(|error| error.to_string())?;
         wanted(&set.args).map_err(|error| error.message)
+    }
+
+    #[test]
+    fn a_key_in_place_of_its_file_is_not_echoed() {
+        let error = read_key(Path::new(&format!("0x{}", "ab".repeat(32)))).err().unwrap().message;
+        assert!(error.contains("--key-file") && !error.contains("abab"), "{error}");
     }
 
     #[test]

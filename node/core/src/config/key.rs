@@ -222,7 +222,10 @@ impl Key {
 
     /// Returns whether the key holds addresses, which never contain spaces, quotes or invisible characters.
     fn is_address(&self) -> bool {
-        let rule = matches!(self.rule, Rule::Listen | Rule::ListenOrOff | Rule::Url | Rule::MultiaddrOrOff);
+        let rule = matches!(
+            self.rule,
+            Rule::Listen | Rule::ListenOrOff | Rule::Url | Rule::HttpUrl | Rule::MultiaddrOrOff
+        );
         rule || self.kind == Kind::List
     }
 

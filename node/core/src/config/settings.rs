@@ -315,7 +315,7 @@ impl Settings {
 pub(super) fn redacted(key: &Key, text: &str) -> String {
     match key.rule {
         _ if key.secret && !text.is_empty() => "(secret)".to_owned(),
-        Rule::Url => credentials::shown(text),
+        Rule::Url | Rule::HttpUrl => credentials::shown(text),
         // A valid location has no credentials, and its path is the name of the record.
         _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
         // A URL may carry credentials even in a setting that expects no URL.

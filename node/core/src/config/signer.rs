@@ -184,13 +184,23 @@ pub(crate) fn locates_key(name: &str) -> bool {
         || name.strip_prefix("signer.").is_some_and(|rest| rest.contains('.'))
 }
 
+/// Returns whether a setting is a flag for the access to a signer, as opposed to the choice of a key.
+pub(crate) fn is_access_flag(setting: &Setting) -> bool {
+    let name = setting.key.name;
+    let is_type = [table::SIGNER_SIGNER_TYPE.name, table::SIGNER_KMS_PROVIDER.name].contains(&name);
+    matches!(setting.source, super::Source::Flag(_))
+        && locates_key(name)
+        && !is_type
+        && !KEY_NAMES.contains(&name)
+}
+
 /// Returns whether a setting is the path of a file that an external signer needs.
 pub(crate) fn is_path(name: &str) -> bool {
     locates_key(name) && (name.ends_with("_file") || name == table::SIGNER_PKCS11_MODULE.name)
 }
 
 /// Returns whether a setting belongs to another type of signer than the configured one.
-pub(super) fn is_unused(settings: &Settings, name: &str) -> bool {
+pub(crate) fn is_unused(settings: &Settings, name: &str) -> bool {
     let section = match settings.value(table::SIGNER_SIGNER_TYPE).as_str() {
         "kms" if name == table::SIGNER_KMS_PROVIDER.name => return false,
         "kms" => format!("signer.kms.{}.", settings.value(table::SIGNER_KMS_PROVIDER)),
@@ -216,7 +226,7 @@ pub(crate) fn data_key_from(settings: &Settings) -> Option<Height> {
     Some(Height(settings.value(table::SIGNER_DATA_KEY_FROM))).filter(|height| height.0 > 0)
 }
 
-/// Returns the number of unsigned blocks at which production pauses.
+/// Returns the number of unsigned blocks above which production pauses.
 pub(crate) fn max_unsigned(settings: &Settings, has_external_key: bool) -> usize {
     match settings.size(table::SIGNER_MAX_UNSIGNED_BLOCKS) {
         0 if has_external_key => MAX_UNSIGNED_EXTERNAL,

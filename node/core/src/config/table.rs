@@ -261,7 +261,7 @@ settings! {
     SIGNER_PASSPHRASE_FILE = same("signer.passphrase_file", Text, "")
         .doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required with a key file.");
     SIGNER_MAX_UNSIGNED_BLOCKS = own("signer.max_unsigned_blocks", Count, "0").rule(Rule::Between(0, 1000))
-        .doc("Committed blocks without a signature at which production pauses; 0: 4 if all keys are files, otherwise 100.");
+        .doc("Committed blocks without a signature above which production pauses; 0: 4 if all keys are files, otherwise 100.");
     SIGNER_DATA_KEY_FROM = own("signer.data_key_from", Count, "0")
         .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members; upgrade all full nodes first.");
     SIGNER_ROTATED_ADDRESS = own("signer.rotated_address", Text, "")
@@ -270,15 +270,15 @@ settings! {
     SIGNER_KMS_AWS_KEY_ID = same("signer.kms.aws.key_id", Text, "").doc("Key id, `alias/NAME`, or ARN.");
     SIGNER_KMS_AWS_REGION = same("signer.kms.aws.region", Text, "").doc("Empty: that of the ARN, the environment or the profile.");
     SIGNER_KMS_AWS_PROFILE = same("signer.kms.aws.profile", Text, "").doc("Profile in the shared AWS files; empty: `AWS_PROFILE`.");
-    SIGNER_KMS_AWS_ENDPOINT = own("signer.kms.aws.endpoint", Text, "").rule(Rule::Url).doc("Empty: `AWS_ENDPOINT_URL_KMS`, or the region's endpoint.");
+    SIGNER_KMS_AWS_ENDPOINT = own("signer.kms.aws.endpoint", Text, "").rule(Rule::HttpUrl).doc("Empty: `AWS_ENDPOINT_URL_KMS`, or the region's endpoint.");
     SIGNER_KMS_AWS_TIMEOUT = same("signer.kms.aws.timeout", Duration, "10s").doc("Timeout of one attempt.");
     SIGNER_KMS_AWS_MAX_RETRIES = same("signer.kms.aws.max_retries", Count, "3").doc("Retries after a temporary failure.");
     SIGNER_KMS_GCP_KEY_NAME = same("signer.kms.gcp.key_name", Text, "").doc("Full name of a key version.");
     SIGNER_KMS_GCP_CREDENTIALS_FILE = same("signer.kms.gcp.credentials_file", Text, "").doc("Empty: the application default credentials.");
-    SIGNER_KMS_GCP_ENDPOINT = own("signer.kms.gcp.endpoint", Text, "").rule(Rule::Url).doc("Empty: the global endpoint.");
+    SIGNER_KMS_GCP_ENDPOINT = own("signer.kms.gcp.endpoint", Text, "").rule(Rule::HttpUrl).doc("Empty: the global endpoint.");
     SIGNER_KMS_GCP_TIMEOUT = same("signer.kms.gcp.timeout", Duration, "10s").doc("Timeout of one attempt.");
     SIGNER_KMS_GCP_MAX_RETRIES = same("signer.kms.gcp.max_retries", Count, "3").doc("Retries after a temporary failure.");
-    SIGNER_VAULT_ADDRESS = own("signer.vault.address", Text, "").rule(Rule::Url).doc("The Vault or OpenBao server; empty: `VAULT_ADDR`.");
+    SIGNER_VAULT_ADDRESS = own("signer.vault.address", Text, "").rule(Rule::HttpUrl).doc("The Vault or OpenBao server; empty: `VAULT_ADDR`.");
     SIGNER_VAULT_MOUNT = own("signer.vault.mount", Text, "transit").doc("Mount path of the transit engine.");
     SIGNER_VAULT_KEY = own("signer.vault.key", Text, "").doc("Name of an `ed25519` key.");
     SIGNER_VAULT_KEY_VERSION = own("signer.vault.key_version", Count, "0").doc("0: the version that was the latest when the home got the key.");

@@ -148,6 +148,8 @@ pub enum Rule {
     ListenOrOff,
     /// An HTTP or WebSocket URL, or empty.
     Url,
+    /// An HTTP URL, or empty.
+    HttpUrl,
     /// A list of HTTP URLs, which may be empty.
     HttpUrls,
     /// A JSON object, or empty.
@@ -177,6 +179,7 @@ impl Rule {
             Self::Listen => "host:port".to_owned(),
             Self::ListenOrOff => "host:port or empty".to_owned(),
             Self::Url => "an http(s):// or ws(s):// URL".to_owned(),
+            Self::HttpUrl => "an http(s):// URL".to_owned(),
             Self::HttpUrls => "http(s):// URLs".to_owned(),
             Self::Json => "a JSON object or empty".to_owned(),
             Self::MultiaddrOrOff => "/ip4/ADDRESS/tcp/PORT or empty".to_owned(),
@@ -225,6 +228,7 @@ impl Rule {
             Self::Listen => is_host_port(text),
             Self::ListenOrOff => text.is_empty() || is_host_port(text),
             Self::Url => text.is_empty() || is_url(text),
+            Self::HttpUrl => text.is_empty() || (is_url(text) && text.starts_with("http")),
             Self::Json => text.is_empty() || serde_json::from_str::<serde_json::Map<_, _>>(text).is_ok(),
             Self::MultiaddrOrOff => text.is_empty() || is_tcp_multiaddr(text),
             Self::LogLevel => evnode_level(text).is_some() || (!is_word(text) && is_filter(text)),

@@ -6,9 +6,12 @@ use std::time::Duration;
 use baton_actors::signer::key::Key;
 
 use super::finding::Finding;
+use crate::admin::client;
+use crate::admin::protocol::{Answer, Command};
 use crate::config::{Config, Source, table};
 use crate::exit::ExitError;
 use crate::keys::{self, Entry, Keyring};
+use crate::this_thread;
 
 const CHECK: &str = "signer";
 /// Number of timed signatures per key.
@@ -30,7 +33,22 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     }));
     let remedy = "delete the file and its copies once the node's signer works";
     findings.extend(ring.leftovers().iter().map(|leftover| Finding::warning(CHECK, leftover, remedy)));
+    let exposed = ring.external().filter_map(Entry::exposed_token);
+    findings.extend(exposed.map(|found| Finding::warning(CHECK, found, "run `chmod o-r` on the file")));
+    findings.extend(missing_proposer(config, &ring));
     findings
+}
+
+/// Reports a home that lacks the key of the last block. This needs a running node.
+fn missing_proposer(config: &Config, ring: &Keyring) -> Option<Finding> {
+    let (files, runtime) = (&config.files, this_thread().ok()?);
+    let answer = runtime.block_on(client::ask(files.root(), &files.admin_socket(), Command::Keys));
+    let Ok(Answer::Keys(status)) = answer else { return None };
+    let proposer = &status.signing.proposer.0;
+    ring.entries().iter().all(|entry| *proposer != entry.address().0).then(|| {
+        let found = format!("this home lacks the proposer's key {}", hex::encode(proposer));
+        Finding::failure(CHECK, found, "add it with `baton keys add` before the node restarts")
+    })
 }
 
 fn key_files(config: &Config, ring: &Keyring) -> Vec<Finding> {

@@ -1,6 +1,5 @@
 //! `baton keys add` and `baton keys list`.
 
-use std::fmt::Write;
 use std::fs::File;
 use std::path::PathBuf;
 
@@ -15,7 +14,6 @@ use serde_json::json;
 use super::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
 use super::ring::service_error;
 use super::{Entry, Keyring, KeysError, Source, probe, read_passphrase, record, system_random};
-use crate::config::template::yaml;
 use crate::config::{Settings, signer, table};
 use crate::exit::ExitError;
 use crate::home::Home;
@@ -69,6 +67,7 @@ pub fn add(args: &AddArgs, node: &NodeArgs) -> Result<(), ExitError> {
         (false, Source::Service(service)) if names_service => {
             let public = baton_signers::public_key(&service).map_err(service_error)?;
             let entry = admit(&place.files, &ring, public, Source::Service(service))?;
+            check_version(&entry, ring.entries())?;
             // Checked without this command's flags, which the node will not have.
             own.flags.0.remove(table::SIGNER_DATA_KEY_FROM.name);
             entry.check_data_key(&StoppedNode::of(&own)?.settings, &chain_id)?;
@@ -82,6 +81,9 @@ pub fn add(args: &AddArgs, node: &NodeArgs) -> Result<(), ExitError> {
         }
     };
     place.keyring()?.leftovers().iter().for_each(|leftover| note(&format!("warning: {leftover}")));
+    if let Some(warning) = entry.exposed_token() {
+        note(&format!("warning: {warning}"));
+    }
     note(&format!("added {entry}; restart the node to load it"));
     print(&format!("{}\n", entry.address()))
 }
@@ -113,6 +115,25 @@ fn admit(home: &Home, ring: &Keyring, public: [u8; 32], source: Source) -> Resul
         return Err(ExitError::usage(format!("a home has at most {MAX_KEYS} keys: retire one first")));
     }
     Ok(Entry { public, source, is_added: true, directory: layout::added_directory(home, address) })
+}
+
+/// Requires an explicit version if the name of a Vault key stands for more than one address.
+fn check_version(entry: &Entry, held: &[Entry]) -> Result<(), ExitError> {
+    let Some(new) = entry.vault().filter(|vault| vault.key_version.is_none()) else { return Ok(()) };
+    let has_name = |other: &Entry| {
+        other.vault().is_some_and(|old| {
+            old.key == new.key && old.mount.trim_matches('/') == new.mount.trim_matches('/')
+        })
+    };
+    match held.iter().find(|other| other.public != entry.public && has_name(other)) {
+        Some(other) => Err(ExitError::usage(format!(
+            "this home has {other} with address {}, but the latest version has address {}: set \
+             --signer.vault.key_version to the earlier version to change its settings, or to the latest to add it",
+            other.address(),
+            entry.address()
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn add_file(args: &AddArgs, place: &StoppedNode, ring: &Keyring) -> Result<Entry, ExitError> {
@@ -156,11 +177,7 @@ fn add_service(home: &Home, entry: &Entry, settings: &Settings) -> Result<(), Ex
     begin(home, entry)?;
     PublicRecord { public_key: entry.public, name: signer::key_name(settings), retired: false }
         .write(&entry.directory)?;
-    let mut text = "# The location of an added key. The node reads this file when it starts.\n".to_owned();
-    for setting in signer::location(settings) {
-        let _ = writeln!(text, "{}: {}", setting.key.name, yaml(&setting.value));
-    }
-    layout::write(&entry.directory.join(SETTINGS_FILE), text.as_bytes())
+    layout::write_location(home, entry.address(), settings)
 }
 
 /// Audits the change, and creates the key's directory durably.
@@ -196,4 +213,46 @@ pub fn list(node: &NodeArgs, as_json: bool) -> Result<(), ExitError> {
         })
     });
     print(&format!("{}\n", shown.collect::<serde_json::Value>()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use baton_signers::{Limits, Provider, Vault};
+
+    use super::*;
+
+    fn entry(seed: u8, vault: Vault) -> Entry {
+        let service = baton_signers::Settings { provider: Provider::Vault(vault), limits: Limits::default() };
+        Entry {
+            public: [seed; 32],
+            source: Source::Service(Box::new(service)),
+            is_added: true,
+            directory: PathBuf::new(),
+        }
+    }
+
+    #[test]
+    fn a_second_version_of_a_vault_key_must_be_named() {
+        let key = |seed, name: &str, key_version| {
+            entry(seed, Vault { key: name.into(), key_version, ..Vault::default() })
+        };
+        let added = [key(1, "a", None), key(2, "a", None), key(2, "a", Some(2)), key(2, "b", None)];
+        assert!(added[2].to_string().ends_with("/a (version 2)"));
+        assert_eq!(
+            added.map(|new| check_version(&new, &[key(1, "a", None)]).is_ok()),
+            [true, false, true, true]
+        );
+    }
+
+    #[test]
+    fn a_token_that_every_user_can_read_causes_a_warning() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let key = entry(1, Vault { token_file: Some(file.path().into()), ..Vault::default() });
+        for (mode, warns) in [(0o640, false), (0o644, true)] {
+            file.as_file().set_permissions(std::fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(key.exposed_token().is_some(), warns);
+        }
+    }
 }

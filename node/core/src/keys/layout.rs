@@ -8,16 +8,19 @@
 //! keys/ADDRESS/signer.yaml   its settings; written last
 //! ```
 
+use std::fmt::Write;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use baton_actors::key_tracker::StoredKeys;
 use baton_actors::signer::files::{self, FileError, Overwrite};
 use baton_actors::signer::key_file;
 use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::{KeysError, is_external, parse_address};
-use crate::config::Settings;
+use crate::config::template::yaml;
+use crate::config::{Settings, signer};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::place::put_file;
@@ -76,6 +79,15 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), ExitError> {
     Ok(files::write_private(path, bytes, Overwrite::Replace).map_err(KeysError::from)?)
 }
 
+/// Writes the `signer.yaml` of an added key.
+pub(crate) fn write_location(home: &Home, address: Hash, settings: &Settings) -> Result<(), ExitError> {
+    let mut text = "# The location of an added key. The node reads this file when it starts.\n".to_owned();
+    for setting in signer::location(settings) {
+        let _ = writeln!(text, "{}: {}", setting.key.name, yaml(&setting.value));
+    }
+    write(&added_directory(home, address).join(SETTINGS_FILE), text.as_bytes())
+}
+
 /// Removes a file or a directory durably, if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), ExitError> {
     let removed = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
@@ -120,6 +132,23 @@ pub(super) fn added(home: &Home) -> Result<Vec<Hash>, ExitError> {
     }
     addresses.sort_by_key(|address| address.0);
     Ok(addresses)
+}
+
+/// The keys that a home has on disk.
+#[derive(Debug)]
+pub(crate) struct HomeKeys(pub(crate) Home);
+
+impl StoredKeys for HomeKeys {
+    fn contains(&self, address: Hash) -> bool {
+        let (added, directory) = (added_directory(&self.0, address), self.0.signer_directory());
+        if added.join(KEY_FILE).exists() || added.join(SETTINGS_FILE).exists() {
+            return true;
+        }
+        match PublicRecord::read(directory) {
+            Ok(Some(record)) if Hash::of(&record.public_key) == address => !record.retired,
+            _ => has_file_of(directory, address),
+        }
+    }
 }
 
 /// Returns whether the configured key is a key file that is not retired.

@@ -66,7 +66,9 @@ pub fn retire(address: Hash, node: &NodeArgs) -> Result<(), ExitError> {
     [added.join(KEY_FILE), added.join(SETTINGS_FILE), added]
         .iter()
         .try_for_each(|path| layout::remove(path))?;
-    note("a running node keeps the key until it restarts; copies, backups and external keys are not deleted");
+    note(
+        "the key stays in memory until the node restarts; copies, backups and external keys are not deleted",
+    );
     let is_other_file = |entry: &Entry| entry.source == Source::File && entry.address() != address;
     if ring.needs_passphrase() && !ring.entries().iter().any(is_other_file) {
         note("the node no longer needs a passphrase");

@@ -2,6 +2,7 @@
 //! a rotation.
 
 use std::fmt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
 use baton_messages::wire::keys::PublicKey;
+use baton_signers::{Provider, Vault};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -67,6 +69,20 @@ impl Entry {
                 "signer.passphrase_file is not set, but {self} is encrypted: set it to a file, or to - for stdin"
             ))),
         }
+    }
+
+    /// Returns the key's settings, if it is in Vault.
+    pub(super) fn vault(&self) -> Option<&Vault> {
+        let Source::Service(service) = &self.source else { return None };
+        let Provider::Vault(vault) = &service.provider else { return None };
+        Some(vault)
+    }
+
+    /// Returns a warning if every user can read the key's token file.
+    pub(crate) fn exposed_token(&self) -> Option<String> {
+        let file = self.vault()?.token_file.as_ref()?;
+        (file.metadata().ok()?.mode() & 0o004 != 0)
+            .then(|| format!("every user can read the token in {}", file.display()))
     }
 
     /// Returns the key's message limit, if the data of a block can exceed it.
@@ -177,6 +193,21 @@ impl Keyring {
         Ok((!retired).then_some(public_key))
     }
 
+    /// Applies the flags for credentials, endpoints and limits to the added external keys. Returns their settings.
+    pub(crate) fn apply_flags(&mut self) -> Result<Vec<(Hash, Settings)>, ExitError> {
+        let mut locations = vec![];
+        for entry in &mut self.entries {
+            if entry.source != Source::File && self.configured != Some(entry.address()) {
+                let mut settings = located_by(&entry.directory.join(SETTINGS_FILE), &self.settings)?;
+                let flags = self.settings.iter().filter(|one| signer::is_access_flag(one));
+                flags.for_each(|one| settings.put(one.clone()));
+                entry.source = Source::of(&settings, self.home.root())?;
+                locations.push((entry.address(), settings));
+            }
+        }
+        Ok(locations)
+    }
+
     fn rotated_address(&self) -> Option<Hash> {
         parse_address(&self.settings.value(table::SIGNER_ROTATED_ADDRESS)).ok()
     }
@@ -205,6 +236,18 @@ impl Keyring {
         if entry.is_added || self.rotated_address() == Some(entry.address()) {
             return Ok(());
         }
+        let hint = entry
+            .vault()
+            .map_or("", |_| "; if the key was rotated inside Vault, set signer.vault.key_version");
+        if let Some(proposer) =
+            self.rotated_address().filter(|_| entry.address().to_bytes() != genesis.proposer_address)
+        {
+            return Err(ExitError::config(format!(
+                "the chain has rotated to {proposer} (signer.rotated_address), but {entry} has address {}: use the \
+                 proposer's key{hint}",
+                entry.address()
+            )));
+        }
         let file = entry.directory.join(KEY_FILE);
         let key = match &entry.source {
             Source::File => file,
@@ -212,7 +255,7 @@ impl Keyring {
         };
         genesis::check_proposer(&self.home.genesis(), genesis, &key, entry.address()).map_err(|error| {
             ExitError::config(format!(
-                "{error}; if the chain has rotated to this key, set signer.rotated_address"
+                "{error}{hint}; if the chain has rotated to this key, set signer.rotated_address"
             ))
         })
     }

@@ -156,8 +156,10 @@ mod tests {
     fn no_key_is_a_secret_an_address_or_a_path() {
         for Key { name, .. } in KEYS {
             let key = table::find(name).unwrap();
-            let is_address =
-                matches!(key.rule, Rule::Url | Rule::HttpUrls | Rule::Listen | Rule::ListenOrOff);
+            let is_address = matches!(
+                key.rule,
+                Rule::Url | Rule::HttpUrl | Rule::HttpUrls | Rule::Listen | Rule::ListenOrOff
+            );
             let is_path = ["path", "file", "dir", "tls", "options"].iter().any(|word| name.contains(word));
             assert!(!key.secret && !is_address && !is_path, "{name}");
         }

@@ -1,6 +1,9 @@
 //! Prepares a member's keys, guard and audit log for the signer actor.
 
+use std::sync::Arc;
+
 use baton_actors::journal;
+use baton_actors::key_tracker::StoredKeys;
 use baton_actors::signer::audit::{FileAudit, RunAudit};
 use baton_actors::signer::key::Key;
 use baton_actors::signer::{self, FileGuard};
@@ -12,6 +15,7 @@ use super::resources::rotation;
 use crate::config::Config;
 use crate::config::signer::data_key_from;
 use crate::exit::ExitError;
+use crate::keys::layout::HomeKeys;
 
 /// Stores the public keys, and moves the key of the last block's proposer to the front. Returns the first key's
 /// identity.
@@ -39,6 +43,12 @@ pub(super) async fn register(
     }
     store.remember_signers(keys.iter().map(|key| Signer::ed25519(&key.public())).collect()).await?;
     Ok(Signer::ed25519(&first.public()))
+}
+
+/// Returns the home, if it has several keys. An only key cannot be retired.
+pub(super) fn stored_keys(config: &Config, parts: Option<&signer::Parts>) -> Option<Arc<dyn StoredKeys>> {
+    parts.filter(|parts| !parts.other_keys.is_empty())?;
+    Some(Arc::new(HomeKeys(config.files.clone())))
 }
 
 /// Opens the guard and the audit log. Returns `None` for a node without keys.

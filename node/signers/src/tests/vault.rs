@@ -163,13 +163,14 @@ fn open_checks_the_settings_and_does_not_connect() {
             let host = listener.local_addr().unwrap();
             let valid = || Vault {
                 address: Some(format!("http://{host}")),
-                token_file: Some("missing".into()),
+                token_file: Some("hvs.hunter2".into()),
                 ..named("k")
             };
             for (vault, cause) in [
                 (Vault { address: None, ..valid() }, "VAULT_ADDR"),
                 (Vault { address: Some(host.to_string()), ..valid() }, "`address`"),
                 (Vault { address: Some(format!("http://user:hunter2@{host}")), ..valid() }, "`address`"),
+                (Vault { address: Some(format!("http://{host}/v1/")), ..valid() }, "without /v1"),
                 (Vault { key: "transit/keys/k".into(), ..valid() }, "`key`"),
                 (Vault { mount: String::new(), ..valid() }, "`mount`"),
                 (Vault { token_file: None, ..valid() }, "VAULT_TOKEN"),
@@ -181,7 +182,7 @@ fn open_checks_the_settings_and_does_not_connect() {
                 );
             }
             let key = open(&settings(valid()), [0; 32]).unwrap();
-            assert_fails(key.try_sign(b"m"), Error::Settings, "missing does not exist");
+            assert!(!assert_fails(key.try_sign(b"m"), Error::Settings, "does not exist").contains("hunter2"));
             listener.set_nonblocking(true).unwrap();
             assert!(listener.accept().is_err());
         });

@@ -165,7 +165,7 @@ impl fmt::Display for KeysStatus {
             let purpose = match is_needed {
                 _ if *address == self.signing.proposer => "the proposer",
                 true => "needed for the next block, or for blocks that DA has not included",
-                false => "not needed",
+                false => "not needed now (awaits a rotation, or was replaced)",
             };
             writeln!(f, "\nkey {}: {purpose}", hex::encode(&address.0))?;
             for member in self.members.iter().filter(|member| !member.is_keyless) {
