@@ -37,7 +37,7 @@ use crate::timer::Timer;
 #[derive(Clone, Debug)]
 pub struct Config {
     pub chain_id: String,
-    /// The proposer's address. Blobs of other signers are ignored.
+    /// The address of the chain's first proposer. The syncer decides which keys count.
     pub proposer: bytes::Bytes,
     /// The namespace of headers.
     pub header_namespace: Namespace,
@@ -182,7 +182,8 @@ impl DaRetriever {
     /// Creates the actor. It begins to read when it is started.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics) -> Self {
-        let decoder = Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob);
+        let decoder =
+            Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
         // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
         Self {
@@ -557,7 +558,7 @@ impl Reading {
             let candidates = self.decode(height, blobs);
             let newest = candidates.iter().rev().find_map(|candidate| match &candidate.piece {
                 Piece::Header(signed) => Some((height, signed.header.hash())),
-                Piece::Checked(_) | Piece::Data(_) => None,
+                Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
             });
             self.held = newest.or(self.held);
             next = DaHeight(height.0 + 1);
@@ -585,7 +586,7 @@ impl Reading {
                 Found::Piece(piece) => {
                     let kind = match &piece {
                         Piece::Header(_) | Piece::Checked(_) => "header",
-                        Piece::Data(_) => "data",
+                        Piece::Data(_) | Piece::Posted { .. } => "data",
                     };
                     candidates.push(Candidate { piece, origin: Origin::Da(height) });
                     kind

@@ -19,7 +19,7 @@ use baton_messages::history::{
     EngineHistory, FetchHistory, GetEngineHistory, GetHistoryView, HistoryItem, HistorySource, HistoryView,
     ReadHistory, StoreHistory,
 };
-use baton_messages::p2p::{Offence, ReportPeer};
+use baton_messages::p2p::{FetchHeaders, Offence, ReportPeer};
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
 use baton_storage::{Filler, Reader, Store};
 use prometheus_client::metrics::counter::Counter;
@@ -52,7 +52,7 @@ const MAX_READS: usize = 2;
 pub struct Config {
     /// Number of recent blocks to keep; `None` keeps all.
     pub keep_blocks: Option<u64>,
-    /// The signer of the chain's headers. A full node uses the one in its store instead.
+    /// A proposer's key, in addition to the store's table of keys.
     pub signer: Signer,
 }
 
@@ -94,6 +94,8 @@ pub struct History {
     metrics: Metrics,
     reader: Reader,
     filler: Filler,
+    /// Fetches headers from peers, for their public keys. `None` on a member.
+    headers: Option<Recipient<FetchHeaders>>,
     /// `None` until the engine has replied, and if it keeps no history.
     local: Option<Local>,
     /// Number of failed rounds. It selects the first source to try, so a working source is kept.
@@ -119,6 +121,7 @@ impl History {
             metrics,
             reader: store.reader(),
             filler: store.filler(),
+            headers: None,
             local: None,
             attempt: 0,
             failures: 0,
@@ -128,6 +131,12 @@ impl History {
             invalid_throttle: LogThrottle::default(),
             reads: Arc::new(Semaphore::new(MAX_READS)),
         }
+    }
+
+    /// Sets the source of the public keys of earlier proposers, which a full node lacks after a snapshot.
+    #[must_use]
+    pub fn with_headers(self, headers: Option<Recipient<FetchHeaders>>) -> Self {
+        Self { headers, ..self }
     }
 
     fn open(&mut self, engine: Arc<dyn EngineHistory>, ctx: &mut Context<Self>) {
@@ -143,8 +152,9 @@ impl History {
             return;
         }
         let (fetch, store, attempt) = (self.links.fetch.clone(), engine.store.clone(), self.attempt);
+        let headers = self.headers.clone();
         let round = async move {
-            let outcome = round::run(local.clone(), fetch, store, attempt).await;
+            let outcome = round::run(local.clone(), fetch, headers, store, attempt).await;
             (outcome, local.view().await)
         };
         ctx.spawn(round.into_actor(self).map(|(outcome, view), this, ctx| {

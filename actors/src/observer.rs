@@ -10,6 +10,7 @@ use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
 use baton_messages::follow::{
     ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits, RetrievalChanged,
+    RotationSuspected,
 };
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
@@ -29,6 +30,7 @@ enum Part {
     Engine,
     Execution,
     Disk,
+    Proposer,
 }
 
 #[derive(Debug)]
@@ -129,6 +131,14 @@ impl Handler<RetrievalChanged> for Observer {
 
     fn handle(&mut self, message: RetrievalChanged, _: &mut Context<Self>) {
         self.da_trouble = message.trouble;
+    }
+}
+
+impl Handler<RotationSuspected> for Observer {
+    type Result = ();
+
+    fn handle(&mut self, message: RotationSuspected, _: &mut Context<Self>) {
+        self.health(Part::Proposer, message.reason);
     }
 }
 

@@ -170,7 +170,7 @@ pub struct P2p {
     judging: usize,
     /// Memory used by the items that wait for a verdict, in bytes.
     judging_bytes: usize,
-    /// Gossiped block data that arrived before its header. Only used on members.
+    /// Gossip that cannot be validated yet. Only used on members.
     early: Vec<Early>,
     listening: BTreeSet<String>,
     aged: Instant,
@@ -194,7 +194,7 @@ struct Sender {
     publisher: PeerId,
 }
 
-/// Gossiped block data that waits for its header.
+/// Gossiped block data that waits for its header, or a header that waits for the log to show its proposer.
 struct Early {
     token: Token,
     from: Sender,
@@ -595,7 +595,7 @@ impl P2p {
         self.settle_blaming_publisher(early.token, &early.from, early.key.0, verdict);
     }
 
-    /// Repeats the validation of the held data items that `which` selects.
+    /// Repeats the validation of the held items that `which` selects.
     fn judge_early(&mut self, which: impl Fn(&Early) -> bool) {
         let (again, still) = std::mem::take(&mut self.early).into_iter().partition(which);
         self.early = still;

@@ -163,8 +163,9 @@ impl Plan {
 /// The outcome of a round.
 #[derive(Debug)]
 enum Round {
-    /// The highest known height of the chain.
-    Heads(Height),
+    /// The peers' newest headers. `seen` is the proposer's highest header. `highest` also counts headers of other
+    /// keys, because the chain may have rotated.
+    Heads { highest: Height, seen: Height },
     /// The reply to a range request. `headers` is the number of headers received, and `whole` is the number
     /// of complete blocks at the start of the range. `seen` is the height of the highest header that the
     /// syncer has received from any source.
@@ -211,7 +212,7 @@ impl PeerSync {
     fn end_round(&mut self, round: Result<Round, Error>, ctx: &mut Context<Self>) {
         self.busy = false;
         match round {
-            Ok(Round::Heads(highest)) => {
+            Ok(Round::Heads { highest, seen }) => {
                 if highest > self.plan.highest {
                     info!(
                         highest = highest.0,
@@ -219,7 +220,7 @@ impl PeerSync {
                         "peers have newer blocks: fetching them"
                     );
                     self.plan.highest = highest;
-                    self.metrics.highest.set(i64::try_from(highest.0).unwrap_or(i64::MAX));
+                    self.metrics.highest.set(i64::try_from(seen.0).unwrap_or(i64::MAX));
                     return self.begin_round(false, ctx);
                 }
             }
@@ -228,6 +229,8 @@ impl PeerSync {
                 self.metrics.data.inc_by(data);
                 self.metrics.wrong.inc_by(wrong);
                 self.plan.on_range_reply(from, headers, whole);
+                // A light node cannot pass a rotation, so it repeats this request indefinitely.
+                self.plan.last_range_empty |= whole == 0 && self.links.data.is_none();
                 if headers > 0 {
                     self.plan.saw(seen);
                 }
@@ -287,7 +290,7 @@ impl RoundTask {
         let highest = good.map(|(given, _)| given.item.signed.header.height).max();
         // The queried peers may be behind or may report too low a height, so also use the height known from
         // gossip and DA.
-        Ok(Round::Heads(highest.unwrap_or_default().max(seen)))
+        Ok(Round::Heads { highest: highest.unwrap_or_default().max(seen), seen })
     }
 
     async fn range(self, from: Height, count: u64) -> Result<Round, Error> {
@@ -402,7 +405,7 @@ fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
 fn height_of(piece: &Piece) -> Option<Height> {
     match piece {
         Piece::Header(signed) | Piece::Checked(signed) => Some(signed.header.height),
-        Piece::Data(data) => {
+        Piece::Data(data) | Piece::Posted { data, .. } => {
             data.metadata.as_ref().filter(|_| !data.txs.is_empty()).map(|metadata| metadata.height)
         }
     }
@@ -429,7 +432,7 @@ fn in_order(headers: Vec<Candidate>, data: &Fetched<P2pData>) -> Vec<Candidate> 
     for header in headers {
         let height = match &header.piece {
             Piece::Header(signed) | Piece::Checked(signed) => signed.header.height,
-            Piece::Data(_) => continue,
+            Piece::Data(_) | Piece::Posted { .. } => continue,
         };
         all.push(header);
         let is_next =

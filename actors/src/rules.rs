@@ -18,7 +18,7 @@ pub enum Wrong {
     /// The piece belongs to another chain.
     #[error("it belongs to chain {0}")]
     Chain(String),
-    /// The header names a different proposer than the genesis does.
+    /// The header names another proposer than the expected one.
     #[error("its proposer is {0}, not the chain's")]
     Proposer(String),
     /// The height is below the chain's initial height.
@@ -35,7 +35,7 @@ impl Wrong {
 }
 
 /// Checks the parts of a header that do not depend on its parent: chain, proposer, time, signer and
-/// signature. Returns the kind of payload that was signed.
+/// signature. The proposer must be that of the genesis. Returns the kind of payload that was signed.
 ///
 /// # Errors
 ///
@@ -45,19 +45,35 @@ pub fn header(genesis: &Genesis, signed: &SignedHeader, now: Timestamp) -> Resul
     Ok(signed.validate(now)?)
 }
 
-/// Checks that a header belongs to this chain and names the chain's proposer.
+/// Like [`header`], but accepts any key that has signed as the header's proposer. The caller must check that key.
 ///
 /// # Errors
 ///
-/// Returns an error if the chain ID or the proposer differs from the genesis, or if the height is below the
-/// initial height.
-pub fn of_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
+/// Returns an error for the first check that fails.
+pub fn header_of_any_key(genesis: &Genesis, signed: &SignedHeader, now: Timestamp) -> Result<Payload, Wrong> {
+    in_chain(genesis, &signed.header)?;
+    Ok(signed.validate(now)?)
+}
+
+/// Checks a header's chain ID, and that its height is not below the initial height.
+pub(crate) fn in_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
     if header.chain_id != genesis.chain_id {
         return Err(Wrong::Chain(header.chain_id.clone()));
     }
     if header.height < genesis.initial_height {
         return Err(Wrong::Height(header.height));
     }
+    Ok(())
+}
+
+/// Checks that a header belongs to this chain and names the proposer of the genesis.
+///
+/// # Errors
+///
+/// Returns an error if the chain ID or the proposer differs from the genesis, or if the height is below the
+/// initial height.
+pub fn of_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
+    in_chain(genesis, header)?;
     if header.proposer_address != genesis.proposer_address {
         return Err(Wrong::Proposer(hex::encode(&header.proposer_address)));
     }
@@ -92,7 +108,22 @@ pub fn data(genesis: &Genesis, data: &Data, now: Timestamp) -> Result<Height, Wr
 /// Returns an error if the header does not extend the tip. Only `NotNext::Parent` and `NotNext::StateRoot`
 /// indicate a permanent failure.
 pub fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> Result<(), NotNext> {
-    let mut state = State::before_first(genesis, root);
+    next_by(genesis, &genesis.proposer_address, tip, root, header)
+}
+
+/// Like [`next`], but expects `proposer` instead of the proposer of the genesis.
+///
+/// # Errors
+///
+/// Fails like [`next`].
+pub fn next_by(
+    genesis: &Genesis,
+    proposer: &Bytes,
+    tip: &Tip,
+    root: &StateRoot,
+    header: &Header,
+) -> Result<(), NotNext> {
+    let mut state = State { next_proposer_address: proposer.clone(), ..State::before_first(genesis, root) };
     if tip.height > Height(0) {
         state.last_block_height = tip.height;
         state.last_block_time = Some(tip.time);

@@ -30,6 +30,7 @@ pub mod inclusion;
 pub mod pruning;
 pub mod signatures;
 pub mod snapshots;
+mod standby;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,13 +41,14 @@ use actix::{
 };
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, ExecuteBlock, Executed, GetPosition, InitChain, Rollback, SetFinal,
+    EngineError, EnginePosition, ExecuteBlock, Executed, GetNextProposer, GetPosition, InitChain, Rollback,
+    SetFinal,
 };
 use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::settings::{Conflict, Difference, Rules};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
-use baton_messages::types::{Height, StateRoot};
+use baton_messages::types::{Hash, Height, StateRoot};
 use baton_storage::backend::StoreError;
 use baton_storage::{Reader, Writer};
 use prometheus_client::metrics::counter::Counter;
@@ -362,7 +364,15 @@ impl Syncer {
         self.busy = true;
         self.idle = false;
         self.recheck = false;
-        ctx.spawn(step.into_actor(self).map(|step, this, ctx| this.end_step(step, ctx)));
+        let link = self.follow.as_ref().and_then(follow::Following::next_proposer_link);
+        let step = with_next_proposer(step, link, self.reader.initial_height(), self.config.reply_within);
+        ctx.spawn(step.into_actor(self).map(|outcome, this, ctx| {
+            if let (Some(follow), Ok((Step::At(_) | Step::Executed(_), named))) = (&mut this.follow, &outcome)
+            {
+                follow.set_named(*named);
+            }
+            this.end_step(outcome.map(|(step, _)| step), ctx);
+        }));
         self.begin_preparing(ctx);
     }
 
@@ -404,6 +414,10 @@ impl Syncer {
                 };
                 self.final_height = position.final_height;
                 self.followed(position.height, position.root);
+                if self.follow.is_some() {
+                    // Locate the engine again, which also reads the next proposer from its new state.
+                    self.position = None;
+                }
             }
             Err(error) => {
                 self.end_in_trouble(&error);
@@ -581,6 +595,24 @@ impl Handler<TermApplied> for Syncer {
             self.begin_recheck(ctx);
         }
     }
+}
+
+/// Runs a step. If it leaves the engine at a new block, also reads the proposer that the engine names there. `link` is
+/// set on full nodes only, and `first` is the chain's first height.
+async fn with_next_proposer(
+    step: impl Future<Output = Result<Step, Error>>,
+    link: Option<Recipient<GetNextProposer>>,
+    first: Height,
+    reply_within: Duration,
+) -> Result<(Step, Option<Hash>), Error> {
+    let step = step.await?;
+    let after = match &step {
+        Step::At(position) => Some(position.height).filter(|height| *height >= first),
+        Step::Executed(executed) => Some(executed.height),
+        Step::Final(_) | Step::Rechecked | Step::Snapshot(_) => None,
+    };
+    let Some((link, after)) = link.zip(after) else { return Ok((step, None)) };
+    Ok((step, link.send(GetNextProposer { after }).timeout(reply_within).await??))
 }
 
 /// The engine calls of one step. Owns copies of its inputs so that the future does not borrow the actor.

@@ -8,9 +8,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use actix::Message;
+use bytes::Bytes;
 
 use crate::chain::{Data, SignedHeader};
-use crate::types::{DaHeight, Height};
+use crate::types::{DaHeight, Hash, Height};
 use crate::wire::validate::{Invalid, Payload};
 
 /// The source of a piece, used to attribute invalid pieces.
@@ -54,6 +55,13 @@ pub enum Piece {
     Checked(Arc<SignedHeader>),
     /// A block's data, with metadata. For data from DA, the proposer's signature has been verified.
     Data(Arc<Data>),
+    /// A block's data from DA, with a valid signature of any key. Unless that key is the proposer's, only a header
+    /// authenticates the data.
+    Posted {
+        data: Arc<Data>,
+        /// The address of the signing key.
+        key: Hash,
+    },
 }
 
 /// A piece and its source.
@@ -126,7 +134,8 @@ pub enum PieceStatus {
     Ignored,
     /// The piece is invalid for the given reason. No honest node produces such a piece.
     Invalid(String),
-    /// The header conflicts with another header from the same proposer. Both are stored as evidence.
+    /// The header conflicts with another header from the same proposer. Both are stored as evidence once
+    /// the key is known to be the proposer's at that height.
     Fork,
 }
 
@@ -156,6 +165,14 @@ pub struct ForkFound {
     pub height: Height,
     /// A description with the hashes and sources of both headers.
     pub reason: String,
+}
+
+/// Only another key continues a light node's chain. Sent by the syncer to the observer.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct RotationSuspected {
+    /// A description with the height and the key. `None` once the proposer has continued the chain.
+    pub reason: Option<String>,
 }
 
 /// The proposer omitted forced transactions. Sent by the syncer to the observer.
@@ -189,6 +206,8 @@ pub struct GetSyncView;
 pub struct SyncView {
     /// The height of the proposer's highest known header.
     pub highest: Height,
+    /// The address that must sign the next block. `None` until the tip is executed, and on a light node.
+    pub proposer: Option<Bytes>,
     /// The number of buffered pieces. A piece waits for earlier blocks, or for the matching header or data.
     pub pending: usize,
     /// The total size of the buffered pieces in bytes.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
-use baton_messages::chain::{Block, Data};
+use baton_messages::chain::{Block, Data, Signer};
 use baton_messages::command::FIRST_COMMAND_VERSION;
 use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
@@ -21,6 +21,7 @@ use crate::records::{
     Applied, HeaderRecord, MembershipRecord, OthersSign, body_key, decode, key_number, meta, number_key,
 };
 use crate::shared_queue::SharedQueue;
+use crate::signers;
 use crate::verdict::{WINDOW, in_window};
 
 /// Maximum number of blocks in the cache of recent blocks.
@@ -59,6 +60,8 @@ pub(crate) struct Chain {
     /// Pending DA submissions and ranges to repost, as recorded in the log.
     pub(crate) da_notes: DaNotes,
     pub(crate) shared_queue: SharedQueue,
+    /// The public keys of proposers, oldest first.
+    pub(crate) signers: Vec<Signer>,
 }
 
 /// A cache of the most recent blocks, shared with readers.
@@ -168,6 +171,7 @@ impl Chain {
             left_out,
             da_notes,
             shared_queue: SharedQueue::load(backend)?,
+            signers: signers::load(backend)?,
         };
         chain.check(backend)?;
         Ok(chain)

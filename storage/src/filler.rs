@@ -1,5 +1,6 @@
 //! A restricted `Writer` for maintaining blocks that are already committed.
 
+use baton_messages::chain::Signer;
 use baton_messages::command::HeaderSignature;
 use baton_messages::types::Height;
 
@@ -47,6 +48,15 @@ impl Filler {
     /// Returns an error if a block is not the parent of the block above it, or the store fails.
     pub fn restore(&self, blocks: &[Backfill]) -> Result<bool, BackfillError> {
         self.writer.restore(blocks)
+    }
+
+    /// Adds a public key to the table of keys. See `Writer::note_signer`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    pub fn note_signer(&self, signer: &Signer) -> Result<(), StoreError> {
+        self.writer.note_signer(signer)
     }
 
     /// Durably stores the signature of a committed header. See `Writer::note_signature`.

@@ -26,7 +26,7 @@ use crate::writer::Writer;
 pub struct FollowRecord {
     /// The DA height at which to resume reading. The store has recorded all blobs below this height.
     pub cursor: DaHeight,
-    /// The signer of the chain's headers. The key is empty until the first block arrives.
+    /// The signer of the first stored block, or empty until then. Later keys are in the table of keys.
     pub signer: Signer,
     /// The DA height of the first header envelope, or `None` if none has been seen. An envelope is a blob
     /// format that adds a second signature to a header. Headers posted above this height must use that

@@ -43,7 +43,7 @@ impl Reader {
         Self { inner }
     }
 
-    fn chain(&self) -> RwLockReadGuard<'_, Chain> {
+    pub(crate) fn chain(&self) -> RwLockReadGuard<'_, Chain> {
         self.inner.chain.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -394,16 +394,24 @@ impl Reader {
         Ok(fits.then_some(record.signature))
     }
 
-    /// Returns the signed header at a height, if this node has its signature. `signer` is the chain's
-    /// proposer.
+    /// Returns the signed header at a height, if this node has its signature.
+    ///
+    /// The public key is that of `signer` if it proposed the header, and otherwise the one in the table of keys. If
+    /// neither has it, the key is empty, and the header must not be published.
     ///
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn signed_header(&self, height: Height, signer: &Signer) -> Result<Option<SignedHeader>, StoreError> {
         let Some(signature) = self.signature(height)? else { return Ok(None) };
-        let header = self.header(height)?;
-        Ok(header.map(|header| SignedHeader { header, signature, signer: signer.clone() }))
+        let Some(header) = self.header(height)? else { return Ok(None) };
+        let address = &header.proposer_address;
+        let signer = match signer.address == *address && !signer.pub_key.is_empty() {
+            true => Some(signer.clone()),
+            false => self.signer_of(address),
+        };
+        let signer = signer.unwrap_or_else(|| Signer { address: address.clone(), pub_key: Bytes::new() });
+        Ok(Some(SignedHeader { header, signature, signer }))
     }
 
     /// Returns the height of the committed block with this header hash.

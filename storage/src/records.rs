@@ -94,6 +94,8 @@ pub(crate) mod meta {
     pub(crate) const NAMESPACES: &[u8] = b"namespaces";
     /// The shared queue's `Position`. Absent until the first change of that queue is applied.
     pub(crate) const SHARED_QUEUE: &[u8] = b"shared_queue";
+    /// The public keys of proposers, as a list of `Signer`s. Older versions ignore this key.
+    pub(crate) const SIGNERS: &[u8] = b"signers";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

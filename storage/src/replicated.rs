@@ -52,8 +52,9 @@ impl Replicated {
             shared_queue,
             settings,
             keys,
-            // Local state: the signing history, missing bodies and the block cache.
+            // Local state: the signing history, public keys, missing bodies and the block cache.
             others_sign: _,
+            signers: _,
             missing: _,
             recent: _,
             // Used only by full and light nodes, which have no Raft log.

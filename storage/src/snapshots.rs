@@ -333,7 +333,9 @@ impl Snapshots {
         if reader.da_progress().included < height {
             return Ok(None);
         }
-        let Some(next) = reader.signed_header(height.next(), signer)? else { return Ok(None) };
+        let next = reader.signed_header(height.next(), signer)?;
+        // Without the public key, no other node could verify the header.
+        let Some(next) = next.filter(|next| !next.signer.pub_key.is_empty()) else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else {
             *self.creation() = CreationState::Idle;
             return Ok(None);

@@ -153,6 +153,8 @@ impl Writer {
             keys: Default::default(),
         };
         let mut batch = Batch::default();
+        // The follow record may hold the only copy of a public key.
+        crate::signers::put(&mut batch, &here.known_signers().cloned().collect::<Vec<_>>());
         batch.delete(Family::Meta, meta::FOLLOW);
         batch.delete(Family::Meta, meta::STRICT_FROM);
         batch.put(Family::Meta, meta::CLUSTER, encode(&cluster));

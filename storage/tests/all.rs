@@ -13,5 +13,6 @@ mod opening;
 mod openraft_suite;
 mod recover;
 mod settings;
+mod signers;
 mod takeover;
 mod verdict;

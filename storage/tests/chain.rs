@@ -36,7 +36,7 @@ fn filling(block: &Arc<Block>) -> Backfill {
 fn a_block_entry_brings_the_signature_of_the_block_before() {
     let (_, store, chain) = store_with_blocks(1);
     let reader = store.reader();
-    let signer = Signer { address: Bytes::from_static(b"address"), pub_key: Bytes::from_static(b"key") };
+    let signer = Signer { address: genesis().proposer_address, pub_key: Bytes::from_static(b"key") };
     assert_eq!(reader.signature(Height(1)).unwrap(), None);
     assert_eq!(reader.signed_header(Height(1), &signer).unwrap(), None);
 

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::common::*;
 
 fn signer() -> Signer {
-    Signer { address: Bytes::from_static(b"address"), pub_key: Bytes::from_static(b"key") }
+    Signer { address: genesis().proposer_address, pub_key: Bytes::from_static(b"key") }
 }
 
 fn record(cursor: u64) -> FollowRecord {

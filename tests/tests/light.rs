@@ -290,10 +290,12 @@ fn a_light_node_rejects_forged_foreign_and_backdated_headers() {
         let foreign =
             signed(&stranger, Header { proposer_address: stranger.signer().address, ..real.header.clone() });
         let elsewhere = signed(&source, Header { chain_id: "another".to_owned(), ..real.header.clone() });
-        let wrong = [forged, foreign, elsewhere].map(|header| Piece::Header(Arc::new(header)));
+        let wrong = [forged, elsewhere].map(|header| Piece::Header(Arc::new(header)));
         for judged in offer(&node, wrong.into()).await.judged {
             assert!(matches!(judged, PieceStatus::Invalid(_)), "{judged:?}");
         }
+        // A light node cannot rule out a rotation, so the sender of another key's header may be honest.
+        assert_eq!(offer(&node, vec![Piece::Header(Arc::new(foreign))]).await.judged, [PieceStatus::Ignored]);
         // This header is signed by the proposer, but is older than its parent. The node must drop it, and
         // must still accept the valid header for that height.
         let before = peers.header(Height(3)).signed.header.time;

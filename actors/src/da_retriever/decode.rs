@@ -3,15 +3,15 @@
 //! An envelope holds a signed header and a second signature by the proposer. The second signature covers the
 //! entire signed header. See `docs/wire.md` for the formats.
 //!
-//! Anyone can write to the namespaces. A blob is foreign if it does not decode, or if the chain's proposer
-//! did not sign it. Foreign blobs are counted and otherwise ignored.
+//! Anyone can write to the namespaces. A blob is foreign if it does not decode, or if it lacks the
+//! signature of an accepted key. Foreign blobs are counted and otherwise ignored.
 
 use std::sync::Arc;
 
 use baton_messages::chain::{DaHeaderEnvelope, SignedData, SignedHeader};
 use baton_messages::da::Blob;
 use baton_messages::follow::Piece;
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Hash};
 use baton_messages::wire::validate::EnvelopeKind;
 use bytes::Bytes;
 
@@ -29,6 +29,8 @@ pub enum Found {
 pub struct Decoder {
     chain_id: String,
     proposer: Bytes,
+    /// Whether blobs of other keys than `proposer` are accepted.
+    any_key: bool,
     max_blob: usize,
     /// The DA height of the proposer's first signed envelope. Above it, headers without an envelope signature
     /// are rejected.
@@ -39,7 +41,15 @@ impl Decoder {
     /// Creates a decoder for this chain and proposer. Blobs larger than `max_blob` bytes are ignored.
     #[must_use]
     pub const fn new(chain_id: String, proposer: Bytes, max_blob: usize) -> Self {
-        Self { chain_id, proposer, max_blob, strict_from: None }
+        Self { chain_id, proposer, any_key: false, max_blob, strict_from: None }
+    }
+
+    /// Also accepts the envelopes and data of other keys, and returns all data as [`Piece::Posted`]. The caller must
+    /// authenticate the pieces.
+    #[must_use]
+    pub const fn any_key(mut self) -> Self {
+        self.any_key = true;
+        self
     }
 
     /// Sets the DA height of the first signed envelope, as found by an earlier run.
@@ -92,11 +102,14 @@ impl Decoder {
         if header.chain_id != self.chain_id {
             return Some(Found::Foreign("chain"));
         }
-        if header.proposer_address != self.proposer || signed.signer.address != self.proposer {
+        let is_proposer = header.proposer_address == self.proposer;
+        // Every version that can rotate its key posts envelopes.
+        let is_accepted = is_proposer || (self.any_key && kind == EnvelopeKind::Signed);
+        if !is_accepted || signed.signer.address != header.proposer_address {
             return Some(Found::Foreign("proposer"));
         }
         // Only an envelope signed by the proposer proves that this chain uses envelopes.
-        if kind == EnvelopeKind::Signed {
+        if is_proposer && kind == EnvelopeKind::Signed {
             self.strict_from = Some(self.strict_from.map_or(at, |known| known.min(at)));
         }
         Some(Found::Piece(Piece::Header(Arc::new(signed))))
@@ -108,20 +121,18 @@ impl Decoder {
         if chain != Some(self.chain_id.as_str()) {
             return Found::Foreign("chain");
         }
-        if signed.signer.address != self.proposer || !is_key_of(&signed, &self.proposer) {
+        let Ok(key) = signed.signer.raw_key().map(|key| Hash::of(&key)) else {
+            return Found::Foreign("proposer");
+        };
+        if !self.any_key && (signed.signer.address != self.proposer || self.proposer != key.0[..]) {
             return Found::Foreign("proposer");
         }
         match signed.verify() {
+            Ok(()) if self.any_key => Found::Piece(Piece::Posted { data: Arc::new(signed.data), key }),
             Ok(()) => Found::Piece(Piece::Data(Arc::new(signed.data))),
             Err(_) => Found::Foreign("signature"),
         }
     }
-}
-
-/// Returns whether the public key in `signed` belongs to `address`.
-fn is_key_of(signed: &SignedData, address: &Bytes) -> bool {
-    let key = signed.signer.raw_key();
-    key.is_ok_and(|key| baton_messages::types::Hash::of(&key).0[..] == address[..])
 }
 
 #[cfg(test)]

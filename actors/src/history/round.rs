@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{MailboxError, Recipient};
-use baton_messages::chain::{Block, SignedHeader};
+use baton_messages::chain::{Block, SignedHeader, Signer};
 use baton_messages::cluster::FetchedBlock;
 use baton_messages::engine::EngineError;
 use baton_messages::history::{
     EngineHistory, FetchHistory, FetchedHistory, HistoryError, HistorySource, HistoryView, OldBlock, Parts,
     ReadHistory, StoreHistory, VerifiedHistory,
 };
+use baton_messages::p2p::FetchHeaders;
 use baton_messages::types::{Height, StateRoot};
 use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError};
 use bytes::Bytes;
@@ -112,6 +113,7 @@ enum Batch {
 pub(super) async fn run(
     local: Local,
     fetch: Option<Recipient<FetchHistory>>,
+    headers: Option<Recipient<FetchHeaders>>,
     store: Recipient<StoreHistory>,
     attempt: u32,
 ) -> Result<Outcome, Error> {
@@ -124,6 +126,10 @@ pub(super) async fn run(
             let fetch = fetch.ok_or(Error::NoSource(wanted.from))?;
             let fetched = fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
             let fetched = fetched.ok_or(Error::NoSource(wanted.from))?;
+            let top = fetched.items.first().and_then(|item| item.block.as_ref());
+            if let (Some(headers), Some(top)) = (&headers, top) {
+                local.learn_key(&top.block, &fetched.source, headers).await?;
+            }
             began = Instant::now();
             blocking(completion, move || local.accept(wanted, blocks, fetched)).await?
         }
@@ -221,6 +227,41 @@ impl Local {
         Ok(blocks.iter().zip(records).map(pair).collect())
     }
 
+    /// Returns the key of a block's proposer, if it is known.
+    fn signer_of(&self, block: &Block) -> Option<Signer> {
+        let (address, own) = (&block.header().proposer_address, &self.config.signer);
+        let is_own = own.address == *address && !own.pub_key.is_empty();
+        is_own.then(|| own.clone()).or_else(|| self.reader.signer_of(address))
+    }
+
+    /// Fetches the public key of a block's proposer if it is unknown. History has no keys, but headers do.
+    async fn learn_key(
+        &self,
+        block: &Block,
+        from: &HistorySource,
+        headers: &Recipient<FetchHeaders>,
+    ) -> Result<(), Error> {
+        if self.signer_of(block).is_some() {
+            return Ok(());
+        }
+        let height = block.height();
+        // Only the proposers of committed blocks may enter the table of keys.
+        if self.reader.header(height.next())?.is_none_or(|child| child.last_header_hash != block.hash().0[..])
+        {
+            return Err(Error::Invalid {
+                from: from.clone(),
+                reason: format!("block {height} is not in the chain"),
+            });
+        }
+        let fetched = headers.send(FetchHeaders { from: height, count: 1 }).timeout(REPLY_TIMEOUT).await?;
+        for given in fetched.unwrap_or_default() {
+            if given.item.signed.signer.address == block.header().proposer_address {
+                self.filler.note_signer(&given.item.signed.signer)?;
+            }
+        }
+        self.signer_of(block).map(drop).ok_or(Error::NoSource(height))
+    }
+
     /// Verifies a reply and stores its blocks. Returns the records that the engine lacks.
     fn accept(
         &self,
@@ -256,13 +297,13 @@ impl Local {
         let sent: Option<Vec<_>> = sent.into_iter().collect();
         let sent = sent.filter(|sent| sent.first().is_some_and(|first| first.block.height() == top));
         let sent = sent.ok_or_else(|| invalid(format!("the blocks from {top} downwards are missing")))?;
-        let signer = self.reader.follow().map_or_else(|| self.config.signer.clone(), |follow| follow.signer);
         let is_member = matches!(from, HistorySource::Member(_));
         let checked = |FetchedBlock { block, signature, da }| {
-            let is_forged = signature.clone().is_some_and(|signature| {
-                let (header, signer) = (block.header().clone(), signer.clone());
-                SignedHeader { header, signature, signer }.verify_signature().is_err()
-            });
+            let is_forged =
+                signature.clone().zip(self.signer_of(&block)).is_some_and(|(signature, signer)| {
+                    let header = block.header().clone();
+                    SignedHeader { header, signature, signer }.verify_signature().is_err()
+                });
             // A full node cannot sign the block later, so it takes the block from another peer.
             if is_forged && !is_member {
                 return Err(invalid(format!("the signature of block {} is invalid", block.height())));
@@ -270,7 +311,9 @@ impl Local {
             // No header commits to DA heights, so they are accepted only from members.
             Ok(Backfill { block, signature: signature.filter(|_| !is_forged), da: da.filter(|_| is_member) })
         };
-        let blocks = sent.into_iter().map(checked).collect::<Result<Vec<_>, _>>()?;
+        // A peer's batch ends before an unknown key, which the next round fetches. Members are trusted.
+        let sent = sent.into_iter().take_while(|sent| is_member || self.signer_of(&sent.block).is_some());
+        let blocks = sent.map(checked).collect::<Result<Vec<_>, _>>()?;
         match self.filler.restore(&blocks) {
             Ok(true) => Ok(blocks.into_iter().map(|restored| restored.block).collect()),
             Ok(false) | Err(BackfillError::Complete) => Ok(vec![]),

@@ -190,6 +190,8 @@ impl Handler<ExecutionFollowed> for P2p {
 
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
         self.library.executed(message.height);
+        // The log now shows the proposer of these heights.
+        self.judge_early(|early| early.item.height() <= message.height);
     }
 }
 

@@ -1,7 +1,8 @@
 //! Gossip validation on a cluster member.
 //!
 //! A member takes blocks only from the Raft log, and validates gossip only to forward it. Items up to the tip
-//! are compared with the store. Headers above the tip must be signed with the sequencer's key.
+//! are compared with the store. Headers above the tip must be signed with the key of the tip's proposer. A header of
+//! another key waits until the log shows whether the key has changed.
 //!
 //! Two different headers at one height, both signed with that key, are a fork. The cluster never signs such a
 //! pair, so the operator must be alerted.
@@ -13,13 +14,16 @@ use baton_messages::p2p::{Item, Verdict};
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;
+use tracing::warn;
+
+use crate::log_throttle::LogThrottle;
 
 /// The result of validating an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judgement {
     /// The verdict on the item.
     Verdict(Verdict),
-    /// The item is data whose header has not arrived yet.
+    /// The item is data whose header has not arrived yet, or may belong to a proposer that is not in the log yet.
     TooEarly,
     /// The sequencer's key signed two different headers at one height.
     Fork {
@@ -52,8 +56,11 @@ struct Forwarded {
 #[derive(Debug)]
 pub struct Judge {
     reader: Reader,
-    /// The address of the chain's proposer.
+    /// The address of the tip's proposer.
     proposer: Bytes,
+    /// The height of the highest header of another key.
+    claimed: Height,
+    retired_throttle: LogThrottle,
     /// Hash and data commitment of each signed header above the tip.
     ahead: BTreeMap<Height, (Hash, Bytes)>,
     /// The items already forwarded, by height. With this record, a re-encoded copy of an item is not
@@ -64,8 +71,15 @@ pub struct Judge {
 impl Judge {
     /// Creates a validator for a store and its chain's proposer.
     #[must_use]
-    pub const fn new(reader: Reader, proposer: Bytes) -> Self {
-        Self { reader, proposer, ahead: BTreeMap::new(), forwarded: BTreeMap::new() }
+    pub fn new(reader: Reader, proposer: Bytes) -> Self {
+        Self {
+            reader,
+            proposer,
+            claimed: Height(0),
+            retired_throttle: LogThrottle::default(),
+            ahead: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
+        }
     }
 
     /// Validates an item that has already passed the checks in `Intake`.
@@ -81,6 +95,14 @@ impl Judge {
         if height.0.saturating_add(MAX_BELOW_TIP) < tip.0 || height.0 > tip.0.saturating_add(MAX_ABOVE_TIP) {
             return Ok(Judgement::Verdict(Verdict::Ignore));
         }
+        let proposer = self.reader.tip_proposer()?;
+        if proposer != self.proposer {
+            self.proposer = proposer;
+            // These headers are signed with the retired key. They must not suppress the new key's.
+            for height in std::mem::take(&mut self.ahead).keys() {
+                self.forwarded.remove(height);
+            }
+        }
         match item {
             Item::Header(header) => self.header(header, height),
             Item::Data(data) => self.data(data, height),
@@ -89,15 +111,28 @@ impl Judge {
 
     fn header(&mut self, item: &P2pSignedHeader, height: Height) -> Result<Judgement, StoreError> {
         let header = &item.signed.header;
-        if header.proposer_address != self.proposer {
+        let is_current = header.proposer_address == self.proposer;
+        let stored = self.reader.header(height)?;
+        if stored.as_ref().is_some_and(|stored| stored.proposer_address != header.proposer_address) {
             return Ok(Judgement::Verdict(Verdict::Reject));
         }
+        if stored.is_none() && !is_current {
+            self.claimed = self.claimed.max(height);
+            return Ok(Judgement::TooEarly);
+        }
         let other = header.hash();
-        let known = match self.reader.hash(height)? {
-            Some(hash) => Some(hash),
+        let known = match stored {
+            Some(stored) => Some(stored.hash()),
             None => self.ahead.get(&height).map(|(hash, _)| *hash),
         };
         match known {
+            Some(one) if one != other && !is_current => {
+                let key = hex::encode(&header.proposer_address);
+                if self.retired_throttle.should_log(&key) {
+                    warn!(%height, key, "a retired key signed a second header for an old height: ignoring it; never use that key again");
+                }
+                return Ok(Judgement::Verdict(Verdict::Ignore));
+            }
             Some(one) if one != other => return Ok(Judgement::Fork { height, one, other }),
             Some(_) => {}
             None => {
@@ -138,7 +173,9 @@ impl Judge {
             (None, None) => return Ok(Judgement::TooEarly),
         };
         if !fits {
-            return Ok(Judgement::Verdict(Verdict::Reject));
+            // If a rotation is ahead, the header at this height may be the work of the retired key.
+            let is_contested = height.min(self.claimed) > self.reader.tip().height;
+            return Ok(if is_contested { Judgement::TooEarly } else { Judgement::Verdict(Verdict::Reject) });
         }
         let forwarded = self.forwarded(height);
         let verdict = if forwarded.data < DATA_VARIANTS { Verdict::Accept } else { Verdict::Ignore };

@@ -10,18 +10,17 @@ use std::collections::HashMap;
 
 use baton_messages::chain::{P2pData, P2pSignedHeader, SignedHeader, Signer};
 use baton_messages::command::Lane;
+use baton_messages::signer::MAX_UNSIGNED_TAIL;
 use baton_messages::types::{Hash, Height};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse, MAX_AMOUNT, MAX_MESSAGE};
 use baton_messages::wire::p2p::Service;
-use baton_storage::{Reader, StoreError};
+use baton_storage::{MAX_SIGNERS, Reader, StoreError};
 use bytes::Bytes;
 
 /// Maximum size of a reply, in bytes. A single larger item is still served if it fits in a message.
 const MAX_ANSWER: usize = 4 << 20;
 /// Framing overhead of one response, in bytes.
 const RESPONSE_FRAME: usize = 16;
-/// Number of blocks searched for the newest signed block. Only a few recent blocks are ever unsigned.
-const UNSIGNED_TAIL: u64 = 64;
 /// Number of recent blocks whose data can be requested by hash.
 const HASH_INDEX_DEPTH: u64 = 512;
 /// Maximum number of block bodies read for one request by hash.
@@ -31,8 +30,8 @@ const MAX_READS_PER_HASH: usize = 4;
 #[derive(Debug)]
 pub struct ServedBlocks {
     reader: Reader,
-    /// The chain's signer. Its public key is empty until it is known.
-    signer: Signer,
+    /// The configured key and those learned from headers, in addition to the store's table of keys.
+    signers: Vec<Signer>,
     /// The highest block that this node has executed.
     executed: Height,
     hashes: Hashes,
@@ -87,7 +86,7 @@ impl ServedBlocks {
     /// Creates the set of servable blocks for a store. The signer's public key may still be unknown.
     #[must_use]
     pub fn new(reader: Reader, signer: Signer) -> Self {
-        Self { reader, signer, executed: Height(0), hashes: Hashes::default() }
+        Self { reader, signers: vec![signer], executed: Height(0), hashes: Hashes::default() }
     }
 
     /// Records that this node has executed up to `height`.
@@ -97,31 +96,34 @@ impl ServedBlocks {
         self.executed = self.executed.max(height);
     }
 
-    /// Takes the signer's public key from a valid header, if the key is still unknown.
+    /// Takes the public key of the tip's proposer from a valid header, if the key is still unknown.
     pub fn learn(&mut self, signed: &SignedHeader) {
-        if self.signer.pub_key.is_empty()
-            && signed.signer.address == self.reader.genesis().proposer_address
-            && signed.header.proposer_address == signed.signer.address
+        let address = &signed.signer.address;
+        if self.signer_of(address).is_none()
+            && signed.header.proposer_address == *address
+            && self.reader.tip_proposer().is_ok_and(|proposer| proposer == *address)
+            && self.signers.len() < MAX_SIGNERS
         {
-            self.signer = signed.signer.clone();
+            self.signers.push(signed.signer.clone());
         }
     }
 
-    /// Returns whether the signer's public key is known. Headers contain the key and cannot be served without
-    /// it.
+    /// Returns whether the public key of the tip's proposer is known. Headers contain their key and cannot be served
+    /// without it.
     #[must_use]
     pub fn knows_signer(&self) -> bool {
-        !self.signer.pub_key.is_empty()
+        self.reader.tip_proposer().is_ok_and(|proposer| self.signer_of(&proposer).is_some())
     }
 
-    /// Loads the signer from the store of a full or light node, if the signer's public key is still unknown.
-    /// The key is normally taken from a gossiped header, but none may have arrived since startup.
-    fn learn_from_store(&mut self) {
-        if self.signer.pub_key.is_empty()
-            && let Some(follow) = self.reader.follow().filter(|follow| !follow.signer.pub_key.is_empty())
-        {
-            self.signer = follow.signer;
-        }
+    fn signer_of(&self, address: &[u8]) -> Option<Signer> {
+        let own = self.signers.iter().find(|signer| signer.address == address && !signer.pub_key.is_empty());
+        own.cloned().or_else(|| self.reader.signer_of(address))
+    }
+
+    /// Returns the signed header at a height, if its signature and its public key are known.
+    fn signed(&self, height: Height) -> Result<Option<SignedHeader>, StoreError> {
+        let Some(signed) = self.reader.signed_header(height, &Signer::default())? else { return Ok(None) };
+        Ok(self.signer_of(&signed.header.proposer_address).map(|signer| SignedHeader { signer, ..signed }))
     }
 
     /// Returns the highest block that can be served, if any.
@@ -136,14 +138,9 @@ impl ServedBlocks {
         // that checks the chain's height before it signs the next block.
         let given = if self.reader.follow().is_some() { tip } else { self.executed };
         let mut height = given.max(tip.previous()).min(tip);
-        let lowest = Height(height.0.saturating_sub(UNSIGNED_TAIL)).max(self.reader.initial_height());
-        if self.signer.pub_key.is_empty() {
-            return Ok(None);
-        }
+        let lowest = Height(height.0.saturating_sub(MAX_UNSIGNED_TAIL)).max(self.reader.initial_height());
         while height >= lowest {
-            if self.reader.signature(height)?.is_some()
-                && (headers_only || self.reader.block(height)?.is_some())
-            {
+            if self.signed(height)?.is_some() && (headers_only || self.reader.block(height)?.is_some()) {
                 return Ok(Some(height));
             }
             height = height.previous();
@@ -157,7 +154,7 @@ impl ServedBlocks {
     ///
     /// Returns an error if the store cannot be read.
     pub fn header(&self, height: Height) -> Result<Option<P2pSignedHeader>, StoreError> {
-        let Some(signed) = self.reader.signed_header(height, &self.signer)? else { return Ok(None) };
+        let Some(signed) = self.signed(height)? else { return Ok(None) };
         Ok(Some(P2pSignedHeader { signed, da_height_hint: self.hint(Lane::Header, height)? }))
     }
 
@@ -183,7 +180,6 @@ impl ServedBlocks {
         service: Service,
         request: &HeaderRequest,
     ) -> Result<Option<Vec<HeaderResponse>>, StoreError> {
-        self.learn_from_store();
         let Some(newest) = self.newest()? else { return Ok(None) };
         match request {
             HeaderRequest::Head => self.range(service, newest, newest).map(Some),

@@ -266,12 +266,12 @@ fn within_limit(request: SnapshotRequest, answer: SnapshotAnswer) -> SnapshotAns
     }
 }
 
-/// Checks that the chain's proposer has signed a header that commits to the offered state.
+/// Checks that a signed header commits to the offered state. The syncer decides whether it trusts the key.
 fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     if offer.manifest.genesis != genesis.hash() {
         return Err("a snapshot of another chain".to_owned());
     }
-    rules::header(genesis, &offer.next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
+    rules::header_of_any_key(genesis, &offer.next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
     match offer.manifest.precedes(&offer.next.header) {
         true => Ok(()),
         false => Err("a snapshot whose state root differs from its header's".to_owned()),

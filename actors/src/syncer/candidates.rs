@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use baton_messages::chain::{Data, Header, Metadata, SignedHeader};
-use baton_messages::follow::Origin;
+use baton_messages::follow::{Candidate, Origin, Piece};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use bytes::Bytes;
 
@@ -62,6 +62,8 @@ struct DataAt {
     bytes: usize,
     from: Origin,
     da: Option<DaHeight>,
+    /// Whether the proposer has signed the data, including its metadata.
+    is_signed: bool,
 }
 
 /// The result of adding a piece to the buffer.
@@ -280,7 +282,7 @@ impl Candidates {
         true
     }
 
-    /// Adds block data above the tip.
+    /// Adds block data above the tip. Data from DA must have the proposer's signature.
     pub fn data(
         &mut self,
         tip: Height,
@@ -288,6 +290,20 @@ impl Candidates {
         data: Arc<Data>,
         commitment: Hash,
         from: Origin,
+    ) -> InsertOutcome {
+        let is_signed = from.da().is_some();
+        self.insert_data(tip, height, data, commitment, from, is_signed)
+    }
+
+    /// Adds block data above the tip. Data from DA that the proposer has not signed needs a buffered header.
+    pub(super) fn insert_data(
+        &mut self,
+        tip: Height,
+        height: Height,
+        data: Arc<Data>,
+        commitment: Hash,
+        from: Origin,
+        is_signed: bool,
     ) -> InsertOutcome {
         if let Some(header) = self.headers.get(&height)
             && !belongs(&header.signed.header, &data, commitment)
@@ -297,6 +313,7 @@ impl Candidates {
         let same =
             |known: &&mut DataAt| known.commitment == commitment && known.data.metadata == data.metadata;
         if let Some(known) = self.data.get_mut(&height).and_then(|waiting| waiting.iter_mut().find(same)) {
+            known.is_signed |= is_signed;
             if known.da.is_none()
                 && let Some(da) = from.da()
             {
@@ -312,19 +329,21 @@ impl Candidates {
         if !self.has_room(tip, height, bytes) {
             return self.drop_it(height, &from);
         }
-        if !self.has_place(height, &from) {
-            return self.drop_it(height, &from);
+        if !self.has_place(height, &from, is_signed) {
+            // Unsigned data from DA lacks a place only beside other copies from DA with the same transactions.
+            let is_copy = !is_signed && from.da().is_some();
+            return if is_copy { InsertOutcome::Known } else { self.drop_it(height, &from) };
         }
         let da = from.da();
-        self.data.entry(height).or_default().push(DataAt { data, commitment, bytes, from, da });
+        self.data.entry(height).or_default().push(DataAt { data, commitment, bytes, from, da, is_signed });
         self.bytes += bytes;
         self.place(da);
         InsertOutcome::New
     }
 
-    /// Returns whether another data item may be buffered at this height. Data from DA is signed by the
-    /// proposer, so it may evict unsigned data from a peer.
-    fn has_place(&mut self, height: Height, from: &Origin) -> bool {
+    /// Returns whether another data item may be buffered at this height. Signed data may evict unsigned
+    /// data, and any data from DA may evict a peer's.
+    fn has_place(&mut self, height: Height, from: &Origin, is_signed: bool) -> bool {
         let Some(waiting) = self.data.get_mut(&height) else { return true };
         if from.da().is_none() && waiting.iter().any(|known| known.from == *from) {
             return false;
@@ -332,7 +351,7 @@ impl Candidates {
         if waiting.len() < self.limits.per_height {
             return true;
         }
-        let unsigned = waiting.iter().position(|known| known.da.is_none());
+        let unsigned = waiting.iter().position(|known| known.da.is_none() || (is_signed && !known.is_signed));
         let evicted = unsigned.filter(|_| from.da().is_some()).map(|place| waiting.swap_remove(place));
         if let Some(evicted) = &evicted {
             self.forget(evicted);
@@ -361,7 +380,7 @@ impl Candidates {
     /// Returns the block at this height if both its header and its data are available.
     ///
     /// `last_data_hash` is the hash of the previous block's data. Data that references this hash is
-    /// preferred. Other data is accepted only from DA, where the proposer has signed it.
+    /// preferred. Other data is accepted only if the proposer has signed it.
     #[must_use]
     pub fn ready(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
         let header = self.headers.get(&height)?;
@@ -388,7 +407,7 @@ impl Candidates {
         }
         let waiting = self.data.get(&height)?;
         let linked = waiting.iter().find(|data| links(&data.data, last_data_hash));
-        let chosen = linked.or_else(|| waiting.iter().find(|data| data.da.is_some()))?;
+        let chosen = linked.or_else(|| waiting.iter().find(|data| data.is_signed))?;
         let data_da = waiting.iter().find_map(|data| data.da);
         Some(ready(chosen.data.clone(), &chosen.from, data_da))
     }
@@ -398,10 +417,40 @@ impl Candidates {
     #[must_use]
     pub fn ready_unlinked(&self, height: Height) -> Option<Ready> {
         let waiting = self.data.get(&height)?;
-        // Prefer data from DA, which the proposer has signed.
-        let waiting = waiting.iter().find(|data| data.da.is_some()).or(waiting.first())?;
+        // Prefer data that the proposer has signed, then other data from DA.
+        let waiting = waiting.iter().min_by_key(|data| (!data.is_signed, data.da.is_none()))?;
         let last_data_hash = waiting.data.metadata.as_ref().map(|metadata| metadata.last_data_hash.clone());
         self.ready(height, &last_data_hash?)
+    }
+
+    /// Like [`Self::ready`], but takes the transactions of any data from DA, and sets the link to `last_data_hash`.
+    /// Copies with false links then cannot displace the real data.
+    #[must_use]
+    pub fn ready_relinked(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
+        let mut ready = self.ready_unlinked(height).filter(|ready| ready.data_da.is_some())?;
+        Arc::make_mut(&mut ready.data).metadata.as_mut()?.last_data_hash = last_data_hash.clone();
+        Some(ready)
+    }
+
+    /// Returns the buffered headers that peers have sent.
+    pub(super) fn headers_of_peers(&self) -> Vec<Candidate> {
+        let headers = self.headers.values().filter(|header| header.from.da().is_none());
+        headers
+            .map(|it| Candidate { piece: Piece::Header(it.signed.clone()), origin: it.from.clone() })
+            .collect()
+    }
+
+    /// Removes all pieces but the peers' data, which relies on no key. Returns the lowest DA height of the pieces that
+    /// were removed or dropped.
+    pub fn retire(&mut self) -> Option<DaHeight> {
+        let (lowest, mut data) = (self.lowest_da(), std::mem::take(&mut self.data));
+        data.retain(|_, waiting| {
+            waiting.retain(|data| data.da.is_none());
+            !waiting.is_empty()
+        });
+        let bytes = data.values().flatten().map(|data| data.bytes).sum();
+        *self = Self { data, bytes, ..Self::new(self.limits) };
+        lowest
     }
 
     /// Removes all pieces up to and including the new tip.
@@ -500,7 +549,8 @@ impl Candidates {
         waiting.into_iter().chain(dropped).chain(self.early.map(|early| early.da)).min()
     }
 
-    fn lacks_data(&self, height: Height) -> bool {
+    /// Returns whether the header at this height is buffered without the data that it needs.
+    pub(super) fn lacks_data(&self, height: Height) -> bool {
         let header = self.headers.get(&height);
         header.is_some_and(|header| !is_empty(&header.signed.header.data_hash))
             && !self.data.contains_key(&height)
@@ -560,7 +610,7 @@ fn displace(places: &mut BTreeMap<DaHeight, usize>, da: Option<DaHeight>) {
 }
 
 /// Returns whether the data matches the header's commitment, chain ID, height and time.
-fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
+pub(super) fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
     let matches_header = |metadata: &Metadata| {
         metadata.chain_id == header.chain_id
             && metadata.height == header.height

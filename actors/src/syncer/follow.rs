@@ -12,6 +12,7 @@
 //! - `storing` stores blocks. On a light node, `headers` stores headers instead.
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
+//! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers.
 //! - `progress` reports the sync state.
 
@@ -21,17 +22,18 @@ mod headers;
 mod metrics;
 mod offers;
 mod progress;
+mod proposer;
 mod storing;
 mod validation;
 
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
-use baton_messages::follow::{DaHint, DaRead, ForkFound};
+use baton_messages::follow::{DaHint, DaRead, ForkFound, RotationSuspected};
 use baton_messages::p2p::ReportPeer;
 use baton_messages::raft::Applied;
-use baton_messages::types::{DaHeight, Height, Timestamp, Tip};
-use baton_storage::{FollowError, FollowRecord, Store, StoreError, Writer};
+use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tip};
+use baton_storage::{Evidence, FollowError, FollowRecord, Store, StoreError, Writer};
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -39,9 +41,11 @@ use tracing::{info, warn};
 use super::candidates::{Candidates, Limits};
 use super::catch_up::CatchUp;
 use super::inclusion::Inclusion;
+use super::standby::{DataSearch, Standby};
 use super::{Syncer, forced};
 use crate::world::World;
 use offers::DelayedOffer;
+use proposer::Proposer;
 use storing::Prepared;
 
 pub use metrics::{Metrics, Refused, Source};
@@ -59,6 +63,8 @@ pub struct Config {
     pub reopen_after: Duration,
     /// Whether to store only headers, as a light node does.
     pub headers_only: bool,
+    /// The address of the only key whose snapshots count. `None` selects the proposer after this node's tip.
+    pub trusted_proposer: Option<Hash>,
 }
 
 /// Rejection reason for data at the next height that does not link to the tip's data.
@@ -72,6 +78,7 @@ impl Default for Config {
             log_every: Duration::from_secs(5),
             reopen_after: Duration::from_millis(500),
             headers_only: false,
+            trusted_proposer: None,
         }
     }
 }
@@ -83,6 +90,8 @@ pub struct Links {
     pub applied: Vec<Recipient<Applied>>,
     /// Notified when the proposer has signed two conflicting chains.
     pub forks: Vec<Recipient<ForkFound>>,
+    /// Notified when a light node finds that the proposer's key may have changed.
+    pub rotation: Recipient<RotationSuspected>,
     /// Receives the DA heights at which blocks were posted, according to peers. `None` if the node does not
     /// read DA.
     pub hint: Option<Recipient<DaHint>>,
@@ -99,7 +108,15 @@ pub struct Following {
     store: Store,
     writer: Writer,
     record: FollowRecord,
+    proposer: Proposer,
     candidates: Candidates,
+    standby: Standby,
+    /// The searches on DA for the data of the next block to store, and of the next block to include.
+    searches: [DataSearch; 2],
+    /// Conflicting headers of the expected key, lowest first, until that key is confirmed for their height.
+    conflicts: Vec<Evidence>,
+    /// DA height of pieces that are needed again after a change of the proposer. It moves into `restart`.
+    rewind: Option<DaHeight>,
     inclusion: Inclusion,
     catch_up: CatchUp,
     read: Option<DaRead>,
@@ -169,7 +186,12 @@ impl Following {
         metrics.forks.set(i64::try_from(reader.evidence().len()).unwrap_or(i64::MAX));
         metrics.seconds_left.set(-1);
         Ok(Self {
+            proposer: Proposer::new(reader.tip_proposer()?),
             candidates: Candidates::new(config.limits),
+            standby: Standby::new(config.limits),
+            searches: Default::default(),
+            conflicts: vec![],
+            rewind: None,
             inclusion: Inclusion::new(config.most_unincluded),
             config,
             links,
@@ -220,11 +242,6 @@ impl Following {
         self.writer.clone()
     }
 
-    /// Returns the height of the highest header received from the proposer.
-    pub(super) const fn highest(&self) -> Height {
-        self.highest
-    }
-
     /// Returns whether the store is being reopened after a failure.
     pub(super) const fn is_reopening(&self) -> bool {
         self.reopening
@@ -260,6 +277,9 @@ impl Following {
     fn start_over(&mut self) {
         self.candidates = Candidates::new(self.config.limits);
         self.inclusion = Inclusion::new(self.config.most_unincluded);
+        self.standby = Standby::new(self.config.limits);
+        self.searches = Default::default();
+        self.proposer.confirmed = None;
         self.last_data = None;
         self.prepared = None;
         self.record = self.store.reader().follow().unwrap_or_else(|| self.record.clone());

@@ -94,6 +94,12 @@ impl Inclusion {
         places.data.or_else(|| places.empty.then_some(header)).map(|data| data.max(header))
     }
 
+    /// Returns whether a block's header was seen on DA, but not the data that it needs.
+    #[must_use]
+    pub fn lacks_data(&self, height: Height) -> bool {
+        self.seen.get(&height).is_some_and(|places| places.data.is_none() && !places.empty)
+    }
+
     /// Returns the lowest DA height of any header or data whose inclusion is not yet recorded.
     #[must_use]
     pub fn lowest_da(&self) -> Option<DaHeight> {

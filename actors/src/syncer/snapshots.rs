@@ -8,7 +8,7 @@
 //! discarded and the engine keeps its old state.
 //!
 //! A cluster member reads that header from its own chain. A full node does not have the header, so the peer
-//! that offers the snapshot sends it along, with the proposer's signature. The full node then continues the
+//! that offers the snapshot sends it along, signed by a trusted key. The full node then continues the
 //! chain from the snapshot's block and skips all earlier blocks.
 
 use std::collections::BTreeSet;
@@ -31,6 +31,7 @@ use tracing::{debug, info, warn};
 
 use super::Syncer;
 use crate::blocking::blocking;
+use crate::log_throttle::LogThrottle;
 use crate::snapshot_plan::SnapshotPlan;
 
 /// Thresholds and timeouts for snapshot imports.
@@ -158,6 +159,8 @@ pub(super) struct Download {
 pub(super) enum StepOutcome {
     /// No node offers a usable snapshot.
     Nothing,
+    /// The only usable snapshots are signed by keys that this node does not trust. Contains one such address.
+    Untrusted(bytes::Bytes),
     /// The import needs more steps.
     More(Box<Download>),
     /// The header that commits to the snapshot's state is not stored yet.
@@ -181,6 +184,7 @@ pub(super) struct State {
     /// The time at which this process first considered an import, and the tip at that time.
     began: Option<(Instant, Height)>,
     round: Round,
+    untrusted_throttle: LogThrottle,
 }
 
 /// The imports since the engine was last near the tip.
@@ -209,6 +213,11 @@ impl State {
         let now = Instant::now();
         let (since, began) = *self.began.get_or_insert((now, tip));
         if now.duration_since(since) < NEW_NODE_PERIOD { began } else { tip }
+    }
+
+    /// Returns whether the process is in its `NEW_NODE_PERIOD`.
+    fn has_just_started(&self) -> bool {
+        self.began.is_none_or(|(since, _)| since.elapsed() < NEW_NODE_PERIOD)
     }
 
     /// Returns the number of blocks by which a snapshot must be ahead of the engine, which is at `at`.
@@ -261,12 +270,17 @@ pub(super) struct Step {
     /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
     /// until then, and have no blocks at all. A member has committed that block, so any time is valid for it.
     now: Timestamp,
+    /// The address that must have signed an offer to a full node. A member verifies offers against its log instead.
+    trusted: Option<bytes::Bytes>,
 }
 
 impl Step {
     pub(super) async fn run(mut self) -> StepOutcome {
         let Some(mut download) = self.download.take() else {
             return match self.find().await {
+                Some(offer) if !self.trusts(&offer) => {
+                    StepOutcome::Untrusted(offer.next.header.proposer_address)
+                }
                 Some(offer) => {
                     let began = Instant::now();
                     StepOutcome::More(Box::new(Download {
@@ -290,7 +304,8 @@ impl Step {
         }
     }
 
-    /// Finds the best snapshot that is far enough ahead. Prefers snapshots on this node's disk.
+    /// Finds the best snapshot that is far enough ahead. Prefers snapshots on this node's disk. The result is
+    /// untrusted only if there is no trusted one.
     async fn find(&self) -> Option<Offer> {
         let from = Height(self.at.0.saturating_add(self.source.config.min_gain));
         let snapshots = self.source.snapshots.clone();
@@ -301,7 +316,11 @@ impl Step {
         });
         let snapshots = self.source.snapshots.clone();
         let begun = blocking(self.source.completion, move || snapshots.begun()).await.unwrap_or_default();
-        self.best(own, &begun).or(self.best(self.others(from).await, &begun))
+        self.best(own, &begun).filter(|own| self.trusts(own)).or(self.best(self.others(from).await, &begun))
+    }
+
+    fn trusts(&self, offer: &Offer) -> bool {
+        self.writer.is_none() || self.trusted.as_ref() == Some(&offer.next.header.proposer_address)
     }
 
     async fn others(&self, from: Height) -> Vec<Offer> {
@@ -322,14 +341,14 @@ impl Step {
                 && manifest.height.0 >= self.at.0.saturating_add(self.source.config.min_gain)
                 && (manifest.height < tip || self.writer.is_some())
                 && manifest.precedes(&offer.next.header)
-                && super::rules::header(self.reader.genesis(), &offer.next, self.now).is_ok()
+                && super::rules::header_of_any_key(self.reader.genesis(), &offer.next, self.now).is_ok()
                 && !self.refused.contains(&manifest.id())
         };
         let offers: Vec<Offer> = offers.into_iter().filter(fits).collect();
         let rank = |offer: &&Offer| {
             let (manifest, height) = (&offer.manifest, offer.manifest.height);
             let same = offers.iter().filter(|other| other.manifest == *manifest).count();
-            (begun.contains(&height), height, same)
+            (self.trusts(offer), begun.contains(&height), height, same)
         };
         offers.iter().max_by_key(rank).cloned()
     }
@@ -437,7 +456,7 @@ impl Syncer {
         // A full node stores a block only after executing its parent, so its own tip does not show how far
         // behind it is. Use the highest header that it has received instead.
         let (writer, tip) = match &self.follow {
-            Some(follow) => (Some(follow.writer()), follow.highest().max(tip)),
+            Some(follow) => (Some(follow.writer()), follow.highest_trusted().max(tip)),
             None => (None, tip),
         };
         let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
@@ -457,7 +476,11 @@ impl Syncer {
             source.config.min_gain = 1;
         }
         let state = &mut self.snapshot;
-        let is_far = tip.0.saturating_sub(at.0) > source.config.min_gain;
+        // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
+        // execution, so strangers cannot start one later.
+        let is_new = own_tip == Height(0) || state.has_just_started();
+        let claimed = self.follow.as_ref().filter(|_| is_new).map_or(tip, |follow| follow.highest_claimed());
+        let is_far = tip.max(claimed).0.saturating_sub(at.0) > source.config.min_gain;
         let may_search = state.next_search.is_none_or(|next_search| next_search <= Instant::now());
         if state.download.is_none() && !(is_far && may_search) {
             return None;
@@ -471,7 +494,8 @@ impl Syncer {
             follow.hold_cursor();
         }
         let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), super::follow::Following::wall);
-        Some(Step { source, reader: self.reader.clone(), at, tip, download, refused, writer, now })
+        let trusted = self.follow.as_ref().and_then(super::follow::Following::snapshot_key);
+        Some(Step { source, reader: self.reader.clone(), at, tip, download, refused, writer, now, trusted })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
@@ -484,6 +508,17 @@ impl Syncer {
         let (config, now) = (source.config, Instant::now());
         match taken {
             StepOutcome::Nothing => self.snapshot.back_off(config.look_every),
+            StepOutcome::Untrusted(key) => {
+                if self.snapshot.untrusted_throttle.should_log("untrusted") {
+                    warn!(
+                        key = hex::encode(key),
+                        "refusing a snapshot that an untrusted key has signed: executing blocks instead; if the \
+                         proposer's key was rotated, get its address from the chain's operator and set \
+                         snapshot.trusted_proposer"
+                    );
+                }
+                self.snapshot.back_off(config.look_every);
+            }
             StepOutcome::More(download) => {
                 if !download.begun {
                     let (height, chunks) =

@@ -17,6 +17,7 @@ use baton_actors::engine::{self, Execution};
 use baton_actors::syncer::{self, follow, forced};
 use baton_actors::world::World;
 use baton_actors::{da_retriever, p2p, peer_sync};
+use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
 use baton_messages::history::GetHistoryView;
 use baton_messages::p2p::{FetchHead, GetNetInfo, Gossiped, PeerChanged};
@@ -117,6 +118,8 @@ pub struct Following {
 pub struct FullNode {
     /// The engine. On a light node, this is a stub that refuses all requests.
     pub engine: EnginePorts,
+    /// Names the proposer after an executed block; `None` on a light node.
+    pub next_proposer: Option<Recipient<GetNextProposer>>,
     /// Reports the node's health.
     pub observer: Recipient<GetObserverView>,
     /// Reports the sync progress.

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use baton_actors::engine::{Execution, Importer};
 use baton_actors::syncer::rules;
+use baton_messages::chain::Header;
 use baton_messages::engine::{EnginePosition, InitChain};
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{ImportError, Manifest, Offer};
-use baton_messages::types::{Height, Timestamp};
+use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::snapshots::{Directory, Folder, StoredSnapshot};
-use baton_storage::{Base, Snapshots, Store};
+use baton_storage::{Base, Reader, Snapshots, Store};
 use clap::{Args, Subcommand};
 use futures::executor::block_on;
 use tokio::time::sleep;
@@ -168,11 +169,13 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
         let message = "a full node that verifies forced inclusion needs every block: unset da.forced_inclusion_namespace";
         return Err(ExitError::config(message));
     }
+    let trusted = place.settings.trusted_proposer()?;
     let store = place.open_store(&genesis)?;
-    let restored = match follows {
-        true => take_with_base(&place, &genesis, &store, &folder),
-        false => take(&place, &genesis, &store, &folder),
-    };
+    let restored =
+        expect_trusted(&store.reader(), trusted, &folder.offer().next.header).and_then(|()| match follows {
+            true => take_with_base(&place, &genesis, &store, &folder),
+            false => take(&place, &genesis, &store, &folder),
+        });
     store.close();
     let position = restored?;
     print(&format!(
@@ -181,13 +184,28 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     ))
 }
 
-/// Verifies that this chain's proposer has signed a header that commits to the snapshot's state.
+/// Checks that the snapshot's header is in the stored chain or signed with the trusted key. By default, that is the key
+/// of the last stored block.
+fn expect_trusted(reader: &Reader, trusted: Option<Hash>, header: &Header) -> Result<(), ExitError> {
+    let trusted = trusted.map_or_else(|| reader.tip_proposer(), |key| Ok(key.to_bytes()))?;
+    if header.proposer_address == trusted || reader.hash(header.height)? == Some(header.hash()) {
+        return Ok(());
+    }
+    Err(ExitError::config(format!(
+        "the snapshot is signed by key {}, but this node trusts {}: if the proposer's key was rotated, get its address \
+         from the chain's operator and set snapshot.trusted_proposer",
+        hex::encode(&header.proposer_address),
+        hex::encode(trusted)
+    )))
+}
+
+/// Verifies that a signed header of this chain commits to the snapshot's state.
 fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     let Offer { manifest, next } = offer;
     if manifest.genesis != genesis.hash() {
         return Err("the snapshot belongs to another chain".to_owned());
     }
-    rules::header(genesis, next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
+    rules::header_of_any_key(genesis, next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
     match manifest.precedes(&next.header) {
         true => Ok(()),
         false => Err("the snapshot's header commits to another state".to_owned()),
@@ -269,6 +287,29 @@ async fn import(
     loop {
         if let Some(position) = importer.finish(engine).await? {
             return Ok(position);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_storage::memory::{Disk, options};
+
+    use super::*;
+
+    #[test]
+    fn only_the_trusted_key_vouches_for_a_snapshot() {
+        let (first, later, mut options) = (Hash([1; 32]), Hash([2; 32]), options("chain"));
+        options.genesis.proposer_address = first.to_bytes();
+        let store =
+            Store::create_in_memory(&Disk::new(), options, Default::default()).expect("an empty disk");
+        let check = |trusted, key: Hash| {
+            let header = Header { height: Height(9), proposer_address: key.to_bytes(), ..Header::default() };
+            expect_trusted(&store.reader(), trusted, &header)
+        };
+        assert_eq!((check(None, first), check(Some(later), later)), (Ok(()), Ok(())));
+        for refused in [check(None, later), check(Some(later), first)] {
+            assert!(refused.is_err_and(|error| error.to_string().contains("snapshot.trusted_proposer")));
         }
     }
 }

@@ -9,6 +9,7 @@ mod executor;
 mod inbox;
 mod notary;
 mod raft;
+mod readers;
 mod reaper;
 mod sequencer;
 mod supervisor;

@@ -118,6 +118,21 @@ fn third_party_blobs_in_the_namespace_are_classed_as_foreign() {
     assert_eq!(decoder.read(AT, &blob(b"k=v".to_vec())), Found::Foreign("undecodable"));
 }
 
+#[test]
+fn blobs_of_any_key_are_returned_with_the_key_that_signed() {
+    let mut decoder = decoder().any_key();
+    let header = decoder.read(AT, &blob(envelope(2).encode()));
+    assert_eq!(header, Found::Piece(Piece::Header(Arc::new(signed_header(2)))));
+    assert_eq!(decoder.strict_from(), None);
+    assert_eq!(decoder.read(AT, &blob(signed_header(2).encode())), Found::Foreign("proposer"));
+    let mut claimed = signed_data(2);
+    claimed.signer.address = signer(1).address;
+    let posted = Piece::Posted { data: Arc::new(claimed.data.clone()), key: Hash::of(&key(2).public()) };
+    assert_eq!(decoder.read(AT, &blob(claimed.encode())), Found::Piece(posted));
+    claimed.signer = signer(1);
+    assert_eq!(decoder.read(AT, &blob(claimed.encode())), Found::Foreign("signature"));
+}
+
 proptest! {
     #[test]
     fn no_blob_makes_the_decoder_panic(data in proptest::collection::vec(any::<u8>(), 0..300)) {
@@ -137,7 +152,7 @@ proptest! {
         bytes[at] = to;
         let taken = match decoder().read(AT, &blob(bytes)) {
             Found::Piece(Piece::Header(header) | Piece::Checked(header)) => *header == signed_header(1),
-            Found::Piece(Piece::Data(data)) => *data == signed_data(1).data,
+            Found::Piece(Piece::Data(data) | Piece::Posted { data, .. }) => *data == signed_data(1).data,
             Found::Foreign(_) => true,
         };
         // A corrupted length or tag may hide a field. Even then, the signature check passes only for content

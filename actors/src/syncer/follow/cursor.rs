@@ -49,7 +49,9 @@ impl Following {
     /// Returns the commands that record which blocks are included on DA. They cover no block above the tip,
     /// and no block at or above a fork.
     pub(super) fn inclusions(&mut self, tip: Height) -> Vec<Command> {
-        let up_to = self.forked_at.map_or(tip, |fork| tip.min(fork.previous()));
+        let fork =
+            self.conflicts.first().map(|conflict| conflict.height).into_iter().chain(self.forked_at).min();
+        let up_to = fork.map_or(tip, |fork| tip.min(fork.previous()));
         let progress = self.store.reader().da_progress();
         let up_to = match &mut self.check {
             Some(check) => check.up_to(&self.inclusion, progress.included, up_to),
@@ -63,6 +65,7 @@ impl Following {
     pub(super) fn update_record(&mut self) -> FollowRecord {
         if let Some(read) = self.read {
             let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
+            let unrecorded = unrecorded.chain(self.standby.lowest_da()).chain(self.rewind);
             let unrecorded = unrecorded.chain(self.restart).chain(self.held).min();
             let unrecorded = unrecorded.filter(|_| !planted(Mutation::CursorAhead));
             self.record.cursor = unrecorded.map_or(read.next, |lowest| lowest.min(read.next));
@@ -72,8 +75,36 @@ impl Following {
         self.record.clone()
     }
 
+    /// Removes the standby pieces and marks that the chain has passed.
+    fn expire_standby(&mut self) -> Result<(), StoreError> {
+        let (reader, floor) = (self.store.reader(), self.floor());
+        self.standby.passed(floor);
+        // The expiry of marks relies on the local clock, which is slow while the proposer's headers are early.
+        if self.standby.lowest_da().is_none() || self.future > floor {
+            return Ok(());
+        }
+        let done = if self.is_headers_only() { floor } else { reader.da_progress().included };
+        if let Some(header) = reader.header(done)? {
+            self.standby.expire(done, header.time);
+        }
+        Ok(())
+    }
+
+    /// Returns the DA height from which to read again for pieces that were not authenticated at their first read.
+    fn reread_unauthenticated(&mut self, included: Height) -> Option<DaHeight> {
+        let read = self.read?;
+        let wanted = [
+            Some(self.next_height()).filter(|next| self.candidates.lacks_data(*next)),
+            Some(included.next()).filter(|next| self.inclusion.lacks_data(*next)),
+        ];
+        let searches = self.searches.iter_mut().zip(wanted);
+        let data = searches.filter_map(|(search, wanted)| search.reread(wanted, read, &self.standby));
+        data.chain(self.rewind.take()).min()
+    }
+
     /// Stores the DA inclusion progress and the DA cursor if either has changed.
     fn record_progress(&mut self) -> Result<(), StoreError> {
+        self.expire_standby()?;
         let commands = self.inclusions(self.tip().height);
         let before = self.record.clone();
         let record = self.update_record();
@@ -98,6 +129,7 @@ impl Following {
         let nothing_above = self.is_headers_only() || included >= tip;
         let early = self.candidates.reread_early(tip, nothing_above, now.plus(MAX_DRIFT));
         let wanted = self.candidates.reread(tip).into_iter().chain(early).chain(self.inclusion.reread());
+        let wanted = wanted.chain(self.reread_unauthenticated(included));
         // A piece may have come from a DA height that the sequential read has not reached yet. The node
         // fetches such single heights when a peer sends a DA height hint. Never start a reread at such a
         // height, because that skips the unread heights below it.

@@ -3,6 +3,9 @@
 //! Both headers are stored as evidence. A full node continues with the header that it received first, but
 //! finalizes no block at or above the fork. A light node cannot verify either branch, so it accepts no
 //! further headers.
+//!
+//! A conflict above the tip counts only once execution confirms the key for that height, because a retired key can
+//! sign anything.
 
 use std::time::Duration;
 
@@ -10,10 +13,11 @@ use actix::{AsyncContext, Context, WrapFuture};
 use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{ForkFound, Origin};
 use baton_messages::types::Tip;
-use baton_storage::{Evidence, StoreError};
+use baton_storage::{Evidence, MAX_EVIDENCE, StoreError};
 use tracing::{error, warn};
 
 use super::super::{Error, Syncer};
+use super::Following;
 use crate::log_throttle::LogThrottle;
 
 /// Returns the operator-facing description of a fork, including the recommended action.
@@ -61,7 +65,31 @@ pub(in crate::syncer) async fn persist_evidence(
     }
 }
 
+impl Following {
+    /// Records two conflicting headers of the expected key. Only the lowest conflicts are kept.
+    pub(super) fn note_conflict(&mut self, conflict: Evidence) {
+        if self.conflicts.iter().all(|known| known.second != conflict.second) {
+            self.conflicts.push(conflict);
+            self.conflicts.sort_by_key(|conflict| conflict.height);
+            self.conflicts.truncate(MAX_EVIDENCE);
+        }
+    }
+}
+
 impl Syncer {
+    /// Treats the conflicts whose key is confirmed as forks. A light node trusts one key at every height.
+    pub(super) fn keep_confirmed_forks(&mut self, ctx: &mut Context<Self>) {
+        let Some(follow) = &mut self.follow else { return };
+        let is_fork = |conflict: &Evidence| {
+            follow.is_headers_only() || Some(conflict.height) <= follow.proposer.confirmed
+        };
+        let count = follow.conflicts.partition_point(is_fork);
+        let unconfirmed = follow.conflicts.split_off(count);
+        for evidence in std::mem::replace(&mut follow.conflicts, unconfirmed) {
+            self.keep(evidence, ctx);
+        }
+    }
+
     /// Handles a signed header whose parent is not the stored tip.
     pub(super) fn end_at_fork(
         &mut self,

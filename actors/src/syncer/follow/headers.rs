@@ -108,7 +108,10 @@ impl Syncer {
             }
             match follow.take_headers() {
                 Ok(Some(tip)) => follow.entered(tip, true),
-                Ok(None) => return self.end_of_trouble(),
+                Ok(None) => {
+                    follow.watch_for_successor();
+                    return self.end_of_trouble();
+                }
                 Err(stop) => return self.end_entering(stop, ctx),
             }
         }

@@ -15,7 +15,7 @@ pub struct Source {
 /// Label for the reason why a piece was discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Refused {
-    /// `invalid`, `no_room`, `future`, `foreign` or `twin`.
+    /// `invalid`, `no_room`, `future`, `foreign`, `twin`, `proposer` or `retired`.
     pub reason: &'static str,
 }
 

@@ -21,7 +21,15 @@ pub(super) struct DelayedOffer {
 }
 
 impl Following {
-    fn release(&mut self) {
+    /// Returns whether the DA read has reached the head, and the blocks in progress may show that it must be
+    /// rewound. Only a reply can request that, and the reader sends no further offer until DA has a new block.
+    fn may_rewind_from_head(&self) -> bool {
+        self.read.is_some_and(|read| read.next > read.head)
+            && self.standby.lowest_da().is_some()
+            && (self.is_contested() || self.standby.has_evicted_data())
+    }
+
+    fn release(&mut self, busy: bool) {
         if self.waiting.is_empty() {
             return;
         }
@@ -33,6 +41,10 @@ impl Following {
         }
         if !reading.is_empty() {
             self.schedule_reread();
+            if busy && self.may_rewind_from_head() {
+                self.waiting.extend(reading.into_iter().filter(|waiting| !waiting.reply.is_closed()));
+                return;
+            }
         }
         for waiting in reading {
             // Request the reread, but keep `restart` (the DA height of the pending reread) set until the DA
@@ -51,7 +63,7 @@ impl Syncer {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };
         if !busy || !follow.candidates.is_full() {
-            follow.release();
+            follow.release(busy);
         }
     }
 }

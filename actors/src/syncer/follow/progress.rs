@@ -1,7 +1,7 @@
 //! Reports sync progress through `Applied` notifications, logs, metrics and `GetSyncView`.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, WrapFuture};
-use baton_messages::follow::{GetSyncView, SyncView};
+use baton_messages::follow::{DaRead, GetSyncView, SyncView};
 use baton_messages::raft::Applied;
 use baton_messages::types::{Height, Tip};
 use tokio::time::Instant;
@@ -50,10 +50,14 @@ impl Following {
         caught_up
     }
 
+    const fn pending_bytes(&self) -> usize {
+        self.candidates.bytes() + self.standby.bytes()
+    }
+
     fn update_metrics(&self) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.pending.set(whole(self.candidates.len() as u64));
-        self.metrics.pending_bytes.set(whole(self.candidates.bytes() as u64));
+        self.metrics.pending_bytes.set(whole(self.pending_bytes() as u64));
         self.metrics.highest.set(whole(self.highest.0));
         let view = self.catch_up.view();
         self.metrics.blocks_left.set(whole(view.map_or(0, |view| view.blocks_left)));
@@ -128,9 +132,12 @@ impl Handler<GetSyncView> for Syncer {
         let Some(follow) = &self.follow else { return MessageResult(SyncView::default()) };
         MessageResult(SyncView {
             highest: follow.highest.max(follow.future).max(self.reader.tip().height),
+            proposer: follow.is_confirmed(follow.next_height()).then(|| follow.proposer.expected.clone()),
             pending: follow.candidates.len(),
-            pending_bytes: follow.candidates.bytes(),
-            read: follow.read,
+            pending_bytes: follow.pending_bytes(),
+            read: follow
+                .read
+                .map(|read| DaRead { next: read.next.min(follow.rewind.unwrap_or(read.next)), ..read }),
             catch_up: follow.catch_up.view(),
             evidence: self.reader.evidence().len(),
         })

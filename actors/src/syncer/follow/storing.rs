@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
-use baton_messages::chain::{Block, Data, SignedHeader};
+use baton_messages::chain::{Block, Data, SignedHeader, Signer};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Lane, Verdict};
 use baton_messages::follow::Origin;
 use baton_messages::p2p::{Offence, PeerId, ReportPeer};
@@ -89,7 +89,7 @@ impl Following {
         let last = self.last_data_hash()?;
         let ready = self.candidates.ready(next, &last);
         if self.knows_links() {
-            return Ok(ready);
+            return Ok(ready.or_else(|| self.candidates.ready_relinked(next, &last)));
         }
         // After a snapshot, the hash of the previous data is unknown or unconfirmed. So also accept
         // *unlinked* data, which does not reference that hash.
@@ -118,7 +118,7 @@ impl Following {
         if let Some(base) = self.store.reader().expected_base() {
             return self.enter_base(ready, base);
         }
-        match rules::next(self.store.reader().genesis(), &tip, root, header) {
+        match rules::next_by(self.store.reader().genesis(), &self.proposer.expected, &tip, root, header) {
             Ok(()) => {}
             Err(not_next @ NotNext::Parent { .. }) => {
                 let (second, from) = (ready.signed, ready.from);
@@ -148,9 +148,7 @@ impl Following {
             HeaderSignature { height, hash: ready.hash, signature: ready.signed.signature.clone() };
         let entry =
             BlockEntry { term: Term(0), block, tail: Some(signature), forced: ForcedPosition::default() };
-        if self.record.signer.pub_key.is_empty() {
-            self.record.signer = ready.signed.signer.clone();
-        }
+        self.note_signer(&ready.signed.signer)?;
         self.saw_on_da(&ready);
         self.candidates.passed(height);
         let mut commands = vec![Command::Block(entry)];
@@ -189,9 +187,7 @@ impl Following {
                 return Ok(None);
             }
         };
-        if self.record.signer.pub_key.is_empty() {
-            self.record.signer = ready.signed.signer.clone();
-        }
+        self.note_signer(&ready.signed.signer)?;
         self.saw_on_da(&ready);
         self.candidates.passed(height);
         let record = self.update_record();
@@ -199,6 +195,17 @@ impl Following {
         self.last_data = Some((height, last_data));
         info!(height = height.0, "the chain continues from the snapshot: older blocks count as pruned");
         Ok(Some(tip))
+    }
+
+    /// Records the public key of a block that is being stored.
+    fn note_signer(&mut self, signer: &Signer) -> Result<(), StoreError> {
+        if self.record.signer.pub_key.is_empty() {
+            self.record.signer = signer.clone();
+        }
+        match self.record.signer == *signer {
+            true => Ok(()),
+            false => self.writer.note_signer(signer),
+        }
     }
 
     /// Records the DA heights of the header and data of a block that is being stored.
@@ -256,15 +263,22 @@ impl Syncer {
         let Some((at, root)) = self.position.clone().filter(|_| self.follow.is_some()) else { return true };
         let included = self.reader.da_progress().included.min(at);
         let (tip, final_height) = (self.reader.tip().height, self.final_height);
-        let Some(follow) = &mut self.follow else { return true };
         let finality_is_due = included.0.saturating_sub(final_height.0) >= FINALITY_BATCH;
-        if at < tip || finality_is_due || self.recheck || follow.reopening {
-            return !follow.reopening;
-        }
-        if follow.check.as_ref().is_some_and(forced::Check::is_halted) {
-            return true;
-        }
         loop {
+            let Some(follow) = &mut self.follow else { return true };
+            if at < tip || follow.reopening {
+                return !follow.reopening;
+            }
+            if let Err(error) = follow.confirm_proposer() {
+                self.end_entering(Stop::Store(error), ctx);
+                return false;
+            }
+            self.keep_confirmed_forks(ctx);
+            let Some(follow) = &mut self.follow else { return true };
+            if finality_is_due || self.recheck || follow.check.as_ref().is_some_and(forced::Check::is_halted)
+            {
+                return true;
+            }
             match follow.enter(&root) {
                 Ok(Some(tip)) => {
                     follow.entered(tip, follow.should_notify(tip.height));

@@ -117,6 +117,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let running = Running {
         condition: condition.clone(),
         position: node.engine.position.clone(),
+        next_proposer: node.next_proposer.clone(),
         net_info: node.net_info.clone(),
         about: outside.about(),
         intake: Intake {
@@ -144,7 +145,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         Some(catch_up) => tokio::select! {
             biased;
             ended = stopped => ended.map(|()| None),
-            last = catch_up.done() => Ok(Some(last)),
+            last = catch_up => Ok(Some(last)),
         },
     };
     let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
@@ -204,7 +205,11 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             backfill: syncer::backfill::Config::default(),
             executes: !config.node.light,
         },
-        follow: follow::Config { headers_only: config.node.light, ..follow::Config::default() },
+        follow: follow::Config {
+            headers_only: config.node.light,
+            trusted_proposer: config.snapshot.trusted_proposer,
+            ..follow::Config::default()
+        },
         gatherer: peer_sync::Config::default(),
         keep_blocks: config.node.keep_blocks,
         snapshots: super::snapshots::config(config, reply_within)

@@ -66,6 +66,7 @@ impl Following {
         let mut following = self.begin_following(&actors).await?;
         let (cursor, strict_from) = (following.cursor(), following.strict_from());
         let engine = self.start_engine(&builder, &actors);
+        following = following.with_next_proposer(engine.actor.as_ref().map(port));
         let reader = builder.store.reader();
         let mut left_out = None;
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
@@ -94,6 +95,7 @@ impl Following {
             integrity_stop: self.integrity_stop.clone(),
         };
         History::new(config, links, self.metrics.history.clone(), &self.parts.store)
+            .with_headers(actors.p2p.as_ref().map(port))
     }
 
     fn start_p2p(
@@ -114,6 +116,7 @@ impl Following {
         let links = follow::Links {
             applied: mem::take(&mut self.applied),
             forks,
+            rotation: port(&actors.observer),
             hint: actors.hint.clone(),
             report: actors.peers.as_ref().map(|peers| peers.report.clone()),
         };
@@ -212,6 +215,7 @@ fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, rea
     let Actors { observer, syncer, peer_sync, p2p, peers, hint, .. } = actors;
     FullNode {
         engine: engine.ports,
+        next_proposer: engine.actor.as_ref().map(port),
         observer: port(&observer),
         sync: port(&syncer),
         history: port(history),
