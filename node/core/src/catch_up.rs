@@ -19,11 +19,13 @@ use baton_actors::signer::guard::{Guard, GuardStore};
 use baton_actors::signer::slot::ChainId;
 use baton_actors::syncer::rules;
 use baton_actors::world::World;
+use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, ProductionWaits, SyncView};
 use baton_messages::p2p::FetchHead;
 use baton_messages::types::{Hash, Height};
-use baton_storage::Reader;
-use plan::{Decision, Guarded, Heads, Observation, Plan};
+use baton_storage::{Reader, StoreError};
+use bytes::Bytes;
+use plan::{Decision, Guarded, Heads, Observation, Plan, Wait};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
@@ -65,18 +67,27 @@ impl<G: GuardStore> CatchUp<G> {
     /// Waits until the node may continue the chain, and returns the last block.
     ///
     /// Meanwhile it reports the unmet conditions. After the timeout, it logs an error and keeps waiting.
-    pub async fn done(mut self) -> (Height, Hash) {
+    pub async fn done(self) -> (Height, Hash) {
+        self.done_with_keys(|_| true).await
+    }
+
+    /// Like [`Self::done`], but also waits while `holds_key` is false for the address of the next proposer.
+    pub async fn done_with_keys(mut self, holds_key: impl Fn(&Bytes) -> bool) -> (Height, Hash) {
         let began = Instant::now();
         let (mut last_logged, mut late) = (None::<(Instant, Vec<String>)>, false);
         loop {
-            let seen = self.seen().await;
+            let (seen, proposer) = self.seen().await;
             let now = began.elapsed();
-            let waits = match self.plan.look(now, &seen) {
-                Decision::Ready => {
+            let waits = match (self.plan.look(now, &seen), proposer) {
+                (Decision::Ready, None) => vec![Wait::NotExecuted(seen.tip.height).to_string()],
+                (Decision::Ready, Some(next)) if !holds_key(&next) => {
+                    vec![Wait::MissingKey(hex::encode(next)).to_string()]
+                }
+                (Decision::Ready, Some(_)) => {
                     info!(height = seen.tip.height.0, hash = %seen.tip.hash, took = ?now, "caught up with the whole chain");
                     return (seen.tip.height, seen.tip.hash);
                 }
-                Decision::Waits(waits) => waits.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                (Decision::Waits(waits), _) => waits.iter().map(ToString::to_string).collect::<Vec<_>>(),
             };
             if self.plan.is_late(now) && !std::mem::replace(&mut late, true) {
                 error!(
@@ -98,7 +109,8 @@ impl<G: GuardStore> CatchUp<G> {
         }
     }
 
-    async fn seen(&mut self) -> Observation {
+    /// Returns an observation, and the next proposer if the tip is executed.
+    async fn seen(&mut self) -> (Observation, Option<Bytes>) {
         let (observer, sync, peers) = futures::join!(
             self.links.observer.send(GetObserverView).timeout(REPLY_WITHIN),
             self.links.sync.send(GetSyncView).timeout(REPLY_WITHIN),
@@ -128,29 +140,48 @@ impl<G: GuardStore> CatchUp<G> {
             false
         });
         let (executed, highest) = (observer.executed, sync.highest);
-        Observation { tip, signed, executed, highest, troubles, da, peers, guarded: self.guarded() }
+        let peers = peers.and_then(|heads| {
+            self.summarise(&heads, sync.proposer.as_ref()).map_err(|error| error.to_string())
+        });
+        (
+            Observation { tip, signed, executed, highest, troubles, da, peers, guarded: self.guarded() },
+            sync.proposer,
+        )
     }
 
-    /// Collects the peers' latest headers. Only headers signed by the proposer count.
-    async fn peers(&self) -> Result<Heads, String> {
+    /// Collects the peers' latest headers.
+    async fn peers(&self) -> Result<Vec<SignedHeader>, String> {
         let Some(heads) = &self.links.heads else {
             return Err("p2p is off: p2p.listen_address is empty".to_owned());
         };
         let given = heads.send(FetchHead).timeout(REPLY_WITHIN).await.map_err(|error| error.to_string())?;
+        Ok(given
+            .map_err(|error| error.to_string())?
+            .iter()
+            .map(|given| SignedHeader::clone(&given.item.signed))
+            .collect())
+    }
+
+    /// Summarises the headers that the proposer of their height has signed. Above the tip, that is `next`: the
+    /// headers of a later key count once this node has executed the rotation.
+    fn summarise(&self, headers: &[SignedHeader], next: Option<&Bytes>) -> Result<Heads, StoreError> {
+        let next = next.cloned().map_or_else(|| self.reader.tip_proposer(), Ok)?;
         let (genesis, now) = (self.reader.genesis(), self.world.wall());
         let mut heads = Heads::default();
-        for given in given.map_err(|error| error.to_string())? {
-            let signed = &given.item.signed;
+        for signed in headers {
             // Count a validly signed header even if its time is in the future, because this node's clock may
             // be behind.
-            if rules::header(genesis, signed, now).is_err_and(|wrong| !wrong.may_pass()) {
+            if rules::header_of_any_key(genesis, signed, now).is_err_and(|wrong| !wrong.may_pass()) {
                 continue;
             }
             let height = signed.header.height;
+            let here = self.reader.header(height)?;
+            if signed.header.proposer_address != here.as_ref().map_or(&next, |here| &here.proposer_address) {
+                continue;
+            }
             heads.answered += 1;
             heads.highest = heads.highest.max(height);
-            let here = self.reader.hash(height).map_err(|error| error.to_string())?;
-            if here.is_some_and(|here| here != signed.header.hash()) {
+            if here.is_some_and(|here| here.hash() != signed.header.hash()) {
                 heads.differs = Some(height);
             }
         }

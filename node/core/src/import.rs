@@ -15,6 +15,8 @@
 pub mod facts;
 pub mod finish;
 pub mod judge;
+mod old_keys;
+pub mod proposers;
 pub mod record;
 
 use std::path::{Path, PathBuf};
@@ -31,7 +33,7 @@ use uuid::Uuid;
 
 use crate::config::template::template;
 use crate::config::value::reachable;
-use crate::config::{Config, Env, Flags, Settings, config_file, table};
+use crate::config::{Config, Env, Flags, Settings, Warning, config_file, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::logging::{note, print};
@@ -63,7 +65,7 @@ pub struct ImportArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub old_rpc: Option<String>,
 
-    /// Leave the key in the old home. The old sequencer must never be started again.
+    /// Leave the key in the old home, or in its external service. The old sequencer must never be started again.
     #[arg(long, requires = "finish")]
     pub old_key_stays: bool,
 
@@ -105,16 +107,11 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
         .map_err(|error| ExitError::config(format!("--from {}: {error}", from.display())))?;
     check_disjoint(root, &from)?;
     let old = OldHome::read(&from, &args.node.flags)?;
-    let config = configure(root, &old, args)?;
+    let (config, warnings) = configure(root, &old, args)?;
+    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    refuse_complete(&config.files, &from)?;
+    let config = old_keys::verify(config, &old, args)?;
     let files = &config.files;
-    refuse_complete(files, &from)?;
-    let passphrase = config.passphrase_file.as_deref().ok_or_else(|| {
-        ExitError::config(
-            "signer.passphrase_file is not set: set --signer.passphrase_file to a file with the passphrase of the old \
-             sequencer's signer.json, which is verified now",
-        )
-    })?;
-    let passphrase = keys::read_passphrase(passphrase)?;
     let record = Record {
         from: from.clone(),
         chain_id: old.genesis.chain_id.clone(),
@@ -132,10 +129,8 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     let text = template(&config.settings);
     put_file(&path, text.as_bytes(), Path::new("the settings of the old home and the command line"))?;
     put_file(&files.genesis(), &old.genesis_bytes, &from.join("config/genesis.json"))?;
-    let signer = files::read_private(&old.files.signer(), LIMIT).map_err(keys::KeysError::from)?;
-    put_file(&files.signer(), &signer, &old.files.signer())?;
-    let address = keys::open(files, &passphrase)?.address();
-    genesis::check_proposer(&files.genesis(), &old.genesis, &files.signer(), address)?;
+    keys::copy_keys(&old.files, files, &config.settings)?;
+    keys::Keyring::of(files, &config.settings)?.remember()?;
     save_old_node_key(files, &old.files)?;
     let store = Store::create(open_options(files, &old.genesis), Uuid::new_v4())?;
     // Mark the store as belonging to a full node, so that no setting can make the node produce.
@@ -178,20 +173,12 @@ impl OldHome {
         // ev-node stores the signer path as it was passed to `init`, so the path may be relative to an
         // unknown directory. If there is no key at that path, look in the old home's `config` directory.
         let files = settings.files(from);
-        let files = if files.signer().exists() { files } else { files.with_signer_path("config") };
+        let files = if keys::has_key(&files) { files } else { files.with_signer_path("config") };
         refuse_raft(&settings, flags)?;
         let databases = databases(&files, is_evm(flags))?;
         let path = files.genesis();
         let genesis = genesis::load(&path)?;
         let genesis_bytes = files::read_public(&path, 1 << 20).map_err(keys::KeysError::from)?;
-        if !files.signer().exists() {
-            return Err(ExitError::config(format!(
-                "{} does not exist: the chain continues with the sequencer's key, so --from must be the sequencer's home, and \
-                 its signer a file",
-                files.signer().display()
-            )));
-        }
-        genesis::check_proposer(&path, &genesis, &files.signer(), keys::address(&files)?)?;
         let rpc = settings.value(table::RPC_ADDRESS);
         Ok(Self { files, settings, genesis, genesis_bytes, rpc, databases })
     }
@@ -235,7 +222,7 @@ fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
 }
 
 /// Builds the new node's configuration from the old settings and the flags, with block production disabled.
-fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<Config, ExitError> {
+fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<(Config, Vec<Warning>), ExitError> {
     let mut flags = args.node.flags.clone();
     let is_unset = |flags: &Flags, key: &str| !flags.0.contains_key(key);
     flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
@@ -257,12 +244,11 @@ fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<Config, Ex
     absolute_paths(&mut flags)?;
     let file = config_file(old.files.root());
     let (config, warnings) = Config::load_file(&file, root, &flags, &Env::of_process())?;
-    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     config.check_start()?;
     if config.da.forced_namespace.is_some() {
         return Err(forced());
     }
-    Ok(config)
+    Ok((config, warnings))
 }
 
 /// Checks that neither home is inside the other.

@@ -28,6 +28,7 @@ use crate::exit::ExitError;
 use crate::genesis;
 use crate::import::facts::{Gap, Shown, newest, shown_in};
 use crate::import::finish::read_guard;
+use crate::import::proposers::Proposers;
 use crate::import::record::parse_hash_flag;
 use crate::logging::{note, print};
 use crate::place::NodeArgs;
@@ -138,7 +139,7 @@ impl fmt::Display for Refusal {
                 f,
                 "DA has the data of block {later}, so that block was signed, but not its header, and this member ends at {last}. \
                  Recover another member that has the block. If there is none, add --give-up {later}: the key then signs its \
-                 height a second time"
+                 height a second time. With signer.data_key_from, such data may also be a forgery"
             ),
             Self::Unsure(height) => write!(
                 f,
@@ -258,7 +259,13 @@ fn recover(
         return Err(Refusal::MemberReachable(member).into());
     }
     let reader = store.reader();
-    let on_da = runtime.block_on(scan_da(config, genesis, &reader))?;
+    let proposers = Proposers::read(config, store, rest.last)?;
+    if let Some(address) = proposers.missing_key().filter(|_| !config.raft.witness).map(hex::encode) {
+        note(&format!(
+            "warning: this member lacks the proposer's key {address}: run `baton keys add` before the start"
+        ));
+    }
+    let on_da = runtime.block_on(scan_da(config, genesis, &reader, &proposers))?;
     // The guard's header was committed, because only committed blocks are signed (P2).
     let guarded = read_guard(&config.files, genesis)?.and_then(|guard| guard.guarded());
     let guarded = guarded.map(|(height, hash)| (GUARD, (height, Some(hash))));
@@ -330,7 +337,12 @@ pub(crate) async fn first_reachable(config: &Config, others: &[Member]) -> Optio
 }
 
 /// Searches DA for blocks posted since this member's last recorded DA height.
-async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Shown, ExitError> {
+async fn scan_da(
+    config: &Config,
+    genesis: &Genesis,
+    reader: &Reader,
+    proposers: &Proposers,
+) -> Result<Shown, ExitError> {
     if config.da.address.is_empty() || config.da.namespace.is_empty() {
         return Ok(Shown::nothing(Gap::NoHead("da.address or da.namespace is not set".to_owned())));
     }
@@ -348,7 +360,7 @@ async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<
     if count > SLOW_SCAN_BLOCKS {
         note(&format!("reading {count} DA blocks, from {from} to {newest}: this takes a while"));
     }
-    Ok(shown_in(config, genesis, &da, from..=newest).await)
+    Ok(shown_in(config, genesis, &da, from..=newest, proposers).await)
 }
 
 #[cfg(test)]

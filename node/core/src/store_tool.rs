@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::engine::Execution;
-use baton_actors::signer::key::{FileKey, Key};
-use baton_messages::chain::{Block, Data, Header, Metadata, State};
+use baton_actors::signer::key::Key;
+use baton_messages::chain::{Block, Data, Header, Metadata, Signer, State};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{Height, Member, MemberId, StateRoot, Term, Tx};
+use baton_messages::types::{Hash, Height, Member, MemberId, StateRoot, Term, Tx};
 use baton_storage::raft_types::{Entry, Membership, Payload, Vote, log_id};
 use baton_storage::{LogStore, Store, Writer};
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use serde::Serialize;
 use crate::app::{self, MakeTx, StoppedEngine};
 use crate::config::table;
 use crate::exit::{ExitCode, ExitError};
+use crate::import::proposers;
 use crate::keys;
 use crate::logging::print;
 use crate::place::NodeArgs;
@@ -70,6 +71,10 @@ pub struct View {
     pub genesis_hash: String,
     /// The last block.
     pub tip: TipView,
+    /// The address that must sign the next block, in hex, if the engine has executed the last block.
+    pub next_proposer: Option<String>,
+    /// The addresses whose public keys are stored, in hex.
+    pub known_keys: Vec<String>,
     /// The first height whose transactions are stored.
     pub first_height_with_body: u64,
     /// A height whose transactions are missing.
@@ -106,6 +111,8 @@ pub struct TipView {
     pub time: u64,
     /// Whether the block's signature is stored.
     pub signed: bool,
+    /// The address of the block's proposer, in hex.
+    pub proposer: String,
 }
 
 /// Summarises an open store.
@@ -116,16 +123,22 @@ pub struct TipView {
 pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<View, ExitError> {
     let (reader, identity) = (store.reader(), store.identity());
     let tip = reader.tip();
-    let (position, engine_error) = match app::stopped_engine(&place.files, &place.settings, genesis, store) {
-        // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
-        // runtime, because an external engine needs one for its connection.
-        Ok(StoppedEngine { mut engine, fault, .. }) => {
-            (this_thread()?.block_on(engine.position()).ok(), fault.map(|fault| fault.reason))
-        }
-        // Wrong settings or files of the engine must not hide the rest of the store.
-        Err(error) if error.code == ExitCode::Config => (None, Some(error.message)),
-        Err(error) => return Err(error),
-    };
+    let (position, next, engine_error) =
+        match app::stopped_engine(&place.files, &place.settings, genesis, store) {
+            // An engine that never ran has no position, so a failure here is ignored. The call runs on a tokio
+            // runtime, because an external engine needs one for its connection.
+            Ok(StoppedEngine { mut engine, fault, .. }) => {
+                let runtime = this_thread()?;
+                let position = runtime.block_on(engine.position()).ok();
+                let next = position
+                    .as_ref()
+                    .and_then(|_| runtime.block_on(proposers::after_tip(engine.as_mut(), &reader)));
+                (position, next, fault.map(|fault| fault.reason))
+            }
+            // Wrong settings or files of the engine must not hide the rest of the store.
+            Err(error) if error.code == ExitCode::Config => (None, None, Some(error.message)),
+            Err(error) => return Err(error),
+        };
     let membership = reader.membership();
     let members = membership.membership().nodes();
     Ok(View {
@@ -138,7 +151,10 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
             hash: tip.hash.to_string(),
             time: tip.time.0,
             signed: tip.height > Height(0) && reader.signature(tip.height)?.is_some(),
+            proposer: hex::encode(reader.tip_proposer()?),
         },
+        next_proposer: next.map(hex::encode),
+        known_keys: reader.signers().iter().map(|signer| hex::encode(&signer.address)).collect(),
         first_height_with_body: reader.first_height_with_body().0,
         missing: reader.missing()?.map(|(height, _)| height.0),
         applied: reader.applied().map(|(index, term)| (index.0, term.0)),
@@ -161,8 +177,13 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
 pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     let genesis = place.genesis()?;
-    let key = place.key()?;
-    crate::genesis::check_proposer(&place.files.genesis(), &genesis, &place.files.signer(), key.address())?;
+    let keyring = place.keyring()?;
+    keyring.check_proposer(&genesis)?;
+    let key =
+        keyring.open()?.into_iter().find(|key| genesis.proposer_address == Hash::of(&key.public()).0[..]);
+    let key = key.ok_or_else(|| {
+        ExitError::config("this home lacks the key of the genesis's proposer: use a new home")
+    })?;
     let make_tx = app::make_tx(&place.files, &place.settings, args.tx_bytes as usize)?;
     let make_tx = match (make_tx, args.txs) {
         (Some(make_tx), _) => make_tx,
@@ -203,7 +224,7 @@ struct Generator<'a> {
     writer: Writer,
     engine: Box<dyn Execution>,
     make_tx: MakeTx,
-    key: FileKey,
+    key: Box<dyn Key>,
     id: MemberId,
     state: State,
     genesis: &'a Genesis,
@@ -218,7 +239,7 @@ impl<'a> Generator<'a> {
         mut engine: Box<dyn Execution>,
         make_tx: MakeTx,
         genesis: &'a Genesis,
-        key: FileKey,
+        key: Box<dyn Key>,
         name: &str,
     ) -> Result<Self, ExitError> {
         let tip = store.reader().tip();
@@ -231,6 +252,7 @@ impl<'a> Generator<'a> {
             initial_height: genesis.initial_height,
             chain_id: genesis.chain_id.clone(),
         }))?;
+        block_on(store.remember_signers(vec![Signer::ed25519(&key.public())]))?;
         let id = MemberId::of(store.identity().storage);
         let mut generator = Self {
             log: store.log(),

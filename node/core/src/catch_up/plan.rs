@@ -122,6 +122,11 @@ pub enum Wait {
     /// The tip's signature is not stored.
     #[error("the signature of the last block, {0}, is missing")]
     Unsigned(Height),
+    /// The home lacks the key of the next proposer, which has this address in hex.
+    #[error(
+        "the chain has rotated to the key {0}, which this home lacks: run `baton keys add`, and restart the node"
+    )]
+    MissingKey(String),
     /// The guard cannot be used.
     #[error("double-sign guard: {0}")]
     Guard(String),

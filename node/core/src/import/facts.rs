@@ -20,6 +20,7 @@ use futures::stream::{self, Stream, StreamExt};
 use rustix::fs::FlockOperation;
 
 use super::judge::Seen;
+use super::proposers::Proposers;
 use crate::config::Config;
 use crate::exit::ExitError;
 
@@ -116,21 +117,21 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)
     std::iter::successors(Some(error), |error| (*error).source())
 }
 
-/// Scans DA for the chain's blocks, starting at DA height `from`. `last` is this node's last block. The
-/// result shows whether DA has any block above `last`.
+/// Scans DA for the chain's blocks, starting at DA height `from`. The result shows whether DA has any block
+/// above this node's last one.
 pub async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
     da: &Celestia,
     from: DaHeight,
-    last: Height,
+    proposers: &Proposers,
 ) -> Vec<Seen> {
     let blocks = newest(config, da).await.and_then(|newest| unread(from, newest));
     let shown = match blocks {
-        Ok(blocks) => shown_in(config, genesis, da, blocks).await,
+        Ok(blocks) => shown_in(config, genesis, da, blocks, proposers).await,
         Err(gap) => return vec![Seen::Silent(gap.to_string())],
     };
-    let gap = shown.gap(last).map(|gap| Seen::Silent(gap.to_string()));
+    let gap = shown.gap(proposers.last.0).map(|gap| Seen::Silent(gap.to_string()));
     std::iter::once(Seen::Highest(shown.header)).chain(gap).collect()
 }
 
@@ -160,9 +161,18 @@ const MAX_UNREADABLE: u32 = 16;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gap {
     /// DA has a block's data but not its header. The key signs the header before the data, so a signed header
-    /// for that block must exist.
-    #[error("DA has the data of block {0}, so that block was signed, but not its header")]
+    /// for that block must exist, unless the data is a forgery under the data key.
+    #[error("DA has the data of block {0}, but not its header")]
     NoHeader(Height),
+    /// A header of an unknown key extends the last block, and the engine cannot name the next proposer.
+    #[error(
+        "the unknown key {address} has signed block {height}, and the chain may have rotated to that key"
+    )]
+    UnknownKey {
+        height: Height,
+        /// The key's address in hex.
+        address: String,
+    },
     /// Several DA nodes serve the configured address. One of them reported this DA block as its head. The
     /// request for the block reached another DA node, which does not have the block yet.
     #[error("DA block {0} has not reached all DA nodes yet")]
@@ -224,18 +234,24 @@ impl Shown {
         self.headless(last).map(Gap::NoHeader).or_else(|| self.unread.clone())
     }
 
-    fn add(&mut self, piece: &Piece) {
+    fn add(&mut self, piece: &Piece, proposers: &Proposers) {
         match piece {
-            // Anyone can post a header with the proposer's address and a different key. Only headers signed
-            // by the proposer's key count.
+            // Anyone can post a header with the proposer's address and a different key.
             Piece::Header(signed) if signed.verify_signer().is_ok() => {
-                let found = (signed.header.height, signed.header.hash());
-                self.header = self.header.filter(|known| known.0 >= found.0).or(Some(found));
+                let (header, height) = (&signed.header, signed.header.height);
+                if proposers.signs_header(&header.proposer_address, height) {
+                    self.header =
+                        self.header.filter(|known| known.0 >= height).or(Some((height, header.hash())));
+                } else if proposers.may_be_next(header) {
+                    let address = hex::encode(&header.proposer_address);
+                    self.unread = Some(Gap::UnknownKey { height, address });
+                }
             }
-            Piece::Data(data) => {
-                self.data = self.data.max(data.metadata.as_ref().map(|metadata| metadata.height));
+            Piece::Posted { data, key } => {
+                let height = data.metadata.as_ref().map(|metadata| metadata.height);
+                self.data = self.data.max(height.filter(|height| proposers.signs_data(*key, *height)));
             }
-            Piece::Header(_) | Piece::Checked(_) => {}
+            Piece::Header(_) | Piece::Checked(_) | Piece::Data(_) => {}
         }
     }
 }
@@ -247,9 +263,10 @@ pub async fn shown_in(
     genesis: &Genesis,
     da: &Celestia,
     blocks: RangeInclusive<u64>,
+    proposers: &Proposers,
 ) -> Shown {
     let (chain, proposer) = (genesis.chain_id.clone(), genesis.proposer_address.clone());
-    let mut decoder = Decoder::new(chain, proposer, config.da.max_blob_bytes.max(8 << 20));
+    let mut decoder = Decoder::new(chain, proposer, config.da.max_blob_bytes.max(8 << 20)).any_key();
     let mut namespaces = vec![Namespace::of(&config.da.namespace)];
     let data = Namespace::of(&config.da.data_namespace);
     if !namespaces.contains(&data) {
@@ -261,11 +278,12 @@ pub async fn shown_in(
         (DaHeight(height), blobs.unwrap_or_else(|_| Err(DaError::Other(NO_REPLY.to_owned()))))
     };
     // Read the newest blocks first, because the DA node may have pruned many of the oldest.
-    shown(&mut decoder, stream::iter(blocks.rev()).map(ask).buffered(IN_FLIGHT)).await
+    shown(&mut decoder, proposers, stream::iter(blocks.rev()).map(ask).buffered(IN_FLIGHT)).await
 }
 
 async fn shown(
     decoder: &mut Decoder,
+    proposers: &Proposers,
     answers: impl Stream<Item = (DaHeight, Result<Vec<Blob>, DaError>)>,
 ) -> Shown {
     let mut answers = pin!(answers);
@@ -275,7 +293,7 @@ async fn shown(
             Ok(blobs) => {
                 for blob in blobs {
                     if let Found::Piece(piece) = decoder.read(height, &blob) {
-                        shown.add(&piece);
+                        shown.add(&piece, proposers);
                     }
                 }
             }
@@ -324,97 +342,4 @@ pub fn cursor(reader: &baton_storage::Reader) -> Result<DaHeight, ExitError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use baton_actors::signer::key::{FileKey, Key};
-    use baton_messages::chain::{Data, Header, Metadata, SignedData, SignedHeader, Signer};
-    use baton_messages::types::Tx;
-    use bytes::Bytes;
-
-    use super::*;
-
-    const CHAIN: &str = "chain";
-
-    fn key() -> FileKey {
-        FileKey::from_seed(&[7; 32])
-    }
-
-    fn blob(data: Vec<u8>) -> Blob {
-        Blob { namespace: Namespace::of("n"), data: data.into() }
-    }
-
-    /// Builds a header that has the proposer's address but is signed by the key `by`.
-    fn header(height: u64, by: &FileKey) -> (Hash, Blob) {
-        let address = Signer::ed25519(&key().public()).address;
-        let (chain_id, proposer_address) = (CHAIN.to_owned(), address.clone());
-        let header = Header { height: Height(height), chain_id, proposer_address, ..Header::default() };
-        let signature = by.sign(&header.encode()).unwrap();
-        let signer = Signer { address, ..Signer::ed25519(&by.public()) };
-        (header.hash(), blob(SignedHeader { header, signature, signer }.encode()))
-    }
-
-    fn data(height: u64) -> Blob {
-        let metadata = Metadata { chain_id: CHAIN.to_owned(), height: Height(height), ..Metadata::default() };
-        let data = Data { metadata: Some(metadata), txs: vec![Tx(Bytes::from_static(b"key=value"))] };
-        let signature = key().sign(&data.encode()).unwrap();
-        blob(SignedData { data, signature, signer: Signer::ed25519(&key().public()) }.encode())
-    }
-
-    #[tokio::test]
-    async fn the_scan_finds_signed_blocks_despite_unreadable_da_blocks() {
-        let broken = || Err(DaError::Other("pruned".to_owned()));
-        let (hash, nine) = header(9, &key());
-        let stranger = FileKey::from_seed(&[8; 32]);
-        let answers = [
-            Ok(vec![nine]),
-            broken(),
-            Ok(vec![header(99, &stranger).1, data(12), header(8, &key()).1]),
-            Err(DaError::FromTheFuture("5".to_owned())),
-            broken(),
-            Ok(vec![header(7, &key()).1]),
-        ];
-        let answers = answers.into_iter().zip(1..).map(|(answer, height)| (DaHeight(height), answer));
-        let proposer = Signer::ed25519(&key().public()).address;
-        let mut decoder = Decoder::new(CHAIN.to_owned(), proposer, 1 << 20);
-        let shown = shown(&mut decoder, stream::iter(answers)).await;
-        assert_eq!(shown.header, Some((Height(9), hash)));
-        assert_eq!(shown.gap(Height(11)), Some(Gap::NoHeader(Height(12))));
-        let first = Gap::Unreadable { height: DaHeight(2), error: DaError::Other("pruned".to_owned()) };
-        assert_eq!(shown.gap(Height(12)), Some(first), "the first, and not the end");
-    }
-
-    #[test]
-    fn a_da_head_below_the_scanned_height_is_an_error() {
-        let unread = |from, head| super::unread(DaHeight(from), DaHeight(head));
-        assert_eq!(unread(0, 3), Ok(1..=3));
-        assert_eq!(unread(7, 9), Ok(7..=9));
-        assert!(unread(7, 6).is_ok_and(|unread| unread.is_empty()), "all of it was read");
-        assert_eq!(unread(7, 5), Err(Gap::Behind { head: DaHeight(5), known: DaHeight(6) }));
-        assert!(unread(1, 0).is_ok_and(|unread| unread.is_empty()), "nothing was read yet");
-        assert_eq!(unread(1, 3_000), Err(Gap::Backlog(2_999)));
-    }
-
-    #[tokio::test]
-    async fn only_a_refused_connection_proves_the_old_sequencer_stopped() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        assert_eq!(old_sequencer(&address).await, Old::Answers, "it takes a connection and says nothing");
-        drop(listener);
-        assert_eq!(old_sequencer(&address).await, Old::Stopped);
-        for nowhere in ["no-such-host.invalid:7331", "[fe80::1%none]:7331", "255.255.255.255:7331"] {
-            let asked = old_sequencer(nowhere).await;
-            assert!(matches!(asked, Old::Unknown(_)), "{nowhere}: {asked:?}");
-        }
-    }
-
-    #[test]
-    fn an_open_database_is_detected_until_it_is_closed() {
-        let dir = tempfile::tempdir().unwrap();
-        let databases = [dir.path().join("gone"), dir.path().to_owned()];
-        assert_eq!(in_use(&databases), None);
-        let open = File::open(dir.path()).unwrap();
-        rustix::fs::flock(&open, FlockOperation::NonBlockingLockExclusive).unwrap();
-        assert_eq!(in_use(&databases), Some(dir.path().to_owned()));
-        drop(open);
-        assert_eq!(in_use(&databases), None);
-    }
-}
+mod tests;

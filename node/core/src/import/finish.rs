@@ -23,7 +23,8 @@ use baton_storage::{Reader, Store};
 use uuid::Uuid;
 
 use super::facts::{self, Old};
-use super::judge::{Facts, Seen, Waived, judge};
+use super::judge::{Facts, Refusal, Seen, Waived, judge};
+use super::proposers::Proposers;
 use super::record::{Finished, Record, parse_hash_flag};
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::is_loopback;
@@ -105,9 +106,11 @@ fn take_over(
         return verify_earlier_takeover(record, &reader, height);
     }
     let tip = reader.tip();
+    let proposers = Proposers::read(config, store, (tip.height, tip.hash))?;
     let runtime = this_thread()?;
     let facts = runtime.block_on(async {
-        let mut others: Vec<_> = scan_da(config, genesis, &reader).await?.into_iter().map(|seen| ("DA", seen)).collect();
+        let on_da = scan_da(config, genesis, &reader, &proposers).await?;
+        let mut others: Vec<_> = on_da.into_iter().map(|seen| ("DA", seen)).collect();
         if let Some(why) = facts::hidden(record.old_data.iter().chain([&record.old_key])) {
             others.push(("the old home", Seen::Silent(why)));
         }
@@ -147,6 +150,14 @@ fn take_over(
     })?;
     let waived = Waived { key_stays: args.old_key_stays, silence: args.unreachable_ok };
     let notes = judge(&facts, waived).map_err(ExitError::config)?;
+    if let Some(address) = proposers.missing_key() {
+        return Err(ExitError::config(Refusal::MissingKey(hex::encode(address))));
+    }
+    // The record of a restored sequencer names no old key.
+    let has_old_sequencer = !record.old_key.as_os_str().is_empty();
+    if has_old_sequencer && keys::is_external(&config.settings) && !args.old_key_stays {
+        return Err(ExitError::config(Refusal::SharedKey));
+    }
     notes.iter().for_each(|warning| note(&format!("warning: {warning}")));
     let finished = Finished { height: tip.height, hash: tip.hash };
     check_guard(files, genesis, &reader, finished)?;
@@ -161,12 +172,17 @@ fn take_over(
     Ok(finished)
 }
 
-async fn scan_da(config: &Config, genesis: &Genesis, reader: &Reader) -> Result<Vec<Seen>, ExitError> {
+async fn scan_da(
+    config: &Config,
+    genesis: &Genesis,
+    reader: &Reader,
+    proposers: &Proposers,
+) -> Result<Vec<Seen>, ExitError> {
     if config.da.address.is_empty() {
         return Ok(vec![Seen::Nobody("da.address is not set".to_owned())]);
     }
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
-    Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, reader.tip().height).await)
+    Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, proposers).await)
 }
 
 /// Handles a store that an earlier run of this command has already converted. Checks that the earlier run

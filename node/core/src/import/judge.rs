@@ -57,6 +57,10 @@ pub enum Refusal {
     Answers(String),
     /// The old home still has its key, so the old sequencer could be restarted by mistake.
     KeyStays(PathBuf),
+    /// The key is in an external service, which the old sequencer may still be able to use.
+    SharedKey,
+    /// The home lacks the key of the next proposer, which has this address in hex.
+    MissingKey(String),
     /// The store ends below the given height.
     Behind {
         /// The store's last block.
@@ -145,6 +149,15 @@ impl fmt::Display for Refusal {
                 "the old sequencer's key is still at {0}, and starting that sequencer again would fork the chain: move the key \
                  away (`mv {0} {0}.retired`) and disable the old service, or add --old-key-stays",
                 path.display()
+            ),
+            Self::SharedKey => f.write_str(
+                "the key is in an external service, and starting the old sequencer again would fork the chain: revoke its \
+                 access to the key and disable the old service, then add --old-key-stays",
+            ),
+            Self::MissingKey(address) => write!(
+                f,
+                "the chain's proposer is {address}, but this home lacks that key: import the home of the current sequencer, \
+                 or stop that sequencer for good and add its key with `baton keys add`"
             ),
             Self::Behind { tip, height } => write!(
                 f,

@@ -19,8 +19,8 @@ use crate::catch_up::{CatchUp, Links};
 use crate::config::Config;
 use crate::exit::ExitError;
 use crate::following::FullNode;
-use crate::import::finish;
 use crate::import::record::{Finished, Record};
+use crate::import::{finish, proposers};
 use crate::place::open_options;
 use crate::start::Start;
 
@@ -58,12 +58,12 @@ pub(super) fn is_due(start: &Start) -> Result<bool, ExitError> {
 ///
 /// # Errors
 ///
-/// Returns an error if the guard cannot be opened.
+/// Returns an error if the guard or the keys cannot be read.
 pub(super) fn begin(
     config: &Config,
     node: &FullNode,
     world: World,
-) -> Result<Option<CatchUp<FileGuard>>, ExitError> {
+) -> Result<Option<impl Future<Output = (Height, Hash)> + use<>>, ExitError> {
     let Some(patience) = config.node.catch_up.filter(|_| config.node.aggregator) else { return Ok(None) };
     let between = match config.node.lazy_mode {
         true => config.node.lazy_block_interval * 2,
@@ -79,7 +79,8 @@ pub(super) fn begin(
     };
     let quiet = between.max(posts * 2).max(MIN_IDLE_TIME);
     info!(?quiet, ?patience, "restored sequencer: catching up with the chain before producing");
-    Ok(Some(CatchUp {
+    let held = proposers::held(&config.files, &config.settings)?;
+    let catch_up = CatchUp {
         plan: Plan::new(quiet, patience),
         links: Links {
             observer: node.observer.clone(),
@@ -90,7 +91,8 @@ pub(super) fn begin(
         reader: node.reader.clone(),
         guard: FileGuard::open(&config.files.guard()).map_err(ExitError::retry_later)?,
         world,
-    }))
+    };
+    Ok(Some(catch_up.done_with_keys(move |address| held.contains(address))))
 }
 
 /// Makes this node the sequencer for all blocks above the given block.

@@ -15,7 +15,7 @@ use baton_actors::world::Clock;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::GetCluster;
 use baton_messages::da::Namespace;
-use baton_messages::engine::GetPosition;
+use baton_messages::engine::{GetNextProposer, GetPosition};
 use baton_messages::genesis::Genesis;
 use baton_messages::p2p::GetNetInfo;
 use baton_messages::supervisor::DiskHealthChanged;
@@ -76,6 +76,7 @@ pub(super) struct ForActors {
 pub(super) struct Running {
     pub(super) condition: rpc::Condition,
     pub(super) position: Recipient<GetPosition>,
+    pub(super) next_proposer: Option<Recipient<GetNextProposer>>,
     pub(super) net_info: Option<Recipient<GetNetInfo>>,
     pub(super) about: rpc::About,
     pub(super) intake: Intake,
@@ -187,8 +188,18 @@ impl Resources {
     /// and to the service manager.
     pub(super) fn serve(self, ports: Ports, running: Running, servers: &mut Servers) -> Reports {
         let Self { config, genesis, store, signer, app, registry, view, .. } = self;
-        let Running { condition, position, net_info, about, intake, gather, cluster, disk, engine_metrics } =
-            running;
+        let Running {
+            condition,
+            position,
+            next_proposer,
+            net_info,
+            about,
+            intake,
+            gather,
+            cluster,
+            disk,
+            engine_metrics,
+        } = running;
         let has_engine = has_engine(&config);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
@@ -199,6 +210,7 @@ impl Resources {
                 header_namespace: Namespace::of(&config.da.namespace),
                 data_namespace: Namespace::of(&config.da.data_namespace),
                 engine_position: has_engine.then_some(position),
+                next_proposer,
                 reads: intake.reads.clone(),
             },
             condition: condition.clone(),

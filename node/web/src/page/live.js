@@ -212,7 +212,8 @@ function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
     const text = `${count(pool.ready_txs)} ready${oldest}, ${count(pool.waiting_txs)} waiting, ${count(pool.stuck_senders)} stuck senders`;
     fill($('node-pool'), { text, name: pool.warnings.length ? 'odd' : '' });
   }
-  fill($('node-signer'), { text: signer?.guarded ? `signed up to block ${signer.guarded.height}` : signer ? 'signed nothing yet' : 'none' });
+  const signed = signer?.guarded ? `signed up to block ${signer.guarded.height}` : signer ? 'signed nothing yet' : 'none';
+  fill($('node-signer'), signer?.trouble ? { text: signer.trouble, state: 'failed' } : { text: signed });
   const days = certificate && Math.floor(certificate.seconds_left / 86400);
   fill($('node-certificate'), { text: certificate ? `expires in ${days} days` : 'none', name: certificate && days < 30 ? 'odd' : '' });
   const room = disk.free_bytes - disk.min_free_bytes;

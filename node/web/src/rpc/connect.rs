@@ -122,13 +122,13 @@ impl Services {
             Method::GetGenesisDaHeight => self.read(&body, format, Service::genesis_da_height).await,
             Method::GetP2pStoreInfo => self.read(&body, format, Service::p2p_store_info).await,
             Method::GetState => {
-                let engine = self.service.engine_position().await;
+                let engine = self.service.engine_state().await;
                 self.read(&body, format, move |service, request| service.state(request, engine)).await
             }
             Method::GetPeerInfo => encode(&self.service.peers(decode(&body, format)?).await?, format),
             Method::GetNetInfo => encode(&self.service.net_info(decode(&body, format)?).await?, format),
             Method::GetNamespace => encode(&self.service.namespace(decode(&body, format)?), format),
-            Method::GetSignerInfo => encode(&self.service.signer_info(decode(&body, format)?)?, format),
+            Method::GetSignerInfo => self.read(&body, format, Service::signer_info).await,
             Method::Livez => encode(&self.service.livez(decode(&body, format)?).await, format),
         }
     }

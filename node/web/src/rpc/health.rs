@@ -91,7 +91,8 @@ impl Condition {
 ///
 /// - Its store works and contains at least one block.
 /// - It is in contact with a leader and with a majority of the voters.
-/// - It is eligible.
+/// - It is eligible, apart from its keys. The outage of a shared signer must not take every member out of
+///   service.
 /// - It has caught up since the last consistent read that timed out.
 ///
 /// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
@@ -130,7 +131,9 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     // A witness has no engine or key by design, so their absence does not affect its readiness.
     let is_witness = unfit.iter().any(|reason| of(Part::Witness)(&reason));
     let counts = |reason: &&String| {
-        !is_advisory(reason) && (!is_witness || !(of(Part::Witness)(reason) || of(Part::Execution)(reason)))
+        !is_advisory(reason)
+            && !of(Part::Key)(reason)
+            && (!is_witness || !(of(Part::Witness)(reason) || of(Part::Execution)(reason)))
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {
@@ -317,6 +320,12 @@ pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String
         })),
         "signer": status.signer.as_ref().map(|signer| json!({
             "address": hex::encode(&signer.signer.address),
+            "trouble": signer.key_trouble(),
+            "keys": signer.keys.iter().map(|key| json!({
+                "address": hex::encode(&key.signer.address),
+                "needed": key.needed,
+                "trouble": key.trouble,
+            })).collect::<Vec<_>>(),
             "guarded": signer.guarded.map(|(height, hash)| json!({
                 "height": height.0,
                 "hash": hash.to_string(),
@@ -431,6 +440,14 @@ mod tests {
         assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(true));
         let supervisor = &super::status("c", "n2", &status, &[])["supervisor"];
         assert_eq!((&supervisor["eligible"], &supervisor["reasons"]), (&json!(true), &json!([reason])));
+    }
+
+    #[test]
+    fn a_member_without_its_signer_is_ready_but_not_eligible() {
+        let mut status = follower();
+        status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["key: sealed".to_owned()];
+        assert_eq!(reasons(&status), []);
+        assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(false));
     }
 
     #[test]

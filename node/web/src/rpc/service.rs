@@ -16,11 +16,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::{Message, Recipient};
 use baton_actors::barrier::Reads;
 use baton_messages::chain::{Signer, State};
 use baton_messages::da::Namespace;
-use baton_messages::engine::{EnginePosition, GetPosition};
+use baton_messages::engine::{EngineError, EnginePosition, GetNextProposer, GetPosition};
 use baton_messages::genesis::Genesis;
 use baton_messages::p2p::{GetNetInfo, NetView, PeerView};
 use baton_messages::types::{Hash, Height};
@@ -39,7 +39,7 @@ use super::health::Condition;
 use super::index::Index;
 use super::view::{View, retrieve};
 
-/// Timeout for querying the engine's position. On timeout, `GetState` returns the state that resulted from
+/// Timeout of each query to the engine. On timeout, `GetState` returns the state that resulted from
 /// the tip's parent block.
 const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for querying the p2p actor.
@@ -50,7 +50,7 @@ const NETWORK_REPLIES_WITHIN: Duration = Duration::from_secs(2);
 pub struct Chain {
     pub store: Store,
     pub genesis: Arc<Genesis>,
-    /// The signer of the chain's headers. Its public key is empty if unknown.
+    /// A signer of the chain's headers, in addition to those in the store. Its public key is empty if unknown.
     pub signer: Signer,
     /// DA namespace of headers.
     pub header_namespace: Namespace,
@@ -58,12 +58,21 @@ pub struct Chain {
     pub data_namespace: Namespace,
     /// Reports the engine's height and latest state root. `None` on a witness or light node.
     pub engine_position: Option<Recipient<GetPosition>>,
+    /// Reports the proposer after a block. `None` if the engine cannot change it.
+    pub next_proposer: Option<Recipient<GetNextProposer>>,
     /// The barrier that calls pass before they read the chain.
     pub reads: Reads,
 }
 
 /// The newest or the oldest entry of the header store or the data store, as `GetP2PStoreInfo` reports it.
 type Entry = Result<Option<P2pStoreEntry>, ConnectError>;
+
+/// The engine's last executed block, and the proposer that it names for the next one.
+#[derive(Debug)]
+pub(super) struct EngineState {
+    position: EnginePosition,
+    next_proposer: Option<Hash>,
+}
 
 /// Implements the RPC methods.
 #[derive(Debug)]
@@ -80,11 +89,7 @@ impl Service {
     }
 
     fn view(&self) -> View {
-        let reader = self.chain.store.reader();
-        // A full or light node learns the proposer's public key from the headers that it receives.
-        let learnt = if self.chain.signer.pub_key.is_empty() { reader.follow() } else { None };
-        let learnt = learnt.map(|follow| follow.signer).filter(|signer| !signer.pub_key.is_empty());
-        View { reader, signer: learnt.unwrap_or_else(|| self.chain.signer.clone()) }
+        View { reader: self.chain.store.reader(), signer: self.chain.signer.clone() }
     }
 
     /// Handles `GetBlock`.
@@ -135,17 +140,20 @@ impl Service {
     pub(super) fn state(
         &self,
         _: Empty,
-        engine: Option<EnginePosition>,
+        engine: Option<EngineState>,
     ) -> Result<GetStateResponse, ConnectError> {
         let view = self.view();
         let genesis = &self.chain.genesis;
         let tip = view.tip();
         let newest = view.header(tip.height)?.ok_or_else(|| ConnectError::not_found("no blocks yet"))?;
-        let executed = engine.filter(|engine| engine.height == tip.height);
-        let executed = executed.filter(|engine| engine.hash.is_none_or(|hash| hash == tip.hash));
+        let executed = engine.filter(|engine| engine.position.height == tip.height);
+        let executed = executed.filter(|engine| engine.position.hash.is_none_or(|hash| hash == tip.hash));
+        let named = executed.as_ref().and_then(|engine| engine.next_proposer);
+        let next_proposer_address =
+            named.map_or_else(|| newest.proposer_address.clone(), |named| named.to_bytes());
         let version = newest.version;
         let (last, app_hash) = match executed {
-            Some(engine) => (Some(newest), engine.root.0),
+            Some(engine) => (Some(newest), engine.position.root.0),
             None => (view.header(tip.height.previous())?, newest.app_hash),
         };
         let state = State {
@@ -157,26 +165,19 @@ impl Service {
             da_height: view.reader.forced().da_height.max(genesis.da_start_height).0,
             app_hash,
             last_header_hash: Bytes::new(),
-            next_proposer_address: genesis.proposer_address.clone(),
+            next_proposer_address,
         };
         Ok(GetStateResponse::of(&state))
     }
 
-    /// Returns the engine's position, or `None` if the engine fails or does not reply in time.
-    pub(super) async fn engine_position(&self) -> Option<EnginePosition> {
-        let reply =
-            self.chain.engine_position.as_ref()?.send(GetPosition).timeout(ENGINE_REPLIES_WITHIN).await;
-        match reply {
-            Ok(Ok(position)) => Some(position),
-            Ok(Err(error)) => {
-                debug!(%error, "cannot read the height of the engine");
-                None
-            }
-            Err(error) => {
-                debug!(%error, "no reply from the engine");
-                None
-            }
-        }
+    /// Returns the engine's state, or `None` if the engine fails or does not reply in time.
+    pub(super) async fn engine_state(&self) -> Option<EngineState> {
+        let position = ask_engine(self.chain.engine_position.as_ref()?, GetPosition).await?;
+        let next_proposer = match &self.chain.next_proposer {
+            Some(link) => ask_engine(link, GetNextProposer { after: position.height }).await?,
+            None => None,
+        };
+        Some(EngineState { position, next_proposer })
     }
 
     /// Handles `GetMetadata`.
@@ -279,14 +280,24 @@ impl Service {
         GetHealthResponse::of(if alive { HealthStatus::Pass } else { HealthStatus::Fail })
     }
 
-    /// Handles `GetSignerInfo`, which returns the proposer address from the genesis.
+    /// Handles `GetSignerInfo`, which returns the proposer of the tip.
     pub(super) fn signer_info(&self, _: Empty) -> Result<GetSignerInfoResponse, ConnectError> {
-        let address = self.chain.genesis.proposer_address.clone();
+        let address = self.view().tip_proposer()?;
         if address.is_empty() {
             return Err(ConnectError::unavailable("sequencer signer not available"));
         }
         Ok(GetSignerInfoResponse { address })
     }
+}
+
+async fn ask_engine<M, T>(link: &Recipient<M>, query: M) -> Option<T>
+where
+    M: Message<Result = Result<T, EngineError>> + Send + 'static,
+    T: Send + 'static,
+{
+    let reply = link.send(query).timeout(ENGINE_REPLIES_WITHIN).await;
+    let reply = reply.inspect_err(|error| debug!(%error, "no reply from the engine")).ok()?;
+    reply.inspect_err(|error| debug!(%error, "cannot read the state of the engine")).ok()
 }
 
 fn newest(view: &View) -> Result<Height, ConnectError> {

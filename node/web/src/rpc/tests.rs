@@ -5,4 +5,5 @@ mod limits;
 mod node;
 mod page;
 mod plain;
+mod rotation;
 mod services;

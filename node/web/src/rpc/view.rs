@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
 use baton_messages::command::{DaProgress, Lane};
+use baton_messages::signer::MAX_UNSIGNED_TAIL;
 use baton_messages::types::{DaHeight, Hash, Height, Tip};
 use baton_storage::{Reader, StoreError};
 use connectrpc::ConnectError;
+use prost::bytes::Bytes;
 
 use super::index::Index;
-
-/// Maximum number of blocks below the tip to search for a signature. Normally at most the last two blocks are
-/// unsigned.
-const UNSIGNED_TAIL: u64 = 1024;
 
 /// A view of the store for the duration of one call.
 #[derive(Debug)]
@@ -44,13 +42,28 @@ impl View {
     }
 
     pub(super) fn signed_header(&self, height: Height) -> Result<Option<SignedHeader>, ConnectError> {
-        self.reader.signed_header(height, &self.signer).map_err(failed)
+        match self.reader.signed_header(height, &self.signer).map_err(failed)? {
+            Some(signed) if signed.signer.pub_key.is_empty() => Err(ConnectError::unavailable(format!(
+                "this node does not know the public key of {}, which signed block {height}: try another node",
+                hex::encode(&signed.signer.address)
+            ))),
+            signed => Ok(signed),
+        }
+    }
+
+    /// Returns the proposer of the tip. A node that knows only the key of the genesis replies without its disk.
+    pub(super) fn tip_proposer(&self) -> Result<Bytes, ConnectError> {
+        self.reader.tip_proposer().or_else(|error| {
+            let first = &self.reader.genesis().proposer_address;
+            let is_only_key = self.reader.signers().iter().all(|known| known.address == first);
+            if is_only_key { Ok(first.clone()) } else { Err(failed(error)) }
+        })
     }
 
     /// Returns the height of the newest block whose signature is in the store.
     pub(super) fn newest_signed(&self) -> Result<Option<Height>, ConnectError> {
         let tip = self.tip().height.0;
-        for height in (tip.saturating_sub(UNSIGNED_TAIL).max(1)..=tip).rev().map(Height) {
+        for height in (tip.saturating_sub(MAX_UNSIGNED_TAIL).max(1)..=tip).rev().map(Height) {
             if self.reader.signature(height).map_err(failed)?.is_some() {
                 return Ok(Some(height));
             }

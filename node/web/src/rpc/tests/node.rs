@@ -11,7 +11,7 @@ use baton_messages::command::{
     BlockEntry, Command, ForcedPosition, HeaderSignature, Lane, Submitted, Verdict,
 };
 use baton_messages::da::Namespace;
-use baton_messages::engine::{EngineError, EnginePosition, GetPosition};
+use baton_messages::engine::{EngineError, EnginePosition, GetNextProposer, GetPosition};
 use baton_messages::genesis::Genesis;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::types::{DaHeight, Hash, Height, Term, Timestamp, Tx};
@@ -38,6 +38,7 @@ pub(super) const TERM: Term = Term(1);
 struct FakeActors {
     status: NodeStatus,
     position: EnginePosition,
+    next_proposer: Option<Hash>,
 }
 
 impl Actor for FakeActors {
@@ -60,11 +61,21 @@ impl Handler<GetPosition> for FakeActors {
     }
 }
 
+impl Handler<GetNextProposer> for FakeActors {
+    type Result = Result<Option<Hash>, EngineError>;
+
+    fn handle(&mut self, query: GetNextProposer, _: &mut Self::Context) -> Self::Result {
+        assert_eq!(query.after, self.position.height);
+        Ok(self.next_proposer)
+    }
+}
+
 /// The configuration of a test node.
 pub(super) struct Setup {
     pub(super) store: Store,
     pub(super) status: NodeStatus,
     pub(super) position: EnginePosition,
+    pub(super) next_proposer: Option<Hash>,
     pub(super) limits: Limits,
 }
 
@@ -171,15 +182,21 @@ impl Setup {
         apply(&store, log);
         let reader = store.reader();
         let status = NodeStatus { tip: reader.tip(), da: reader.da_progress(), ..NodeStatus::default() };
-        Self { store, status, position: EnginePosition::default(), limits: Limits::default() }
+        Self {
+            store,
+            status,
+            position: EnginePosition::default(),
+            next_proposer: None,
+            limits: Limits::default(),
+        }
     }
 
     /// Serves the node while `test` runs.
     pub(super) async fn run<F: Future<Output = ()>>(self, test: impl FnOnce(Node) -> F) {
-        let Self { store, status, position, limits } = self;
+        let Self { store, status, position, next_proposer, limits } = self;
         LocalSet::new()
             .run_until(async {
-                let actors = FakeActors { status, position }.start();
+                let actors = FakeActors { status, position, next_proposer }.start();
                 let now = Arc::new(|| Timestamp(NOW));
                 let condition = Condition { node_status: actors.clone().recipient(), now, stale_after: None };
                 let counters = Metrics::default();
@@ -192,6 +209,7 @@ impl Setup {
                     signer: signer(),
                     header_namespace: Namespace([1; 29]),
                     data_namespace: Namespace([2; 29]),
+                    next_proposer: Some(actors.clone().recipient()),
                     engine_position: Some(actors.recipient()),
                     reads: baton_actors::barrier::Reads::default(),
                 };

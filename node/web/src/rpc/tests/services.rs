@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 
 use super::node::{Setup, blocks, index_hash, log, root, signature, signer};
 
-fn base64(bytes: impl AsRef<[u8]>) -> Value {
+pub(super) fn base64(bytes: impl AsRef<[u8]>) -> Value {
     json!(STANDARD.encode(bytes))
 }
 
