@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
-# app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease production upgrade
+# app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease signers production upgrade
 # packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -51,6 +51,11 @@ real_stores() {
     BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1
 }
 night lease real_stores
+real_signers() {
+    find_signers
+    run processes signers:: --include-ignored --test-threads 1
+}
+night signers real_signers
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 # The four steps after this one test its output.
 night packages scripts/packages.sh

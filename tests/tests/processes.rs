@@ -43,6 +43,8 @@ mod one_url;
 mod operator;
 mod page;
 mod production;
+mod signer_service;
+mod signers;
 mod soak;
 mod spending;
 mod timing;

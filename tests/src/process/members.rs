@@ -51,6 +51,8 @@ pub struct Wish {
     pub flags: Vec<String>,
     /// Flags for the `baton init` that creates the genesis.
     pub genesis_flags: Vec<String>,
+    /// Environment variables for every member and its commands.
+    pub env: Vec<(String, String)>,
 }
 
 impl Wish {
@@ -68,7 +70,13 @@ impl Wish {
             program: None,
             flags,
             genesis_flags: vec![],
+            env: vec![],
         }
+    }
+
+    /// Returns the common environment variables, followed by `own`.
+    fn env_with<'a>(&'a self, own: &[(&'a str, String)]) -> Vec<(&'a str, String)> {
+        self.env.iter().map(|(name, value)| (name.as_str(), value.clone())).chain(own.to_vec()).collect()
     }
 }
 
@@ -216,7 +224,7 @@ impl Members {
         let program = self.members[number].program.clone().unwrap_or_else(baton);
         // An earlier release needs none of these settings, and does not know all of them.
         let env = if program == baton() { init_env() } else { vec![] };
-        let mut init = Child::of(&program, "init", &args, &env, &self.log(number));
+        let mut init = Child::of(&program, "init", &args, &self.wish.env_with(&env), &self.log(number));
         let init = init.ended(PATIENCE).await;
         assert!(init.is_some_and(|status| status.success()), "{}", self.tail(number));
     }
@@ -446,7 +454,13 @@ impl Members {
             Some(apart) => apart.inside(number, &program, args),
             None => (program, args),
         };
-        let child = Child::of(&program, &self.members[number].name, &args, env, &self.log(number));
+        let child = Child::of(
+            &program,
+            &self.members[number].name,
+            &args,
+            &self.wish.env_with(env),
+            &self.log(number),
+        );
         self.members[number].child = Some(child);
     }
 
@@ -517,7 +531,7 @@ impl Members {
     pub async fn command(&self, number: usize, words: &[&str]) -> (Option<i32>, String) {
         let home = show(self.members[number].home.root());
         let mut command = tokio::process::Command::new(baton());
-        command.args(words).args(["--home", &home]).kill_on_drop(true);
+        command.args(words).args(["--home", &home]).envs(self.wish.env.clone()).kill_on_drop(true);
         let output = timeout(PATIENCE, command.output()).await;
         let output = output.expect("commands end").expect("the program runs");
         let text =

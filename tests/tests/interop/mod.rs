@@ -17,7 +17,7 @@ use sim::skip;
 const TESTAPP: [&str; 2] = ["--engine.kv_roots", "testapp"];
 
 /// Returns the path of ev-node, or records a skip.
-fn evnode(check: &str) -> Option<PathBuf> {
+pub(crate) fn evnode(check: &str) -> Option<PathBuf> {
     let program = EvNode::program();
     if program.is_none() {
         skip(check, "ev-node", "BATON_EVNODE does not name ev-node's testapp");
@@ -31,7 +31,7 @@ async fn ours(follower: &Follower, height: u64) -> Value {
 
 /// The source of a full node's blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum From {
+pub(crate) enum From {
     Da,
     Peers,
     Both,
@@ -127,7 +127,7 @@ async fn a_full_node_follows_ev_node_from_both_across_restarts() {
 }
 
 /// Waits until ev-node's full node reaches `goal`, and compares all its blocks with Baton's.
-async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
+pub(crate) async fn follows(full: &EvNode, goal: u64, block: impl AsyncFn(u64) -> Value) {
     full.until("a height", || async { full.height().await >= goal }).await;
     for height in 1..=goal {
         let theirs = full.block(height).await;
@@ -176,7 +176,7 @@ async fn ev_nodes_full_node_follows_a_node_from_da() {
 
 /// Creates an ev-node full node for a cluster. With `From::Peers`, the node is given a DA namespace to which
 /// nobody posts, so it can get blocks only from peers.
-async fn full_node(program: &Path, members: &Members, from: From) -> EvNode {
+pub(crate) async fn full_node(program: &Path, members: &Members, from: From) -> EvNode {
     let url = members.da_url();
     let mut peers = Vec::new();
     for number in 0..3 {
