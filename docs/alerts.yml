@@ -58,6 +58,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the node cannot sign"
           description: "Before you change anything, read The guard refuses in docs/failures.md."
+      - alert: BatonSignerUnavailable
+        expr: evnode_signer_unavailable_keys > 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: an external signer does not sign"
+          description: "baton keys status names the key and the cause. See docs/guides/signers.md."
   - name: baton-members
     rules:
       - alert: BatonMemberDown

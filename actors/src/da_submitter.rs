@@ -15,6 +15,7 @@
 //! whether a submission is in flight, and resumes at the right height (P7, hazard E13).
 
 pub mod batching;
+mod blobs;
 mod lane;
 mod last_blob;
 mod outage;
@@ -57,8 +58,10 @@ pub struct Config {
     pub header_namespace: Namespace,
     /// The namespace of signed data.
     pub data_namespace: Namespace,
-    /// The signer identity included in the blobs.
+    /// The node's public key. The store has the keys of other proposers.
     pub signer: Signer,
+    /// The first height whose data is signed with the [data key](crate::key::data_key).
+    pub data_key_from: Option<Height>,
     /// The rule for when a lane posts.
     pub batching: Batching,
     /// Maximum total size of the blobs in one submission, in bytes.
@@ -171,6 +174,7 @@ pub struct DaSubmitter {
     /// The last observed DA height, and the time of the observation.
     head: Option<(DaHeight, Instant)>,
     last_blob: last_blob::LastBlob,
+    signatures: blobs::SignatureCache,
 }
 
 impl DaSubmitter {
@@ -188,7 +192,7 @@ impl DaSubmitter {
         let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, progress(lane)));
         let lanes = BTreeMap::from(lanes);
         let (trouble, max_block, head) = (None, None, None);
-        let (outage, last_blob) = Default::default();
+        let (outage, last_blob, signatures) = Default::default();
         Self {
             config,
             links,
@@ -202,6 +206,7 @@ impl DaSubmitter {
             max_block,
             head,
             last_blob,
+            signatures,
         }
     }
 
@@ -318,6 +323,7 @@ impl DaSubmitter {
             max_bytes,
             head: head.map(|(height, _)| height),
             last_blob: self.last_blob.clone(),
+            signatures: self.signatures.clone(),
             has_failed: failures > 0,
         };
         self.lane(lane).began = Instant::now();

@@ -26,7 +26,7 @@ use baton_messages::hint::ShareHint;
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Receipt, SubmitError};
-use baton_messages::types::{Height, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::StateExport;
 use baton_storage::backend::Backend;
 use futures::future::LocalBoxFuture;
@@ -110,6 +110,16 @@ pub trait Execution: 'static {
         self.execute_block(block).await
     }
 
+    /// Returns the address of the key that must sign the block after `height`, the last executed one. The
+    /// default, `None`, keeps the key that signed block `height`.
+    ///
+    /// The result must follow from the executed blocks alone, also after a restart, a rollback or a snapshot
+    /// import. An adapter for a process that can lose blocks must reply for exactly this height, or fail.
+    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        let _ = height;
+        Ok(None)
+    }
+
     /// Marks a height as final. Idempotent; a height below the current final height is ignored.
     async fn set_final(&mut self, height: Height) -> Result<(), EngineError>;
 
@@ -178,6 +188,9 @@ pub trait Execution: 'static {
 /// Name of the call that submits clients' transactions. Such calls have a lower priority than the node's own
 /// requests.
 const SUBMIT: &str = "submit_txs";
+
+/// Name of a call that is no evidence of the engine's health, because adapters may reply without the engine.
+const NEXT_PROPOSER: &str = "next_proposer";
 
 /// Settings of the engine actor.
 #[derive(Clone, Debug)]
@@ -345,7 +358,9 @@ impl Engine {
                 Step::Call(Box::pin(async move {
                     let (execution, answer) = future.await;
                     let finish: Finish = Box::new(move |this, ctx| {
-                        this.health.answered(answer.as_ref().err());
+                        if name != NEXT_PROPOSER || this.health.hung().is_some() {
+                            this.health.answered(answer.as_ref().err());
+                        }
                         end(this, ctx, &answer);
                         reply.send(answer);
                     });

@@ -78,6 +78,8 @@ pub struct Config {
     /// If set, one block is signed while the next block is being committed. Each signature then reaches the
     /// log one block later. See [`signs_ahead`].
     pub signs_ahead: bool,
+    /// Number of unsigned blocks above which production pauses.
+    pub max_unsigned: usize,
     /// Whether each block's timestamp must be in a later second than its parent's, as most Ethereum clients
     /// require.
     pub rising_seconds: bool,
@@ -102,8 +104,8 @@ const MAX_SIGNATURE_WAIT: Duration = Duration::from_millis(5);
 /// Timers fire up to 2 ms late. Without compensation, that delay would noticeably lengthen very short block
 /// times.
 const MAX_TIMER_SLIP: Duration = Duration::from_millis(5);
-/// Maximum number of unsigned blocks before production pauses.
-const MAX_UNSIGNED: usize = 4;
+/// The value of [`Config::max_unsigned`] for keys in memory.
+pub const MAX_UNSIGNED: usize = 4;
 /// Assumed maximum duration of a hand-off, regardless of the block time.
 const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
 
@@ -142,6 +144,9 @@ pub enum Error {
     /// because the block could omit those transactions.
     #[error("forced inclusion: {0}")]
     ForcedInclusion(String),
+    /// The chain has rotated to a key that this node lacks. Holds the key's address in hex.
+    #[error("the next proposer is {0}, and this node lacks that key: add it with `baton keys add`")]
+    MissingKey(String),
 }
 
 /// A block to propose, and its forced inclusion position. The position states how far the chain has consumed
@@ -159,13 +164,14 @@ pub struct Executor {
     world: World,
     reader: Reader,
     grant: Grant,
-    /// The signing identity. Every header contains its address.
-    signer: Signer,
+    /// The public keys of this node's signer. At least one.
+    keys: Arc<[Signer]>,
     /// Last executed height and its state root, as reported by the engine.
     executed: Option<(Height, StateRoot)>,
     /// Throttles warnings about failed rounds.
     failure_log: LogThrottle,
     pause_log: LogThrottle,
+    signing_log: LogThrottle,
     /// A proposal with an unknown outcome. It is retried unchanged, never replaced by another block at that
     /// height.
     in_doubt: Option<Proposal>,
@@ -219,10 +225,11 @@ impl Executor {
             world,
             reader,
             grant,
-            signer,
+            keys: Arc::new([signer]),
             executed: None,
             failure_log: LogThrottle::default(),
             pause_log: LogThrottle::default(),
+            signing_log: LogThrottle::default(),
             in_doubt: None,
             phase: Phase::Starting,
             signatures: Signatures::new(),
@@ -350,7 +357,7 @@ impl Executor {
             metrics: self.metrics.clone(),
             world: self.world.clone(),
             reader: self.reader.clone(),
-            proposer: self.signer.address.clone(),
+            keys: self.keys.clone(),
             executed: self.executed.clone(),
             may_be_empty: !self.config.lazy || self.idle_for() >= self.config.lazy_interval,
         };
@@ -369,7 +376,7 @@ impl Executor {
     /// Returns the reason why no block can be built now, and whether a different leader might be able to
     /// build one.
     fn reason_to_wait(&mut self) -> Option<(String, bool)> {
-        if self.signatures.unsigned.len() > MAX_UNSIGNED {
+        if self.signatures.unsigned.len() > self.config.max_unsigned {
             let reason = self.signatures.error.as_deref().unwrap_or("the signer is slow");
             return Some((
                 format!("{} blocks are not signed: {reason}", self.signatures.unsigned.len()),

@@ -19,6 +19,8 @@ pub mod executor;
 pub mod history;
 pub mod inbox;
 pub mod journal;
+pub mod key;
+pub mod key_tracker;
 #[cfg(test)]
 mod layering;
 pub mod log_throttle;

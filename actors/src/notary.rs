@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
 use baton_messages::chain::{SignedHeader, Signer};
-use baton_messages::signer::{NoteSigned, SignError};
+use baton_messages::signer::{MAX_UNSIGNED_TAIL, NoteSigned, SignError};
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::Height;
 use baton_storage::Reader;
@@ -44,10 +44,6 @@ pub struct Links {
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
-/// Number of blocks below the tip to search for a signature. The chain never ends in more unsigned blocks
-/// than this.
-const SEARCH_DEPTH: u64 = 64;
-
 #[derive(Debug)]
 pub struct Notary {
     config: Config,
@@ -73,6 +69,8 @@ impl Notary {
             return;
         }
         match self.newest() {
+            // The key tracker has yet to fetch the public key of a new proposer.
+            Ok(Some(signed)) if signed.signer.pub_key.is_empty() => {}
             Ok(Some(signed)) => self.begin_note(signed, ctx),
             Ok(None) => {}
             // The store is closed because the node is stopping.
@@ -85,7 +83,7 @@ impl Notary {
     fn newest(&self) -> Result<Option<SignedHeader>, StoreError> {
         let tip = self.reader.tip().height;
         let tip = self.reader.signs_alone_above().map_or(tip, |above| tip.min(above));
-        let lowest = self.noted.next().max(Height(tip.0.saturating_sub(SEARCH_DEPTH)));
+        let lowest = self.noted.next().max(Height(tip.0.saturating_sub(MAX_UNSIGNED_TAIL)));
         let mut height = tip;
         while height >= lowest && height >= self.reader.initial_height() {
             if let Some(signed) = self.reader.signed_header(height, &self.signer)? {

@@ -5,42 +5,44 @@
 //! same signature, and no other header at that height can be signed. If the guard is missing, damaged or
 //! inconsistent with the chain, the signer refuses to sign and reports the reason.
 //!
-//! Signing and syncing are blocking operations, so the signer runs on its own thread.
+//! The signer holds several keys during a rotation, and uses the one that a header names. One guard covers all
+//! of them. Syncing blocks, so the signer runs on its own thread. It does not wait for an external key
+//! (`signing.rs`).
 
 pub mod access;
 pub mod audit;
+mod availability;
 pub mod files;
 pub mod guard;
 mod guard_file;
 mod guard_memory;
-pub mod key;
+mod held_key;
 pub mod key_file;
 mod metrics;
+mod signing;
 pub mod slot;
 
 use std::fmt;
 use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
-use baton_messages::chain::{self, Block, Header, SignedHeader};
+use baton_messages::chain::{Block, Header, SignedHeader};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::signer::{
-    CheckGuard, GetSignerView, NoteSigned, SignAgain, SignData, SignEnvelope, SignError, SignHeader,
-    SignerView,
-};
+use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignError, SignerView};
 use baton_messages::types::{Grant, Hash, Height, Timestamp};
-use baton_messages::wire::keys::PublicKey;
 use bytes::Bytes;
-use ed25519_dalek::VerifyingKey;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+pub use crate::key;
 use audit::{Audit, Event, Line};
 use guard::{Decision, Guard, GuardIo, GuardStore, Progress, Refusal};
 pub use guard_file::FileGuard;
 pub use guard_memory::{Effects, MemoryGuard};
+use held_key::{HeldKey, Verifier};
 use key::Key;
 pub use metrics::Metrics;
+use signing::{Approved, Purpose, Request};
 use slot::{ChainId, Record};
 
 /// The chain to sign for.
@@ -55,6 +57,8 @@ pub struct Config {
 /// The signer's injected dependencies.
 pub struct Parts {
     pub key: Box<dyn Key>,
+    /// Further keys, of earlier or future proposers.
+    pub other_keys: Vec<Box<dyn Key>>,
     /// Storage for the guard.
     pub guard: Box<dyn GuardStore>,
     /// The audit log.
@@ -70,17 +74,19 @@ impl fmt::Debug for Parts {
     }
 }
 
-#[derive(Debug)]
 pub struct Signer {
     config: Config,
-    parts: Parts,
-    identity: chain::Signer,
-    verifier: Option<PublicKey>,
+    /// At least one key.
+    keys: Vec<HeldKey>,
+    guard_store: Box<dyn GuardStore>,
+    audit: Box<dyn Audit>,
+    now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
+    metrics: Metrics,
     /// The guard, once it has been read successfully.
     guard: Option<Guard>,
     /// The reason why the guard check failed. Nothing is signed while this is set.
     refusal: Option<String>,
-    /// The last failure of the guard storage, the audit log or the key. It may be transient.
+    /// The last failure of the guard storage, the audit log or a local key. It may be transient.
     trouble: Option<String>,
     /// Whether the refusal may be temporary. There are three such causes: an I/O error, a guard that is
     /// behind the chain, and a store that is behind the guard.
@@ -94,6 +100,12 @@ pub struct Signer {
     last_refused: Option<(Height, SignError)>,
 }
 
+impl fmt::Debug for Signer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Signer").field("view", &self.view()).finish_non_exhaustive()
+    }
+}
+
 impl Signer {
     /// Opens the guard and checks it against the chain. Creates a missing guard if the chain has no blocks.
     ///
@@ -101,14 +113,14 @@ impl Signer {
     /// `SignerView::refusal`.
     #[must_use]
     pub fn open(config: Config, parts: Parts, progress: &Progress) -> Self {
-        let public = parts.key.public();
-        let identity = chain::Signer::ed25519(&public);
-        let verifier = identity.public_key().ok().filter(|_| is_sound(&public));
+        let Parts { key, other_keys, guard: guard_store, audit, now, metrics } = parts;
         let mut signer = Self {
             config,
-            parts,
-            identity,
-            verifier,
+            keys: std::iter::once(key).chain(other_keys).map(HeldKey::new).collect(),
+            guard_store,
+            audit,
+            now,
+            metrics,
             guard: None,
             refusal: None,
             trouble: None,
@@ -126,7 +138,7 @@ impl Signer {
     fn check(&mut self, progress: &Progress) -> Result<(), SignError> {
         self.progress = *progress;
         let height = self.open_guard(progress).map(|guard| guard.record().height);
-        let place = self.parts.guard.place();
+        let place = self.guard_store.place();
         let checked = match height {
             Ok(height) => {
                 info!(
@@ -155,13 +167,13 @@ impl Signer {
         if checked.is_ok() {
             self.refusal = None;
         }
-        self.parts.metrics.refusing.set(i64::from(self.refusal.is_some()));
+        self.metrics.refusing.set(i64::from(self.refusal.is_some()));
         checked
     }
 
     fn open_guard(&mut self, progress: &Progress) -> Result<&Guard, Box<dyn std::error::Error>> {
         if self.guard.is_none() {
-            let slots = self.parts.guard.read()?;
+            let slots = self.guard_store.read()?;
             self.guard = match Guard::open(&slots, &self.config.chain)? {
                 Some(guard) => Some(guard),
                 None if progress.last_block > Height(0) && !self.is_new => {
@@ -181,7 +193,7 @@ impl Signer {
     fn create_guard(&mut self) -> Result<Guard, Box<dyn std::error::Error>> {
         let guard = Guard::new(&self.config.chain, self.config.initial_height)?;
         self.record(Event::GuardCreated { height: guard.record().height })?;
-        self.parts.guard.create(&guard.record().encode())?;
+        self.guard_store.create(&guard.record().encode())?;
         Ok(guard)
     }
 
@@ -194,9 +206,9 @@ impl Signer {
         }
     }
 
-    fn sign_header(&mut self, grant: Grant, block: &Block) -> Result<Bytes, SignError> {
+    fn approve_header(&mut self, grant: Grant, block: &Arc<Block>) -> Result<Approved, SignError> {
         let (header, height, hash) = (block.header(), block.height(), block.hash());
-        self.expect_own(header)?;
+        let key = self.key_for(header)?;
         if header.hash() != hash {
             return Err(SignError::Invalid(format!("the header of block {hash} has another hash")));
         }
@@ -215,17 +227,33 @@ impl Signer {
                 fail::fail_point!("signer.after_guard_before_sign");
             }
             Decision::Sign => {}
-            Decision::AlreadySigned(signature) => return Ok(signature),
+            Decision::AlreadySigned(signature) => return Ok(Approved::Cached(signature)),
             Decision::Refuse(reason) => return Err(reason),
         }
-        let signature = self.sign(&header.encode())?;
+        let purpose = Purpose::Header { grant, block: block.clone(), late };
+        Ok(Approved::Sign(Request { key, payload: header.encode().into(), purpose }))
+    }
+
+    /// Records a header's signature before it is released.
+    fn header_signed(
+        &mut self,
+        grant: Grant,
+        block: &Block,
+        late: Option<Box<Record>>,
+        signature: &Bytes,
+    ) -> Result<(), SignError> {
+        let (header, height, hash) = (block.header(), block.height(), block.hash());
+        if late.is_none() && self.guard()?.guarded() != Some((height, hash)) {
+            // A retry or another member was faster. The guard must not cache this signature for a later header.
+            return Err(SignError::Invalid(format!("the guard passed height {height} while the key signed")));
+        }
         fail::fail_point!("signer.before_audit");
         // A signature is released only after it is in the audit log. If this write fails, a retry signs
         // again.
-        let line = Line { time: (self.parts.now)(), event: Event::Signed { height, hash, term: grant.term } };
+        let line = Line { time: (self.now)(), event: Event::Signed { height, hash, term: grant.term } };
         let recorded = match block.txs() {
-            [] => self.parts.audit.record_empty_block(&line, &header.last_header_hash),
-            _ => self.parts.audit.record(&line),
+            [] => self.audit.record_empty_block(&line, &header.last_header_hash),
+            _ => self.audit.record(&line),
         };
         recorded.map_err(|error| SignError::Guard(error.to_string()))?;
         fail::fail_point!("signer.after_audit");
@@ -233,25 +261,25 @@ impl Signer {
             self.write_guard(*record)?;
         }
         self.guard()?.signed(signature.clone());
-        self.parts.metrics.signed.inc();
-        Ok(signature)
+        self.metrics.signed.inc();
+        Ok(())
     }
 
     fn write_guard(&mut self, record: Record) -> Result<(), SignError> {
         let begun = Instant::now();
-        let mut written = self.parts.guard.write(record.slot(), &record.encode());
+        let mut written = self.guard_store.write(record.slot(), &record.encode());
         if !planted(Mutation::GuardWithoutSync) {
-            written = written.and_then(|()| self.parts.guard.sync());
+            written = written.and_then(|()| self.guard_store.sync());
         }
         written.map_err(|error| SignError::Guard(error.to_string()))?;
-        self.parts.metrics.guard_write.observe(begun.elapsed().as_secs_f64());
+        self.metrics.guard_write.observe(begun.elapsed().as_secs_f64());
         self.guard()?.written(record);
         Ok(())
     }
 
     fn note_signed(&mut self, signed: &SignedHeader, last_block: Height) -> Result<(), SignError> {
         let (height, hash) = (signed.header.height, signed.header.hash());
-        self.expect_own_signature(signed)?;
+        self.expect_signed(signed)?;
         if self.refusal.is_some() && self.recoverable {
             // The chain is now known to reach at least this header, so repeat the failed guard check. Pass no
             // `last_signed`, because the check treats a guard below `last_signed` as an outdated copy. Here a
@@ -266,14 +294,14 @@ impl Signer {
         Ok(())
     }
 
-    /// Signs a header below the guarded height again. `child` is the signed header that follows it.
+    /// Approves another signature of a header below the guarded height. `child` is the signed header that follows it.
     ///
     /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, so it is
     /// part of the chain. Its parent hash identifies the only header that can be signed here.
-    fn sign_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Bytes, SignError> {
+    fn approve_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Approved, SignError> {
         let (height, hash) = (header.height, header.hash());
-        self.expect_own(header)?;
-        self.expect_own_signature(child)?;
+        let key = self.key_for(header)?;
+        self.expect_signed(child)?;
         if child.header.height != height.next() || *child.header.last_header_hash != hash.0 {
             let above = child.header.hash();
             return Err(SignError::Invalid(format!(
@@ -281,21 +309,23 @@ impl Signer {
             )));
         }
         self.expect_guarded(child.header.height, child.header.hash())?;
-        let signature = self.sign(&header.encode())?;
-        self.record(Event::SignedAgain { height, hash })?;
-        self.parts.metrics.signed.inc();
-        Ok(signature)
+        Ok(Approved::Sign(Request {
+            key,
+            payload: header.encode().into(),
+            purpose: Purpose::Again(height, hash),
+        }))
     }
 
-    fn sign_envelope(&mut self, signed: &SignedHeader) -> Result<Bytes, SignError> {
-        self.expect_own_signature(signed)?;
+    fn approve_envelope(&mut self, signed: &SignedHeader) -> Result<Approved, SignError> {
+        let key = self.key_for(&signed.header)?;
+        self.expect_signed(signed)?;
         self.expect_guarded(signed.header.height, signed.header.hash())?;
-        self.sign(&signed.encode())
+        Ok(Approved::Sign(Request { key, payload: signed.encode().into(), purpose: Purpose::Blob }))
     }
 
-    fn sign_data(&mut self, block: &Block) -> Result<Bytes, SignError> {
+    fn approve_data(&mut self, block: &Block) -> Result<Approved, SignError> {
         let (header, data) = (block.header(), block.data());
-        self.expect_own(header)?;
+        let key = self.key_for(header)?;
         if header.data_hash != block.commitment().0.as_slice() {
             return Err(SignError::Invalid(format!("the data does not match header {}", block.hash())));
         }
@@ -306,29 +336,36 @@ impl Signer {
             return Err(SignError::Invalid(format!("the metadata does not match header {}", block.hash())));
         }
         self.expect_guarded(block.height(), block.hash())?;
-        self.sign(&data.encode())
+        Ok(Approved::Sign(Request { key, payload: data.encode().into(), purpose: Purpose::Blob }))
     }
 
-    fn expect_own(&self, header: &Header) -> Result<(), SignError> {
+    fn expect_own_chain(&self, header: &Header) -> Result<(), SignError> {
         if header.chain_id != self.config.chain.name {
             let (theirs, ours) = (&header.chain_id, &self.config.chain.name);
             return Err(SignError::Invalid(format!("the header is of chain {theirs:?}, not {ours:?}")));
         }
-        if header.proposer_address != self.identity.address {
-            let (theirs, ours) = (hex::encode(&header.proposer_address), hex::encode(&self.identity.address));
-            return Err(SignError::Invalid(format!(
-                "the proposer is {theirs}, this key's address is {ours}"
-            )));
-        }
         Ok(())
     }
 
-    fn expect_own_signature(&self, signed: &SignedHeader) -> Result<(), SignError> {
-        self.expect_own(&signed.header)?;
-        if signed.signer != self.identity {
+    /// Returns the index of the key that a header of this chain names as its proposer.
+    fn key_for(&self, header: &Header) -> Result<usize, SignError> {
+        self.expect_own_chain(header)?;
+        self.keys.iter().position(|key| key.identity.address == header.proposer_address).ok_or_else(|| {
+            let proposer = hex::encode(&header.proposer_address);
+            SignError::Invalid(format!("the proposer is {proposer}, and this node lacks that key"))
+        })
+    }
+
+    /// Checks that a header of this chain is signed by its proposer. Around a rotation, this node may lack that
+    /// key.
+    fn expect_signed(&self, signed: &SignedHeader) -> Result<(), SignError> {
+        self.expect_own_chain(&signed.header)?;
+        let held = self.keys.iter().find(|key| key.identity == signed.signer);
+        let verifier = held.map_or_else(|| Verifier::new(&signed.signer), |key| key.verifier.clone());
+        if signed.signer.address != signed.header.proposer_address {
             return Err(SignError::Invalid("the header names another signer".into()));
         }
-        if !self.verifies(&signed.header.encode(), &signed.signature) {
+        if !verifier.verifies(&signed.header.encode(), &signed.signature) {
             return Err(SignError::Invalid("the header was not signed with this key".into()));
         }
         Ok(())
@@ -352,27 +389,9 @@ impl Signer {
         Ok(())
     }
 
-    fn sign(&self, payload: &[u8]) -> Result<Bytes, SignError> {
-        let signature = self.parts.key.sign(payload).map_err(|error| SignError::Key(error.to_string()))?;
-        if !self.verifies(payload, &signature) {
-            return Err(SignError::Key("the new signature does not verify".into()));
-        }
-        Ok(signature)
-    }
-
-    /// Verifies a signature as other nodes will, with one additional check.
-    ///
-    /// The first half of an Ed25519 signature is a curve point derived from the nonce. If that point has
-    /// small order, the nonce was faulty, and publishing the signature would leak the private key. Such a
-    /// signature is rejected.
-    fn verifies(&self, payload: &[u8], signature: &[u8]) -> bool {
-        signature.first_chunk().is_some_and(is_sound)
-            && self.verifier.as_ref().is_some_and(|key| key.verify(payload, signature).is_ok())
-    }
-
     fn record(&mut self, event: Event) -> Result<(), SignError> {
-        let line = Line { time: (self.parts.now)(), event };
-        self.parts.audit.record(&line).map_err(|error| SignError::Guard(error.to_string()))
+        let line = Line { time: (self.now)(), event };
+        self.audit.record(&line).map_err(|error| SignError::Guard(error.to_string()))
     }
 
     /// Updates the signer's health from a result and returns the result. A refusal is counted, logged and
@@ -389,7 +408,7 @@ impl Signer {
             Ok(_) => None,
             Err(_) => self.trouble.take(),
         };
-        self.parts.metrics.refusing.set(i64::from(self.refusal.is_some() || self.trouble.is_some()));
+        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.trouble.is_some()));
         let Err(reason) = &answer else {
             self.last_refused = None;
             return answer;
@@ -400,7 +419,7 @@ impl Signer {
         if matches!(reason, SignError::NotFollowed { .. }) {
             return answer;
         }
-        self.parts.metrics.refused.inc();
+        self.metrics.refused.inc();
         let refused = Some((height, reason.clone()));
         if self.last_refused != refused {
             self.last_refused = refused;
@@ -416,55 +435,19 @@ impl Signer {
     fn view(&self) -> SignerView {
         let guarded = self.guard.as_ref().and_then(Guard::guarded);
         SignerView {
-            signer: self.identity.clone(),
+            signer: self.keys[0].identity.clone(),
+            keys: self.keys.iter().map(HeldKey::view).collect(),
             guarded,
             refusal: self.refusal.clone().or_else(|| self.trouble.clone()),
         }
     }
 }
 
-/// Returns whether the bytes encode a curve point that does not have small order.
-fn is_sound(point: &[u8; 32]) -> bool {
-    VerifyingKey::from_bytes(point).is_ok_and(|point| !point.is_weak())
-}
-
 impl Actor for Signer {
     type Context = Context<Self>;
-}
 
-impl Handler<SignHeader> for Signer {
-    type Result = Result<Bytes, SignError>;
-
-    fn handle(&mut self, asked: SignHeader, _: &mut Context<Self>) -> Self::Result {
-        let answer = self.sign_header(asked.grant, &asked.block);
-        self.answer("header", asked.block.height(), asked.block.hash(), answer)
-    }
-}
-
-impl Handler<SignAgain> for Signer {
-    type Result = Result<Bytes, SignError>;
-
-    fn handle(&mut self, asked: SignAgain, _: &mut Context<Self>) -> Self::Result {
-        let answer = self.sign_again(&asked.header, &asked.child);
-        self.answer("again", asked.header.height, asked.header.hash(), answer)
-    }
-}
-
-impl Handler<SignEnvelope> for Signer {
-    type Result = Result<Bytes, SignError>;
-
-    fn handle(&mut self, asked: SignEnvelope, _: &mut Context<Self>) -> Self::Result {
-        let answer = self.sign_envelope(&asked.signed);
-        self.answer("envelope", asked.signed.header.height, asked.signed.header.hash(), answer)
-    }
-}
-
-impl Handler<SignData> for Signer {
-    type Result = Result<Bytes, SignError>;
-
-    fn handle(&mut self, asked: SignData, _: &mut Context<Self>) -> Self::Result {
-        let answer = self.sign_data(&asked.block);
-        self.answer("data", asked.block.height(), asked.block.hash(), answer)
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.start_probing(ctx);
     }
 }
 

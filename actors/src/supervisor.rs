@@ -571,6 +571,9 @@ impl Supervisor {
             EligibilityChange::Unfit { .. } if self.leads().is_some() && self.differs_in_settings_only() => {
                 info!("this leader produces blocks until a member with the cluster's settings can: {reasons}")
             }
+            EligibilityChange::Unfit { .. } if self.plan.grant().is_some() => {
+                warn!("this leader is not eligible, and hands over if another member is: {reasons}")
+            }
             EligibilityChange::Unfit { .. } if self.leads().is_some() => {
                 warn!("this leader cannot produce blocks: {reasons}")
             }

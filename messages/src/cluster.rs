@@ -12,10 +12,28 @@ use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::chain::Block;
+use crate::chain::{Block, Signer};
 use crate::control::Principal;
 use crate::sequencer::Receipt;
+use crate::signer::KeyView;
 use crate::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tx};
+
+/// Collect the keys of all members, including this one. Any member's Raft actor replies, also without a quorum.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<MemberKeys>")]
+pub struct SurveyKeys;
+
+/// One member's reply to [`SurveyKeys`]. A vote record has no entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberKeys {
+    /// The member's name.
+    pub member: String,
+    pub is_voter: bool,
+    /// The member's keys, or the reason why they are unknown. A witness has none.
+    pub keys: Result<Vec<KeyView>, String>,
+    /// All public keys that the member knows, including retired ones.
+    pub known: Vec<Signer>,
+}
 
 /// A member's self-reported status. It is advisory, and is resent every heartbeat interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -154,6 +154,14 @@ pub struct ExecutionInfo {
 #[rtype(result = "Result<EnginePosition, EngineError>")]
 pub struct GetPosition;
 
+/// Get the address of the key that must sign the next block. `None` means the key of the block before it.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<Option<Hash>, EngineError>")]
+pub struct GetNextProposer {
+    /// The engine's last executed height.
+    pub after: Height,
+}
+
 /// The engine's last executed block and its state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EnginePosition {

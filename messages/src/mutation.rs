@@ -80,6 +80,8 @@ mutations! {
         "The guard is written after the signature is created and recorded.";
     GuardWithoutSync: "guard without fsync", "A14, I11", "actors/src/signer.rs",
         "The guard is written but not synced.";
+    OldKeyAfterRotation: "old key after a rotation", "C11", "actors/src/executor/building.rs",
+        "The leader ignores the engine's next proposer, and keeps signing with the old key.";
     HangingEngineIsWell: "hanging engine is healthy", "E18, S3", "actors/src/engine.rs",
         "An engine call that exceeds its timeout is not reported.";
     CommitWithoutQuorum: "commit at majority-1", "A22, B13", "actors/src/raft/network.rs",

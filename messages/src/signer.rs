@@ -1,4 +1,4 @@
-//! Messages to the signer, which holds the key and the double-sign guard (P2).
+//! Messages to the signer, which holds the keys and the double-sign guard (P2).
 //!
 //! The signer never signs arbitrary bytes. It signs only values that it can check: a committed header, the DA
 //! envelope of a header that it signed, and the data of a block.
@@ -7,9 +7,13 @@ use std::sync::Arc;
 
 use actix::Message;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::chain::{Block, Header, SignedHeader, Signer};
 use crate::types::{Grant, Hash, Height};
+
+/// Maximum number of blocks at the end of a chain whose signatures are not in the log, with any settings.
+pub const MAX_UNSIGNED_TAIL: u64 = 1024;
 
 /// Sign the header of a committed block.
 ///
@@ -40,7 +44,7 @@ pub struct SignData {
 
 /// Sign a committed header again, because all copies of its signature were lost.
 ///
-/// The child header proves that `header` belongs to the chain: the child is signed with this key and contains
+/// The child header proves that `header` belongs to the chain: the child is signed by its proposer and contains
 /// the hash of `header`. The child's height must not exceed the guard's height. Ed25519 is deterministic, so
 /// the new signature equals the lost one.
 #[derive(Clone, Debug, Message)]
@@ -51,7 +55,7 @@ pub struct SignAgain {
     pub child: Arc<SignedHeader>,
 }
 
-/// Advance the guard to a header that another member signed with the same key.
+/// Advance the guard to a header that another member signed.
 ///
 /// A follower sends this for the signatures that it finds in the log. Its guard thus stays current, and the
 /// follower can sign the remaining unsigned blocks once it becomes leader. The signer verifies the signature
@@ -97,12 +101,35 @@ pub struct GetSignerView;
 /// The signer's identity and the state of its guard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SignerView {
-    /// Address and public key.
+    /// Address and public key. With several keys, the current proposer's.
     pub signer: Signer,
     /// The height and hash of the last header recorded in the guard.
     pub guarded: Option<(Height, Hash)>,
     /// The reason why the signer refuses to sign until an operator intervenes. `None` if it can sign.
     pub refusal: Option<String>,
+    /// The node's keys, followed by any key that the chain needs and the node lacks.
+    pub keys: Vec<KeyView>,
+}
+
+impl SignerView {
+    /// Returns the reason why the node cannot sign with a key that the chain needs.
+    #[must_use]
+    pub fn key_trouble(&self) -> Option<String> {
+        self.keys.iter().filter(|key| key.needed).find_map(|key| {
+            Some(format!("cannot sign for {}: {}", hex::encode(&key.signer.address), key.trouble.as_ref()?))
+        })
+    }
+}
+
+/// The state of one key on one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyView {
+    /// Address and public key. The public key is empty if the member lacks the key.
+    pub signer: Signer,
+    /// Whether the key signs the next block, or a block that DA has not included yet.
+    pub needed: bool,
+    /// The reason why the member cannot sign with the key now.
+    pub trouble: Option<String>,
 }
 
 /// The prefix of the [`SignError::StaleGrant`] message. It identifies that error in the audit log, which

@@ -10,6 +10,7 @@ pub mod net_info;
 mod profile;
 pub mod queue;
 mod remote;
+pub mod rotation;
 mod running;
 pub mod snapshot;
 pub mod timing;
@@ -21,6 +22,7 @@ use std::future::Future;
 use std::io;
 
 pub use baton_core::place;
+use baton_core::signer_service::{self, args::SignerArgs};
 use baton_core::{start, this_thread};
 use clap::{CommandFactory, Parser};
 use tokio::signal::unix::{SignalKind, signal};
@@ -165,6 +167,11 @@ fn run(cli: Cli) -> Result<(), ExitError> {
         }
         Command::Version => print(&format!("baton {}\n", version())),
         Command::Keys(args) => tools::keys(args.command.map_node(&with_home)),
+        Command::Signer(mut args) => {
+            let node = args.node_mut();
+            node.home = node.home.take().or(before);
+            run_signer(&args)
+        }
         Command::Config(args) => tools::config(args.command.map_node(&with_home)),
         Command::Store(args) => match args.command {
             StoreCommand::Inspect(args) => tools::inspect(&with_home(*args)),
@@ -227,6 +234,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Chain(_)
         | Command::Cluster(_)
         | Command::Keys(_)
+        | Command::Signer(_)
         | Command::Config(_)
         | Command::Store(_)
         | Command::Snapshot(_)
@@ -257,6 +265,19 @@ fn serve_da(args: DaArgs) -> Result<(), ExitError> {
         let stop = stop_signal()?;
         let server = dev_da::bind(args.into()).await?;
         server.serve(stop).await;
+        Ok(())
+    })
+}
+
+fn run_signer(args: &SignerArgs) -> Result<(), ExitError> {
+    if let Some(command) = &args.command {
+        return signer_service::run(command);
+    }
+    let (config, key) = signer_service::prepare(&args.serve)?;
+    block_on(async {
+        signer_service::serve(config, key, stop_signal()?).await?;
+        // The runtime waits for its threads, and one may be blocked on a stalled disk.
+        crate::exit::leave_soon(ExitCode::Clean);
         Ok(())
     })
 }

@@ -1,22 +1,20 @@
 //! One attempt to post in a lane (headers or data): select the blocks, build and sign their blobs, submit
 //! them, and record the result in the Raft log.
 
-use std::sync::Arc;
-
 use actix::MailboxError;
-use baton_messages::chain::{DaHeaderEnvelope, SignedData, SignedHeader};
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::da::{Blob, DaError, DaHead, GetDaHead, Namespace, SubmitBlobs};
 use baton_messages::engine::{EngineError, GetPosition};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{ProposeError, Record};
 use baton_messages::report::MAX_COMMITMENTS;
-use baton_messages::signer::{SignData, SignEnvelope, SignError};
+use baton_messages::signer::SignError;
 use baton_messages::types::{DaHeight, Grant, Hash, Height};
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use bytes::Bytes;
 
+use super::blobs::SignatureCache;
 use super::last_blob::LastBlob;
 use super::{Config, Links};
 
@@ -166,6 +164,7 @@ pub struct Posting {
     /// The DA head, if it was observed recently.
     pub(super) head: Option<DaHeight>,
     pub(super) last_blob: LastBlob,
+    pub(super) signatures: SignatureCache,
     /// Whether the previous attempt failed.
     pub(super) has_failed: bool,
 }
@@ -274,7 +273,7 @@ impl Posting {
         let executed = position.map_err(|source| Error::NoReply { callee: "engine", source })??.height;
         let executed =
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
-        let (mut height, last) = match self.what {
+        let (height, last) = match self.what {
             Target::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
             // The data of pruned blocks cannot be posted again.
             Target::Lost(from, to) if self.lane == Lane::Data => {
@@ -282,50 +281,7 @@ impl Posting {
             }
             Target::Lost(from, to) => (from, to.min(executed)),
         };
-        let (mut items, mut blobs, mut bytes) = (Vec::new(), 0, 0);
-        while height <= last {
-            if blobs >= self.max_blobs || items.len() >= MAX_HEIGHTS {
-                return Ok((items, true));
-            }
-            let Some(signed) = self.reader.signed_header(height, &self.config.signer)? else { break };
-            let blob = match self.lane {
-                Lane::Header => Some(self.header_blob(signed).await?),
-                Lane::Data => self.data_blob(height).await?,
-            };
-            if let Some(blob) = &blob {
-                if blobs > 0 && bytes + blob.len() > self.max_bytes {
-                    return Ok((items, true));
-                }
-                blobs += 1;
-                bytes += blob.len();
-            }
-            items.push((height, blob));
-            height = height.next();
-        }
-        Ok((items, false))
-    }
-
-    async fn header_blob(&self, signed: SignedHeader) -> Result<Bytes, Error> {
-        let signed = Arc::new(signed);
-        let sign = SignEnvelope { signed: signed.clone() };
-        let envelope_signature = self.links.sign_envelope.send(sign).timeout(self.config.reply_within).await;
-        let envelope_signature =
-            envelope_signature.map_err(|source| Error::NoReply { callee: "signer", source })??;
-        let signed = Arc::unwrap_or_clone(signed);
-        Ok(DaHeaderEnvelope { signed, envelope_signature }.encode().into())
-    }
-
-    async fn data_blob(&self, height: Height) -> Result<Option<Bytes>, Error> {
-        let missing = || StoreError::Corrupt(format!("the body of block {height} is missing"));
-        let block = self.reader.block(height)?.ok_or_else(missing)?;
-        if block.txs().is_empty() {
-            return Ok(None);
-        }
-        let sign = SignData { block: block.clone() };
-        let signature = self.links.sign_data.send(sign).timeout(self.config.reply_within).await;
-        let signature = signature.map_err(|source| Error::NoReply { callee: "signer", source })??;
-        let signer = self.config.signer.clone();
-        Ok(Some(SignedData { data: block.data().clone(), signature, signer }.encode().into()))
+        self.blobs(height, last).await
     }
 
     pub(super) async fn record(&self, command: Command) -> Result<(), Error> {
@@ -358,6 +314,3 @@ fn commitments(blobs: &[Blob]) -> Vec<Hash> {
     });
     affordable.map(Blob::commitment).collect()
 }
-
-/// Maximum number of heights in one range. Bounds the work in the data lane when most blocks are empty.
-const MAX_HEIGHTS: usize = 10_000;

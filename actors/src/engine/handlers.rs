@@ -3,11 +3,11 @@
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo,
-    GetPosition, InitChain, PendingTxs, Prune, Rollback, SetFinal,
+    GetNextProposer, GetPosition, InitChain, PendingTxs, Prune, Rollback, SetFinal,
 };
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{StateRoot, Tx};
+use baton_messages::types::{Hash, StateRoot, Tx};
 use futures::FutureExt;
 
 use super::{Answer, Engine, Execution};
@@ -95,6 +95,18 @@ fn check_count(statuses: &[FilterStatus], tx_count: usize) -> Answer<()> {
         count => {
             Err(EngineError::Unavailable(format!("the engine classified {count} of {tx_count} transactions")))
         }
+    }
+}
+
+impl Handler<GetNextProposer> for Engine {
+    type Result = ResponseFuture<Answer<Option<Hash>>>;
+
+    fn handle(&mut self, message: GetNextProposer, ctx: &mut Self::Context) -> Self::Result {
+        let call = move |mut engine: Box<dyn Execution>| async move {
+            let answer = engine.next_proposer(message.after).await;
+            (engine, answer)
+        };
+        self.queue_call(ctx, super::NEXT_PROPOSER, no_lookup, call, unchanged)
     }
 }
 

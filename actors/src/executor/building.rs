@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::chain::Block;
+use baton_messages::chain::{Block, Signer};
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
-use baton_messages::engine::{BuildBlock, Built, EnginePosition, FilterTxs, GetPosition};
+use baton_messages::engine::{BuildBlock, Built, EnginePosition, FilterTxs, GetNextProposer, GetPosition};
 use baton_messages::forced::{Forced, NextForced};
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
@@ -31,7 +32,8 @@ pub(super) struct BlockBuilder {
     pub(super) metrics: Metrics,
     pub(super) world: World,
     pub(super) reader: Reader,
-    pub(super) proposer: Bytes,
+    /// The public keys of this node's signer.
+    pub(super) keys: Arc<[Signer]>,
     pub(super) executed: Option<(Height, StateRoot)>,
     pub(super) may_be_empty: bool,
 }
@@ -47,6 +49,7 @@ impl BlockBuilder {
         };
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
+        let proposer = self.proposer_after(parent.as_deref()).await?;
         let Batch { txs, forced, advances_forced, time } = self.batch(height, parent.as_deref()).await?;
         if txs.is_empty() && !self.may_be_empty && !advances_forced {
             return Ok(None);
@@ -54,9 +57,30 @@ impl BlockBuilder {
         let genesis = self.reader.genesis();
         let now = time.unwrap_or_else(|| self.time_after(parent.as_deref()));
         let began = Instant::now();
-        let block = build::next_block(genesis, parent.as_deref(), &root, &self.proposer, now, txs);
+        let block = build::next_block(genesis, parent.as_deref(), &root, &proposer, now, txs);
         self.metrics.took("block_encode", began);
         Ok(Some(Proposal { block: Arc::new(block), forced }))
+    }
+
+    /// Returns the address of the key that must sign the child of `parent`, which the engine has executed.
+    ///
+    /// Fails if this node lacks the key. The chain may then belong to another sequencer, so that a block committed
+    /// here could never be published.
+    async fn proposer_after(&self, parent: Option<&Block>) -> Result<Bytes, Error> {
+        let mut proposer = match parent {
+            Some(parent) => parent.header().proposer_address.clone(),
+            None => self.reader.genesis().proposer_address.clone(),
+        };
+        if let Some((parent, engine)) = parent.zip(self.links.next_proposer.as_ref()) {
+            let next =
+                engine.send(GetNextProposer { after: parent.height() }).timeout(self.config.reply_within);
+            let next = next.await.map_err(|source| Error::NoReply { callee: "engine", source })??;
+            if let Some(next) = next.filter(|_| !planted(Mutation::OldKeyAfterRotation)) {
+                proposer = next.to_bytes();
+            }
+        }
+        let key = self.keys.iter().find(|key| key.address == proposer);
+        key.map(|key| key.address.clone()).ok_or_else(|| Error::MissingKey(hex::encode(proposer)))
     }
 
     /// Returns the timestamp of a block that is built now.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::engine::{BuildBlock, ExecuteBlock, FilterTxs, GetPosition};
+use baton_messages::engine::{BuildBlock, ExecuteBlock, FilterTxs, GetNextProposer, GetPosition};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::{AwaitForced, NextForced};
 use baton_messages::p2p::{PublishBlock, PublishTail};
@@ -29,6 +29,8 @@ pub struct Links {
     pub build: Option<Recipient<BuildBlock>>,
     /// Returns the engine's height and state root.
     pub position: Recipient<GetPosition>,
+    /// Returns the key that signs the next block. If it is `None`, the key never changes.
+    pub next_proposer: Option<Recipient<GetNextProposer>>,
     /// Executes a committed block.
     pub execute: Recipient<ExecuteBlock>,
     /// Replies once all earlier proposals are decided.

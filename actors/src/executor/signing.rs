@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
-use baton_messages::chain::{Block, SignedHeader};
+use baton_messages::chain::{Block, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature};
 use baton_messages::engine::GetPosition;
 use baton_messages::p2p::{NotPublished, PublishBlock, PublishTail};
@@ -36,8 +36,7 @@ pub(super) struct Signatures {
     signer: SignerState,
     /// Start of the last signing attempt.
     since: Instant,
-    /// The height in the guard at the time of the guard check. Set only if more than one block was unsigned
-    /// at that time.
+    /// The height in the guard at the time of the guard check.
     guarded: Option<Height>,
     /// Error from the last signing attempt.
     pub(super) error: Option<String>,
@@ -92,7 +91,7 @@ impl Executor {
         // A block proposed under an earlier grant may have been committed after this grant was issued. That
         // block must not be published before this node has executed it (P10), so fetch the engine's height.
         let position = self.links.position.send(GetPosition).timeout(within);
-        let view = (self.signatures.unsigned.len() > 1).then(|| self.links.signer_view.clone());
+        let view = self.links.signer_view.clone();
         let checking = async move {
             if let Some(note) = note {
                 // The signer may refuse `NoteSigned`. End the check here only if the error requires manual
@@ -105,17 +104,18 @@ impl Executor {
                 }
             }
             let checked = check_guard.send(check).timeout(within).await?;
-            let guarded = match view {
-                Some(view) => view.send(GetSignerView).timeout(within).await?.guarded,
-                None => None,
-            };
-            Ok::<_, MailboxError>(checked.and(Ok((position.await?, guarded))))
+            let view = view.send(GetSignerView).timeout(within).await?;
+            Ok::<_, MailboxError>(checked.and(Ok((position.await?, view))))
         };
         ctx.spawn(checking.into_actor(self).map(|reply, this, ctx| match reply {
             Ok(Ok((Err(error), _))) => this.end_in_failed_check(&error.to_string(), ctx),
-            Ok(Ok((Ok(position), guarded))) => {
+            Ok(Ok((Ok(position), view))) => {
                 this.signatures.signer = SignerState::Idle;
-                this.signatures.guarded = guarded.map(|(height, _)| height);
+                this.signatures.guarded = view.guarded.map(|(height, _)| height);
+                // A replacement for the signer may list no keys.
+                if !view.keys.is_empty() {
+                    this.keys = view.keys.into_iter().map(|key| key.signer).collect();
+                }
                 this.publish_queue.executed(position.height);
                 this.begin_publishing_tail(ctx);
                 this.begin_signing(ctx);
@@ -146,7 +146,7 @@ impl Executor {
         self.signatures.committed_to = tip;
         let mut height = tip;
         while height >= self.reader.initial_height() {
-            if let Some(signed) = self.reader.signed_header(height, &self.signer)? {
+            if let Some(signed) = self.reader.signed_header(height, &self.keys[0])? {
                 return Ok(Some(signed));
             }
             let Some(block) = self.reader.block(height)? else { break };
@@ -236,11 +236,11 @@ impl Executor {
             .cloned();
         let (first, within) = (guarded.as_ref().unwrap_or(block).clone(), self.config.reply_within);
         let signed = self.links.sign.send(SignHeader { grant: self.grant, block: first }).timeout(within);
-        let again = guarded.map(|child| (child, self.signer.clone(), self.links.sign_again.clone()));
+        let again = guarded.map(|child| (self.signer_of(&child), child, self.links.sign_again.clone()));
         let block = block.clone();
         async move {
             match (signed.await?, again) {
-                (Ok(signature), Some((child, signer, sign_again))) => {
+                (Ok(signature), Some((signer, child, sign_again))) => {
                     let child = Arc::new(SignedHeader { header: child.header().clone(), signature, signer });
                     let header = Arc::new(block.header().clone());
                     sign_again.send(SignAgain { header, child }).timeout(within).await
@@ -248,6 +248,16 @@ impl Executor {
                 (signed, _) => Ok(signed),
             }
         }
+    }
+
+    /// Returns the public key of a block's proposer. It is empty if the signer lacks the key, and therefore
+    /// refuses the block.
+    fn signer_of(&self, block: &Block) -> Signer {
+        self.keys
+            .iter()
+            .find(|key| key.address == block.header().proposer_address)
+            .cloned()
+            .unwrap_or_default()
     }
 
     fn end_signing(
@@ -292,7 +302,7 @@ impl Executor {
     pub(super) fn begin_publishing(&self, ready: Vec<(Arc<Block>, Bytes)>, ctx: &mut Context<Self>) {
         let Some(publish) = &self.links.publish else { return };
         for (block, signature) in ready {
-            let (header, signer) = (block.header().clone(), self.signer.clone());
+            let (header, signer) = (block.header().clone(), self.signer_of(&block));
             let signed = Arc::new(SignedHeader { header, signature, signer });
             let published = publish.block.send(PublishBlock { grant: self.grant, signed, block });
             let published = published.timeout(self.config.reply_within).into_actor(self);
@@ -309,7 +319,10 @@ impl Executor {
 
     /// Schedules a retry after a signing failure. The signer counts as busy until then.
     fn end_unsigned(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
-        warn!(reason, height = block.height().0, "not signed");
+        match self.signing_log.should_log(reason) {
+            true => warn!(reason, height = block.height().0, "not signed"),
+            false => debug!(reason, height = block.height().0, "not signed"),
+        }
         self.signatures.error = Some(reason.to_owned());
         self.signatures.signer = SignerState::Busy;
         ctx.run_later(self.config.retry_after, |this, ctx| {

@@ -68,6 +68,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
         | Request::Chunk { .. }
         | Request::History(_)
         | Request::HistoryView
+        | Request::Keys
         | Request::ReadIndex
         | Request::DaHead
         | Request::Timing { .. }
@@ -114,6 +115,7 @@ pub fn admit(
         | Request::Chunk { .. }
         | Request::History(_)
         | Request::HistoryView
+        | Request::Keys
         | Request::ReadIndex
         | Request::DaHead
         | Request::Timing { .. }

@@ -19,6 +19,7 @@ use baton_messages::relay::AdmitPosts;
 use baton_messages::report::{DaReport, DaReported};
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::settings::ClusterSettings;
+use baton_messages::signer::GetSignerView;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, Snapshots, StateMachine, Store};
@@ -63,6 +64,8 @@ pub struct ClusterState {
     pub(crate) snapshots: Option<Snapshots>,
     /// The engine's history that this node serves to other members.
     pub(crate) history: std::sync::OnceLock<super::history::ServedHistory>,
+    /// Reports this node's signing keys to other members.
+    pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     /// Allows one DA query at a time on behalf of other members.
     pub(crate) da_query_permit: tokio::sync::Semaphore,
     /// Local recipients of the members' reports about their DA submissions.
@@ -229,6 +232,7 @@ impl ClusterState {
             da,
             snapshots,
             history: std::sync::OnceLock::new(),
+            keys: OnceLock::new(),
             da_query_permit: tokio::sync::Semaphore::new(1),
             reports,
             hints,

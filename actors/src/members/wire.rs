@@ -7,6 +7,7 @@
 
 mod consensus;
 
+use baton_messages::chain::Signer;
 use baton_messages::cluster::{
     ChangeError, Condition, DiskSpace, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
 };
@@ -17,6 +18,7 @@ use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
 use baton_messages::settings::ClusterSettings;
+use baton_messages::signer::KeyView;
 use baton_messages::snapshot::Offer;
 use baton_messages::timing::{Measurement, TimingError};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
@@ -133,6 +135,8 @@ pub enum Request {
     },
     /// An operator's command for the receiver's admin service. Sent only to members that support command version 4.
     Control(Bytes),
+    /// Requests the receiver's signing keys. Sent only to members that support command version 4.
+    Keys,
 }
 
 impl Request {
@@ -159,6 +163,7 @@ impl Request {
             Self::Admit(_) => "admit",
             Self::App(_) => "app",
             Self::History(_) => "history",
+            Self::Keys => "keys",
             Self::HistoryView => "history_view",
             Self::ReadIndex => "read_index",
             Self::ClusterSettings => "cluster_settings",
@@ -231,6 +236,13 @@ pub enum Answer {
     Timing(Result<Measurement, TimingError>),
     /// The response of the admin service.
     Control(Bytes),
+    /// Reply to `Request::Keys`.
+    Keys {
+        /// The state of the member's keys, or `None` if its signer does not respond.
+        keys: Option<Vec<KeyView>>,
+        /// All public keys that the member knows.
+        known: Vec<Signer>,
+    },
 }
 
 /// A node's description of itself.
@@ -506,6 +518,9 @@ mod tests {
         golden(&Answer::ClusterSettings(None), "011400");
         golden(&Request::Control("a".into()), "01180161");
         golden(&Answer::Control("a".into()), "01170161");
+        golden(&Request::Keys, "0119");
+        let key = KeyView { signer: Signer::default(), needed: true, trouble: Some("a".into()) };
+        golden(&Answer::Keys { keys: Some(vec![key]), known: vec![] }, "0118010100000101016100");
         golden(&Answer::Chunk(Some(Bytes::from_static(&[7]))), "010e010107");
     }
 

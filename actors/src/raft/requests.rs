@@ -9,6 +9,7 @@ pub(super) mod control;
 pub(super) mod da_heads;
 pub(super) mod hints;
 pub(super) mod history;
+pub(super) mod keys;
 pub(super) mod pausing;
 mod peer_addresses;
 pub(super) mod read_index;

@@ -182,6 +182,7 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
         Request::Chunk { height, index, hash } => Ok(snapshots::chunk(shared, height, index, hash).await?),
         Request::History(wanted) => Ok(history::read(shared, wanted).await),
         Request::HistoryView => Ok(Answer::HistoryView(history::view(shared).await)),
+        Request::Keys => Ok(super::requests::keys::answer(shared).await),
         Request::Accepted => {
             let count = shared.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
@@ -216,6 +217,7 @@ fn admit_disk(
         | Request::Admit(_)
         | Request::History(_)
         | Request::HistoryView
+        | Request::Keys
         | Request::Accepted => rollbacks.check(caller.id, boot),
         Request::Identify
         | Request::Join { .. }

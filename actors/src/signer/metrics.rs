@@ -13,6 +13,10 @@ crate::metrics! {
             pub refusing: Gauge => "refusing", "1 while the signer cannot sign: manual intervention required";
             pub guard_write: Histogram = Histogram::new(exponential_buckets(0.0001, 2.0, 16))
                 => "guard_write" in Seconds, "Time to write and sync the guard";
+            pub external: Histogram = Histogram::new(exponential_buckets(0.001, 2.0, 16))
+                => "external" in Seconds, "Time that an external signer takes for a header or a blob, with retries";
+            pub external_failures: Counter => "external_failures", "Failed requests to an external signer, with probes";
+            pub unavailable_keys: Gauge => "unavailable_keys", "External keys with which this node cannot sign now";
         }
     }
 }

@@ -1,18 +1,23 @@
 //! Tests the signer against crashes, outdated guards and stores, and requests that it must refuse.
 
+mod keys;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Duration;
 
 use actix::{Addr, Message};
-use baton_messages::chain::{Data, Metadata};
+use baton_messages::chain::{self, Data, Metadata};
+use baton_messages::signer::{SignData, SignEnvelope, SignHeader};
 use baton_messages::types::{StateRoot, Term, Tx};
+use futures::FutureExt;
 use proptest::prelude::*;
 use tokio::task::LocalSet;
 
 use super::audit::{AuditIo, MemoryAudit};
 use super::guard::GuardIo;
-use super::key::{FileKey, KeyFailure};
+use super::held_key::is_sound;
+use super::key::{FileKey, KeyFailure, Urgency};
 use super::slot::{SLOT_BYTES, Slots, Verdict, judge};
 use super::*;
 
@@ -68,6 +73,35 @@ fn signed_header(block: &Block, signature: Bytes) -> SignedHeader {
     SignedHeader { header: block.header().clone(), signature, signer }
 }
 
+/// The handlers' steps without an actor, for keys that sign at once.
+impl Signer {
+    fn complete(&mut self, approved: Approved) -> Result<Bytes, SignError> {
+        match approved {
+            Approved::Cached(signature) => Ok(signature),
+            Approved::Sign(Request { key, payload, purpose }) => {
+                let signed = self.keys[key].sign(payload, Urgency::Header).now_or_never().unwrap();
+                self.release(purpose, signed)
+            }
+        }
+    }
+
+    fn sign_header(&mut self, grant: Grant, block: &Block) -> Result<Bytes, SignError> {
+        self.approve_header(grant, &Arc::new(block.clone())).and_then(|approved| self.complete(approved))
+    }
+
+    fn sign_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Bytes, SignError> {
+        self.approve_again(header, child).and_then(|approved| self.complete(approved))
+    }
+
+    fn sign_envelope(&mut self, signed: &SignedHeader) -> Result<Bytes, SignError> {
+        self.approve_envelope(signed).and_then(|approved| self.complete(approved))
+    }
+
+    fn sign_data(&mut self, block: &Block) -> Result<Bytes, SignError> {
+        self.approve_data(block).and_then(|approved| self.complete(approved))
+    }
+}
+
 #[derive(Clone, Default)]
 struct Bench {
     guard: MemoryGuard,
@@ -83,6 +117,7 @@ impl Bench {
     fn parts(&self, key: impl Key) -> Parts {
         Parts {
             key: Box::new(key),
+            other_keys: vec![],
             guard: Box::new(self.guard.clone()),
             audit: Box::new(self.audit.clone()),
             now: Arc::new(|| Timestamp(1)),
@@ -169,7 +204,7 @@ fn the_same_header_gets_the_same_signature_also_after_a_restart() {
     let mut signer = bench.at(3);
     assert_eq!(signer.sign_header(grant(2), &chain[2]), Ok(signatures[2].clone()));
     assert_eq!(signer.sign_header(grant(2), &chain[2]), Ok(signatures[2].clone()));
-    assert!(signer.verifies(&chain[2].header().encode(), &signatures[2]));
+    assert!(signer.keys[0].verifier.verifies(&chain[2].header().encode(), &signatures[2]));
 }
 
 #[test]
@@ -375,7 +410,7 @@ fn an_envelope_is_signed_only_for_a_guarded_header_signed_by_this_key() {
     let mut signer = bench.at(3);
     let own = signed_header(&chain[1], signatures[1].clone());
     let envelope = signer.sign_envelope(&own).unwrap();
-    assert!(signer.verifies(&own.encode(), &envelope));
+    assert!(signer.keys[0].verifier.verifies(&own.encode(), &envelope));
     assert!(signer.sign_envelope(&signed_header(&chain[0], signatures[0].clone())).is_ok());
 
     let forged = signed_header(&chain[1], signatures[0].clone());
@@ -422,7 +457,7 @@ fn data_is_signed_only_if_a_guarded_header_commits_to_it() {
     bench.sign(&chain[..2]);
     let mut signer = bench.at(3);
     let signature = signer.sign_data(&chain[1]).unwrap();
-    assert!(signer.verifies(&chain[1].data().encode(), &signature));
+    assert!(signer.keys[0].verifier.verifies(&chain[1].data().encode(), &signature));
 
     let other_txs = rebuilt(&chain[1], |_, data| data.txs.clear());
     let other_time =
@@ -627,8 +662,8 @@ async fn the_actor_writes_signatures_and_refusals_to_the_audit_log() {
             let view = ask(&signer, GetSignerView).await;
             let guarded = Some((Height(1), chain[0].hash()));
             assert_eq!(
-                view,
-                SignerView { signer: chain::Signer::ed25519(&key().public()), guarded, refusal: None }
+                (view.signer, view.guarded, view.refusal),
+                (chain::Signer::ed25519(&key().public()), guarded, None)
             );
         })
         .await;

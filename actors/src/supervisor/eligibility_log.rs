@@ -74,6 +74,7 @@ const fn resolves_by_itself(part: Part) -> bool {
         | Part::Storage
         | Part::Signer
         | Part::Guard
+        | Part::Key
         | Part::Progress
         | Part::Rules
         | Part::Vote => false,

@@ -333,7 +333,7 @@ impl Supervisor {
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
             Some(_) if self.differs_in_settings_only() => {}
             Some(reason) if self.obstacle_log.should_log(reason) => {
-                warn!("this leader cannot produce blocks, and no other member can take over: {reason}");
+                warn!("this leader is not eligible, and no other member can take over: {reason}");
             }
             Some(_) => {}
         }
@@ -386,14 +386,15 @@ impl Supervisor {
         let Some(signer_view) = &self.links.signer_view else { return };
         let view = signer_view.send(GetSignerView).timeout(self.config.reply_within);
         ctx.spawn(view.into_actor(self).map(|view, this, ctx| {
-            let refusal = match view {
-                Ok(view) => view.refusal,
-                Err(_) => Some("the signer does not respond".to_owned()),
+            let (key, refusal) = match view {
+                Ok(view) => (view.key_trouble(), view.refusal),
+                Err(_) => (None, Some("the signer does not respond".to_owned())),
             };
             let refusal = refusal.filter(|_| !planted(Mutation::LeadWithoutGuard));
-            let known = this.plan.trouble(Part::Guard);
-            if known != refusal.as_deref() {
-                this.health(Part::Guard, refusal, ctx);
+            for (part, trouble) in [(Part::Guard, refusal), (Part::Key, key)] {
+                if this.plan.trouble(part) != trouble.as_deref() {
+                    this.health(part, trouble, ctx);
+                }
             }
         }));
     }

@@ -33,6 +33,8 @@ pub enum Part {
     Signer,
     /// A refusal by the guard that may clear by itself while the node produces blocks.
     Guard,
+    /// A key that the chain needs is missing, or its external signer is unavailable.
+    Key,
     /// Timely production of blocks that are due.
     Progress,
     /// Settings that must be equal on all members.
@@ -46,7 +48,7 @@ pub enum Part {
 
 impl Part {
     /// All variants.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Raft,
         Self::Engine,
         Self::Execution,
@@ -56,6 +58,7 @@ impl Part {
         Self::Takeover,
         Self::Signer,
         Self::Guard,
+        Self::Key,
         Self::Progress,
         Self::Settings,
         Self::Rules,
@@ -76,6 +79,7 @@ impl Part {
             Self::Takeover => "takeover",
             Self::Signer => "signer",
             Self::Guard => "guard",
+            Self::Key => "key",
             Self::Progress => "progress",
             Self::Settings => "settings",
             Self::Rules => "rules",
@@ -88,7 +92,7 @@ impl Part {
     ///
     /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
     const fn ends_grant(self) -> bool {
-        !matches!(self, Self::Guard | Self::Progress | Self::Settings | Self::Vote)
+        !matches!(self, Self::Guard | Self::Key | Self::Progress | Self::Settings | Self::Vote)
     }
 }
 
@@ -587,7 +591,7 @@ mod tests {
 
     #[test]
     fn guard_progress_and_settings_problems_do_not_end_the_grant() {
-        for part in [Part::Guard, Part::Progress, Part::Settings] {
+        for part in [Part::Guard, Part::Key, Part::Progress, Part::Settings] {
             let mut plan = leading(1, 5);
             assert_eq!(plan.health_changed(part, Some("not well".to_owned())), []);
             assert_eq!(plan.reasons(), [format!("{}: not well", part.name())], "the others are told");

@@ -301,7 +301,8 @@ async fn fill(
         return Err(Error::Other(from));
     }
     let fill = |FetchedBlock { block, signature, da }: FetchedBlock| {
-        let signature = signature.filter(|signature| signatures::fits(&source, block.header(), signature));
+        let signature =
+            signature.filter(|signature| signatures::fits(&source, &reader, block.header(), signature));
         Backfill { block, signature, da }
     };
     let blocks: Vec<Backfill> = blocks.into_iter().map(fill).collect();

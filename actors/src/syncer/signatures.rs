@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
-use baton_messages::chain::{Header, SignedHeader};
+use baton_messages::chain::{Header, SignedHeader, Signer};
 use baton_messages::cluster::{FetchBlocks, FetchError};
 use baton_messages::command::HeaderSignature;
 use baton_messages::signer::{SignAgain, SignError};
@@ -51,15 +51,25 @@ pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, Sto
     Ok(None)
 }
 
+/// Returns the public key of a header's proposer, if this member knows it.
+fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer> {
+    match source.signer.address == header.proposer_address {
+        true => Some(source.signer.clone()),
+        false => reader.signer_of(&header.proposer_address),
+    }
+}
+
 /// Returns whether `signature` is the proposer's signature of `header`. A witness knows only the proposer's
 /// address and cannot verify signatures, so it accepts any signature.
-pub(super) fn fits(source: &Source, header: &Header, signature: &Bytes) -> bool {
-    if source.signer.pub_key.is_empty() {
-        return true;
-    }
-    let signed =
-        SignedHeader { header: header.clone(), signature: signature.clone(), signer: source.signer.clone() };
-    signed.verify_signature().is_ok()
+///
+/// Other members reject the signatures of a key that they have not learnt yet. The repair fetches them later.
+pub(super) fn fits(source: &Source, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
+    source.signer.pub_key.is_empty()
+        || signer_of(source, reader, header).is_some_and(|signer| {
+            SignedHeader { header: header.clone(), signature: signature.clone(), signer }
+                .verify_signature()
+                .is_ok()
+        })
 }
 
 /// Maximum number of heights per scan.
@@ -194,8 +204,9 @@ impl RepairTask {
             let request = FetchBlocks { from: height, hash, max_bytes: 1, down_to: height, attempt };
             let blocks = self.source.fetch.send(request).timeout(self.within).await??;
             let given = blocks.into_iter().find(|given| given.block.hash() == hash);
-            let signature = given
-                .and_then(|given| given.signature.filter(|it| fits(&self.source, given.block.header(), it)));
+            let signature = given.and_then(|given| {
+                given.signature.filter(|it| fits(&self.source, &self.reader, given.block.header(), it))
+            });
             if let Some(signature) = signature {
                 return Ok(signature);
             }
@@ -228,7 +239,8 @@ impl RepairTask {
                 .filler
                 .sign(&HeaderSignature { height: below, hash, signature: signature.clone() })
                 .await?;
-            child = SignedHeader { header, signature, signer: source.signer.clone() };
+            let signer = signer_of(source, reader, &header).unwrap_or_default();
+            child = SignedHeader { header, signature, signer };
         }
     }
 }

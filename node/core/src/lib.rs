@@ -23,6 +23,7 @@ pub mod profile;
 pub mod record;
 pub mod recover;
 pub mod run;
+pub mod signer_service;
 pub mod start;
 pub mod store_tool;
 pub mod tls_tool;

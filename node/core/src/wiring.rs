@@ -24,16 +24,17 @@ use actix::{Addr, Recipient};
 use baton_actors::barrier::{self, Reads};
 use baton_actors::da::{self, DaLayer};
 use baton_actors::engine::{self, Engine, Execution};
+use baton_actors::key_tracker::StoredKeys;
 use baton_actors::raft::transport::Transport;
 use baton_actors::supervisor::{self, Producer};
 use baton_actors::world::World;
 use baton_actors::{da_submitter, executor, inbox, p2p, raft, reaper, sequencer, signer, syncer, timekeeper};
 use baton_messages::app_calls::AppCalls;
 use baton_messages::cluster::{
-    ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume,
+    ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume, SurveyKeys,
 };
 use baton_messages::control::ControlPorts;
-use baton_messages::engine::Prune;
+use baton_messages::engine::{GetNextProposer, Prune};
 use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
 use baton_messages::reads::GetReadsView;
@@ -173,6 +174,8 @@ pub struct Wiring {
     pub parts: Parts,
     /// Access to the record that holds the third vote of a cluster with two machines.
     pub third_vote: baton_actors::vote_store::ThirdVote,
+    /// Detects keys that are removed while the node runs; `None` if none can be.
+    pub stored_keys: Option<Arc<dyn StoredKeys>>,
     /// A replacement for the Raft actor.
     pub raft: Option<RaftPorts>,
     /// An interceptor between the producers and Raft.
@@ -232,6 +235,8 @@ pub struct Node {
     /// Submits the transactions of several client requests to the sequencer in one message.
     pub post_each: Recipient<PostEach>,
     pub engine: EnginePorts,
+    /// Reports the proposer after a block; `None` without the built-in engine actor.
+    pub next_proposer: Option<Recipient<GetNextProposer>>,
     /// The engine's snapshot and pruning operations.
     pub state: StatePorts,
     /// Reports the extent of the engine's history.
@@ -240,6 +245,8 @@ pub struct Node {
     pub compare_history: Recipient<CompareHistory>,
     /// Measures round trips and sync times on all members.
     pub timing: Recipient<MeasureTiming>,
+    /// Collects the state of each member's signing keys.
+    pub survey_keys: Recipient<SurveyKeys>,
     pub signer: SignerPorts,
     pub da: DaPorts,
     /// The peer-to-peer actor; `None` if the network is disabled.
@@ -281,6 +288,7 @@ impl Wiring {
             metrics: Metrics::default(),
             parts,
             third_vote: baton_actors::vote_store::ThirdVote::default(),
+            stored_keys: None,
             raft: None,
             proposals: None,
             told: None,

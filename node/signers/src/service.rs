@@ -82,8 +82,10 @@ impl GuardedKey {
                 self.metrics.observe_guard(guard.history());
                 ("header", Urgency::Header)
             }
-            Kind::Probe => {
-                self.guard().check()?;
+            Kind::Probe(next) => {
+                let mut guard = self.guard();
+                guard.check()?;
+                next.map_or(Ok(()), |next| guard.history().check_reached(next))?;
                 ("probe", Urgency::Header)
             }
             Kind::Envelope => ("envelope", Urgency::Background),

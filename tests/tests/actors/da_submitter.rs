@@ -7,7 +7,7 @@ use baton_messages::da::{
     Blob, DaError, DaHead, DaStateChanged, GetBlobs, GetDaHead, Namespace, SubmitBlobs,
 };
 use baton_messages::raft::Applied;
-use baton_messages::signer::{SignData, SignEnvelope};
+use baton_messages::signer::{SignData, SignEnvelope, SignError};
 
 use baton_storage::{LaneNotes, Submitting};
 
@@ -107,6 +107,7 @@ impl Rig {
             header_namespace: headers(),
             data_namespace: Namespace::of("data"),
             signer: self.stage.signer(),
+            data_key_from: None,
             batching: self.batching,
             max_bytes: 100_000,
             max_blobs: 16,
@@ -165,6 +166,24 @@ impl Rig {
     fn header_blobs(&self) -> usize {
         self.on_da.borrow().iter().flatten().filter(|blob| blob.namespace == headers()).count()
     }
+}
+
+#[test]
+fn a_throttled_signer_signs_each_envelope_once() {
+    sim_run(1, || async {
+        let (mut rig, mut requests) = (Rig::new(12, 12, 12), 0);
+        let (sign, requested) = probe(move |_: &SignEnvelope| {
+            requests += 1;
+            match requests % 3 {
+                0 => Err(SignError::Key("throttled".to_owned())),
+                _ => Ok(Bytes::from(vec![8; 64])),
+            }
+        });
+        rig.links.sign_envelope = sign;
+        let _submitter = rig.start();
+        pass(5_000).await;
+        assert_eq!((rig.header_blobs(), requested.count()), (12, 12 + 5));
+    });
 }
 
 #[test]

@@ -69,7 +69,9 @@ async fn blocks_are_executed_while_a_snapshot_is_completed() {
         let ((gate, gated), (reached, is_reached)) = (mpsc::channel(), tokio::sync::watch::channel(false));
         let files = Arc::new(Gated { files: MemoryFiles::default(), gate: Mutex::new(gated), reached });
         let snapshots = Snapshots::open(files, Hash::default(), 1).expect("memory");
-        let plan = SnapshotPlan::new(snapshots.clone(), chain.store.clone(), Signer::default(), 0);
+        let address = chain.store.reader().genesis().proposer_address.clone();
+        let signer = Signer { address, ..Signer::ed25519(&[1; 32]) };
+        let plan = SnapshotPlan::new(snapshots.clone(), chain.store.clone(), signer, 0);
         let kv = Box::new(Kv::open(chain.store.backend(), kv::Config::default()).expect("a new state"));
         let links = Links { executed: vec![], health: Supervisor.start().recipient(), hints: None };
         let engine =
@@ -105,5 +107,6 @@ async fn blocks_are_executed_while_a_snapshot_is_completed() {
             tokio::task::yield_now().await;
         }
     };
-    LocalSet::new().run_until(test).await;
+    let bounded = tokio::time::timeout(std::time::Duration::from_secs(120), test);
+    LocalSet::new().run_until(bounded).await.expect("the snapshot is completed");
 }

@@ -3,12 +3,13 @@
 use std::mem;
 use std::sync::Arc;
 
-use actix::{Actor, Addr, AsyncContext};
+use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
 use baton_actors::inbox::{self, Inbox};
+use baton_actors::key_tracker::{self, KeyTracker};
 use baton_actors::members::history::ServedHistory;
 use baton_actors::notary::{self, Notary};
 use baton_actors::p2p::{self, P2p};
@@ -22,7 +23,8 @@ use baton_actors::timekeeper::Timekeeper;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::control::ControlPorts;
 use baton_messages::relay::Acknowledge;
-use baton_messages::types::MemberId;
+use baton_messages::signer::GetSignerView;
+use baton_messages::types::{Hash, MemberId};
 
 use super::ports::PoolPorts;
 use super::producers::Producers;
@@ -48,6 +50,8 @@ struct Actors {
     syncer: SyncerPorts,
     engine: StartedEngine,
     signer: SignerPorts,
+    /// The signer's view, with the keys that the chain needs.
+    keys: Recipient<GetSignerView>,
     da: DaPorts,
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
@@ -104,7 +108,8 @@ impl Wiring {
         let history = history_ctx.run(self.history(&actors));
         let node = self.node(&actors, &producers, &history);
         let served = ServedHistory { read: port(&history), view: port(&history) };
-        raft_ctx.run(self.into_raft(actors, reads_da).serving_history(served));
+        let keys = actors.keys.clone();
+        raft_ctx.run(self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys));
         node
     }
 
@@ -135,7 +140,9 @@ impl Wiring {
             barrier.as_ref(),
         );
         let reads = planned.map(|planned| planned.start(self, &raft, &engine.ports)).unwrap_or_default();
+        let tracking = self.key_tracker_config();
         let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
+        let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
             None => DaPorts::of(&Absent.start()),
@@ -155,6 +162,7 @@ impl Wiring {
             syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
             engine,
             signer,
+            keys,
             da,
             timekeeper,
             p2p,
@@ -233,6 +241,40 @@ impl Wiring {
         SignerPorts::of(&start_blocking(self.parts.threads, move || Signer::open(config, parts, &progress)))
     }
 
+    fn key_tracker_config(&self) -> key_tracker::Config {
+        let keys = self.parts.signer.iter().flat_map(|parts| parts.other_keys.iter().chain([&parts.key]));
+        let usable_from = keys
+            .filter(|key| key.max_message_bytes().is_some())
+            .filter_map(|key| {
+                Some((Hash::of(&key.public()).to_bytes(), self.settings.da_submitter.data_key_from?))
+            })
+            .collect();
+        key_tracker::Config {
+            reply_within: self.settings.executor.reply_within,
+            usable_from,
+            stored: self.stored_keys.clone(),
+        }
+    }
+
+    fn start_key_tracker(
+        &self,
+        config: key_tracker::Config,
+        signer: &SignerPorts,
+        engine: &StartedEngine,
+        raft: &Addr<Raft>,
+    ) -> Recipient<GetSignerView> {
+        if self.settings.supervisor.witness {
+            return signer.view.clone();
+        }
+        let links = key_tracker::Links {
+            signer_view: signer.view.clone(),
+            next_proposer: engine.actor.as_ref().map(port),
+            survey: port(raft),
+        };
+        let tracker = KeyTracker::new(config, links, self.parts.store.clone());
+        port(&context::<KeyTracker>().run(tracker))
+    }
+
     fn start_p2p(&mut self, builder: &Builder, raft: &Addr<Raft>) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
@@ -270,6 +312,7 @@ impl Wiring {
             reader: self.parts.store.reader(),
             engine: actors.engine.ports.clone(),
             build: actors.engine.actor.as_ref().map(port),
+            next_proposer: actors.engine.actor.as_ref().map(port),
             sequencer: actors.sequencer.clone(),
             hold_txs: actors.sequencer_events.hold_txs.clone(),
             raft: between(self.proposals.take(), actors.raft_ports.clone()),
@@ -296,7 +339,7 @@ impl Wiring {
                 transfer: port(raft),
                 ask_da: port(raft),
             },
-            signer_view: (!self.settings.supervisor.witness).then(|| actors.signer.view.clone()),
+            signer_view: (!self.settings.supervisor.witness).then(|| actors.keys.clone()),
             audit: mem::take(&mut self.leadership_audit),
         };
         let sources = supervisor::Sources::of(&self.parts.store, self.parts.world.clone());
@@ -393,7 +436,9 @@ impl Wiring {
             history: port(history),
             compare_history: port(raft),
             timing: port(raft),
-            signer: actors.signer.clone(),
+            survey_keys: port(raft),
+            next_proposer: engine.actor.as_ref().map(port),
+            signer: SignerPorts { view: actors.keys.clone(), ..actors.signer.clone() },
             da: actors.da.clone(),
             p2p: producers.p2p.clone(),
             // Hand off leadership first, then reply to waiting clients, then stop Raft.

@@ -8,7 +8,7 @@ use baton_actors::reaper::{self, Reaper};
 use baton_actors::supervisor::Producer;
 use baton_actors::world::World;
 use baton_messages::chain;
-use baton_messages::engine::BuildBlock;
+use baton_messages::engine::{BuildBlock, GetNextProposer};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::HoldTxs;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
@@ -27,6 +27,7 @@ pub(super) struct Producers {
     pub(super) engine: EnginePorts,
     /// `None` if a test replaces the engine actor.
     pub(super) build: Option<Recipient<BuildBlock>>,
+    pub(super) next_proposer: Option<Recipient<GetNextProposer>>,
     pub(super) sequencer: SequencerPorts,
     pub(super) hold_txs: Recipient<HoldTxs>,
     pub(super) raft: RaftPorts,
@@ -67,6 +68,7 @@ impl Producers {
             filter: self.engine.filter.clone(),
             build: self.build.clone(),
             position: self.engine.position.clone(),
+            next_proposer: self.next_proposer.clone(),
             execute: self.engine.execute.clone(),
             propose: self.raft.propose.clone(),
             settle: self.raft.settle.clone(),

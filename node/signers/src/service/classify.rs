@@ -14,9 +14,9 @@
 //! A CometBFT vote, which ABCI chains sign instead of the header, begins with its length. Every accepted
 //! protobuf message begins with the byte 10, and a vote is longer than that.
 
-use baton_actors::signer::key::PROBE;
+use baton_actors::signer::key::{PROBE, read_chain_probe};
 use baton_messages::chain::{Data, Header, SignedHeader, Signer};
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Height};
 use prost::encoding::{decode_varint, encoded_len_varint};
 
 use super::guard::HeaderId;
@@ -33,7 +33,8 @@ pub(super) enum Kind {
     Header(HeaderId),
     Envelope,
     Data,
-    Probe,
+    /// A test of the key, with the client's next unsigned height if the client is a running node.
+    Probe(Option<Height>),
 }
 
 /// The reason why a message is never signed.
@@ -64,7 +65,10 @@ pub(super) fn classify(message: &[u8], chain_id: &str, signer: &Signer) -> Resul
         (header.proposer_address == signer.address).then_some(()).ok_or(Unsignable::OtherProposer)
     };
     if message == PROBE {
-        return Ok(Kind::Probe);
+        return Ok(Kind::Probe(None));
+    }
+    if let Some((found, next)) = read_chain_probe(message) {
+        return expect_chain(found).map(|()| Kind::Probe(Some(next)));
     }
     if let Some(found) = chain_of_data(message) {
         return expect_chain(&found).map(|()| Kind::Data);

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use baton_actors::signer::files::{Overwrite, write_private};
-use baton_actors::signer::key::{FileKey, PROBE};
+use baton_actors::signer::key::{FileKey, PROBE, chain_probe};
 use baton_messages::chain::{Data, Header, Metadata, SignedHeader};
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::types::{Height, Timestamp, Tx};
@@ -128,6 +128,18 @@ async fn sign(client: &Client, message: &[u8]) -> Result<Bytes, Error> {
 #[track_caller]
 fn assert_refused(result: Result<Bytes, Error>, reason: &str) {
     assert!(matches!(&result, Err(Error::Refused(text)) if text.contains(reason)), "{reason}: {result:?}");
+}
+
+#[tokio::test]
+async fn a_probe_fails_if_the_chains_next_header_would() {
+    let mut rig = Rig::new(key()).await;
+    rig.stop().await;
+    rig.guard().lock().unwrap().create_with_slots(History::above(Height(50)), 64).unwrap();
+    rig.start(key()).await;
+    let client = rig.client();
+    assert_refused(sign(&client, &chain_probe("typo", Height(51))).await, "typo");
+    assert_refused(sign(&client, &chain_probe(CHAIN, Height(49))).await, "above 50");
+    assert!(sign(&client, &chain_probe(CHAIN, Height(51))).await.is_ok());
 }
 
 #[tokio::test]

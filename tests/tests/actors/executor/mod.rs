@@ -36,7 +36,7 @@ struct Rig {
 /// Returns a probe for `GetSignerView`. The probe reports that the guard has recorded the block at `height`.
 fn guard_at(stage: &Stage, height: Option<u64>) -> Recipient<GetSignerView> {
     let guarded = height.map(Height).and_then(|height| Some((height, stage.reader().hash(height).ok()??)));
-    let view = SignerView { signer: stage.signer(), guarded, refusal: None };
+    let view = SignerView { signer: stage.signer(), guarded, ..SignerView::default() };
     probe(move |_: &GetSignerView| view.clone()).0
 }
 
@@ -99,6 +99,7 @@ impl Rig {
         let (integrity_stop, alarms) = probe(|_: &IntegrityStop| ());
         let links = executor::Links {
             build: None,
+            next_proposer: None,
             next_batch,
             await_txs,
             drop_txs,
@@ -130,6 +131,7 @@ impl Rig {
             retry_after: Duration::from_millis(100),
             record_signature_after: Duration::from_millis(300),
             signs_ahead: false,
+            max_unsigned: executor::MAX_UNSIGNED,
             rising_seconds: false,
         };
         Self { stage, links, config, proposed, executed, signed, noted, dropped, paused, alarms }

@@ -297,3 +297,20 @@ fn the_guard_of_a_sole_voter_is_not_advanced_from_the_log() {
         assert_eq!(rig.noted.count(), 0, "A15: a guard that is behind is an old copy");
     });
 }
+
+#[test]
+fn no_block_is_committed_for_a_key_that_the_node_lacks() {
+    use baton_messages::engine::GetNextProposer;
+    use baton_messages::types::Hash;
+
+    sim_run(1, || async {
+        let (mut rig, other) = (Rig::new(), Hash::of(b"another key"));
+        let next = move |request: &GetNextProposer| Ok((request.after >= Height(2)).then_some(other));
+        rig.links.next_proposer = Some(probe(next).0);
+        let _executor = rig.start();
+        pass(1_000).await;
+        assert_eq!((rig.stage.reader().tip().height, rig.signed_heights()), (Height(2), vec![1, 2]));
+        let pause = rig.paused.take().pop().and_then(|changed| changed.pause).expect("a reason");
+        assert!(pause.contains(&other.to_string()), "{pause}");
+    });
+}

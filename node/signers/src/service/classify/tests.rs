@@ -21,7 +21,7 @@ fn only_four_kinds_of_messages_are_accepted() {
     let block = data(CHAIN, &[b"a", b""]);
     let plus = |bytes: Vec<u8>, more: &[u8]| [&bytes[..], more].concat();
     let cases = [
-        ("probe", PROBE.to_vec(), Ok(Kind::Probe)),
+        ("probe", PROBE.to_vec(), Ok(Kind::Probe(None))),
         ("header", own.encode(), Ok(Kind::Header(id))),
         ("envelope", envelope.encode(), Ok(Kind::Envelope)),
         ("envelope of an imported header", with_signature(&own.legacy_payload()), Ok(Kind::Envelope)),

@@ -68,6 +68,14 @@ impl History {
         }
     }
 
+    /// Checks that a chain whose next unsigned height is `next` has reached the floor.
+    pub(in crate::service) fn check_reached(&self, next: Height) -> Result<(), GuardError> {
+        match next < self.floor {
+            true => Err(GuardError::BelowFloor { height: next, floor: self.floor }),
+            false => Ok(()),
+        }
+    }
+
     /// Keeps the `count` highest records. Dropping the oldest instead would let one far-off height raise the floor.
     pub(super) fn trim(&mut self, count: usize) {
         while self.signed.len() > count
