@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 pub struct KeyFailure(pub String);
 
 /// The message that tests an external key. No protobuf message starts with a zero byte, so its signature is
-/// of no use on any chain.
+/// never valid for a header or a blob.
 pub const PROBE: &[u8] = b"\0baton key probe";
 
 /// Extends [`PROBE`] by the chain and its next unsigned height, so that a signer with a guard can refuse the probe

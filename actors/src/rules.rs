@@ -34,18 +34,8 @@ impl Wrong {
     }
 }
 
-/// Checks the parts of a header that do not depend on its parent: chain, proposer, time, signer and
-/// signature. The proposer must be that of the genesis. Returns the kind of payload that was signed.
-///
-/// # Errors
-///
-/// Returns an error for the first check that fails.
-pub fn header(genesis: &Genesis, signed: &SignedHeader, now: Timestamp) -> Result<Payload, Wrong> {
-    of_chain(genesis, &signed.header)?;
-    Ok(signed.validate(now)?)
-}
-
-/// Like [`header`], but accepts any key that has signed as the header's proposer. The caller must check that key.
+/// Checks the parts of a header that do not depend on its parent: chain, time, signer and signature. Returns the
+/// kind of payload that was signed. The caller must check that the header's proposer is the expected one.
 ///
 /// # Errors
 ///
@@ -62,20 +52,6 @@ pub(crate) fn in_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> 
     }
     if header.height < genesis.initial_height {
         return Err(Wrong::Height(header.height));
-    }
-    Ok(())
-}
-
-/// Checks that a header belongs to this chain and names the proposer of the genesis.
-///
-/// # Errors
-///
-/// Returns an error if the chain ID or the proposer differs from the genesis, or if the height is below the
-/// initial height.
-pub fn of_chain(genesis: &Genesis, header: &Header) -> Result<(), Wrong> {
-    in_chain(genesis, header)?;
-    if header.proposer_address != genesis.proposer_address {
-        return Err(Wrong::Proposer(hex::encode(&header.proposer_address)));
     }
     Ok(())
 }
@@ -243,14 +219,17 @@ mod tests {
     }
 
     #[test]
-    fn chain_height_and_proposer_are_checked_before_the_signature() {
+    fn chain_height_and_proposer_are_checked() {
         let check = |header: Header| {
-            super::header(&genesis(), &SignedHeader { header, ..SignedHeader::default() }, Timestamp(200))
+            header_of_any_key(&genesis(), &SignedHeader { header, ..SignedHeader::default() }, Timestamp(200))
         };
         assert!(matches!(check(Header { chain_id: "d".into(), ..first() }), Err(Wrong::Chain(_))));
         assert!(matches!(check(Header { height: Height(2), ..first() }), Err(Wrong::Height(Height(2)))));
         let other = Header { proposer_address: Bytes::from_static(&[2; 32]), ..first() };
-        assert!(matches!(check(other), Err(Wrong::Proposer(_))));
+        let due =
+            |header: &Header| next_by(&genesis(), &other.proposer_address, &Tip::default(), &root(), header);
+        assert_eq!(due(&other), Ok(()));
+        assert!(matches!(due(&first()), Err(NotNext::Proposer { .. })));
         assert!(matches!(check(first()), Err(Wrong::Invalid(Invalid::NoSignature))));
     }
 
@@ -263,7 +242,7 @@ mod tests {
         let header = Header { time, proposer_address: signer.address.clone(), ..first() };
         let signature = key.sign(&header.encode()).expect("it signs");
         let far = SignedHeader { header, signature, signer };
-        let check = |signed: &SignedHeader| super::header(&genesis, signed, Timestamp(200));
+        let check = |signed: &SignedHeader| header_of_any_key(&genesis, signed, Timestamp(200));
         assert!(check(&far).is_err_and(|wrong| wrong.may_pass()));
         for signature in [Bytes::new(), Bytes::from_static(b"x"), Bytes::from_static(&[7; 64])] {
             let forged = SignedHeader { signature, ..far.clone() };

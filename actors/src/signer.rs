@@ -6,8 +6,8 @@
 //! inconsistent with the chain, the signer refuses to sign and reports the reason.
 //!
 //! The signer holds several keys during a rotation, and uses the one that a header names. One guard covers all
-//! of them. Syncing blocks, so the signer runs on its own thread. It does not wait for an external key
-//! (`signing.rs`).
+//! of them. The signer runs on its own thread, because a disk sync is a blocking call. It does not wait for
+//! an external key (`signing.rs`).
 
 pub mod access;
 pub mod audit;
@@ -243,6 +243,8 @@ impl Signer {
         signature: &Bytes,
     ) -> Result<(), SignError> {
         let (header, height, hash) = (block.header(), block.height(), block.hash());
+        // An external key can reply after the term has ended (I5).
+        self.guard()?.check_grant(grant)?;
         if late.is_none() && self.guard()?.guarded() != Some((height, hash)) {
             // A retry or another member was faster. The guard must not cache this signature for a later header.
             return Err(SignError::Invalid(format!("the guard passed height {height} while the key signed")));

@@ -1,7 +1,7 @@
 //! The table of proposers' public keys.
 //!
 //! A stored header has only its proposer's address, but a published header also carries the public key. The table is
-//! local to a node and grants no authority: the engine determines who proposes.
+//! local to a node and grants no authority: the engine determines the proposer.
 
 use std::sync::PoisonError;
 

@@ -254,6 +254,14 @@ impl Guard {
         (self.record.hash != Hash::default()).then_some((self.record.height, self.record.hash))
     }
 
+    /// Returns `StaleGrant` if the guard has seen a newer term than the grant's.
+    pub(super) fn check_grant(&self, grant: Grant) -> Result<(), SignError> {
+        if grant.term < self.seen && !planted(Mutation::NoGuardFence) {
+            return Err(SignError::StaleGrant { asked: grant.term.0, seen: self.seen.0 });
+        }
+        Ok(())
+    }
+
     /// Decides whether a header may be signed.
     ///
     /// Only one header is signed per height. Heights must be consecutive, and each header must extend the
@@ -261,8 +269,8 @@ impl Guard {
     #[must_use]
     pub fn authorize(&mut self, grant: Grant, height: Height, hash: Hash, parent: &[u8]) -> Decision {
         let (guarded, seen) = (self.record.height, self.seen);
-        if grant.term < seen && !planted(Mutation::NoGuardFence) {
-            return Decision::Refuse(SignError::StaleGrant { asked: grant.term.0, seen: seen.0 });
+        if let Err(stale) = self.check_grant(grant) {
+            return Decision::Refuse(stale);
         }
         self.seen = grant.term;
         if height < guarded {

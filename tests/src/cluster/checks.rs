@@ -497,14 +497,11 @@ impl Checks {
                         Some(&hash),
                         "P2: n{index} signed {hash} of height {height}, which is not what is committed"
                     );
-                    // A key service can reply to an older term's request after a newer term has signed that header.
-                    let is_late_reply = before.is_some()
-                        && host.with_machine(|machine| machine.keys.plan().external_ms.is_some());
                     assert!(
-                        term >= tracked.signed_under || is_late_reply,
+                        term >= tracked.signed_under,
                         "I5: n{index} signed under {term} after a newer term"
                     );
-                    tracked.signed_under = tracked.signed_under.max(term);
+                    tracked.signed_under = term;
                     let guarded = guarded();
                     assert!(
                         guarded.is_some_and(|(at, what)| at > height || (at == height && what == hash))

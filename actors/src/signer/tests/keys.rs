@@ -74,3 +74,11 @@ async fn a_late_signature_is_not_cached_for_a_later_header() {
     };
     LocalSet::new().run_until(test).await;
 }
+
+#[test]
+fn a_late_signature_of_an_older_term_is_withheld() {
+    let (mut signer, chain) = (Bench::default().open(&NO_BLOCKS), blocks(1));
+    let late = signer.approve_header(grant(1), &chain[0]).unwrap();
+    signer.sign_header(grant(2), &chain[0]).unwrap();
+    assert_eq!(signer.complete(late), Err(SignError::StaleGrant { asked: 1, seen: 2 }));
+}

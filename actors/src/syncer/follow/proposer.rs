@@ -27,7 +27,7 @@ use crate::rules::Wrong;
 /// Time for which a light node waits for the proposer's own header before it reports a rotation.
 const SUSPECT_AFTER: Duration = Duration::from_secs(10);
 
-/// The node's knowledge of who proposes the blocks above the tip.
+/// The expected proposer of the blocks above the tip.
 #[derive(Debug, Default)]
 pub(super) struct Proposer {
     /// The address of the expected key.
@@ -142,7 +142,7 @@ impl Following {
         let floor = self.floor();
         let (from, to) = (hex::encode(&self.proposer.expected), hex::encode(&key));
         info!(next_height = floor.next().0, from, to, "following another proposer's key");
-        // The previous key may return, so its headers go on standby, or are read from DA again.
+        // The previous key may return, so its headers enter the standby buffer, or are read from DA again.
         let demoted = self.candidates.headers_of_peers();
         let lost = [self.candidates.retire(), self.standby.evicted_headers(floor), self.rewind];
         self.rewind = lost.into_iter().flatten().min();

@@ -117,7 +117,7 @@ fn admit(home: &Home, ring: &Keyring, public: [u8; 32], source: Source) -> Resul
     Ok(Entry { public, source, is_added: true, directory: layout::added_directory(home, address) })
 }
 
-/// Requires an explicit version if the name of a Vault key stands for more than one address.
+/// Requires an explicit version if the name of a Vault key resolves to more than one address.
 fn check_version(entry: &Entry, held: &[Entry]) -> Result<(), ExitError> {
     let Some(new) = entry.vault().filter(|vault| vault.key_version.is_none()) else { return Ok(()) };
     let has_name = |other: &Entry| {

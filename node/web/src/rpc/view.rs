@@ -43,6 +43,8 @@ impl View {
 
     pub(super) fn signed_header(&self, height: Height) -> Result<Option<SignedHeader>, ConnectError> {
         match self.reader.signed_header(height, &self.signer).map_err(failed)? {
+            // A witness knows the genesis's proposer by address only, and serves its blocks in that form.
+            Some(signed) if signed.signer == self.signer => Ok(Some(signed)),
             Some(signed) if signed.signer.pub_key.is_empty() => Err(ConnectError::unavailable(format!(
                 "this node does not know the public key of {}, which signed block {height}: try another node",
                 hex::encode(&signed.signer.address)

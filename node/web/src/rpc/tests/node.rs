@@ -76,6 +76,7 @@ pub(super) struct Setup {
     pub(super) status: NodeStatus,
     pub(super) position: EnginePosition,
     pub(super) next_proposer: Option<Hash>,
+    pub(super) signer: Signer,
     pub(super) limits: Limits,
 }
 
@@ -187,13 +188,14 @@ impl Setup {
             status,
             position: EnginePosition::default(),
             next_proposer: None,
+            signer: signer(),
             limits: Limits::default(),
         }
     }
 
     /// Serves the node while `test` runs.
     pub(super) async fn run<F: Future<Output = ()>>(self, test: impl FnOnce(Node) -> F) {
-        let Self { store, status, position, next_proposer, limits } = self;
+        let Self { store, status, position, next_proposer, signer, limits } = self;
         LocalSet::new()
             .run_until(async {
                 let actors = FakeActors { status, position, next_proposer }.start();
@@ -206,7 +208,7 @@ impl Setup {
                 let chain = Chain {
                     store,
                     genesis: Arc::new(genesis()),
-                    signer: signer(),
+                    signer,
                     header_namespace: Namespace([1; 29]),
                     data_namespace: Namespace([2; 29]),
                     next_proposer: Some(actors.clone().recipient()),

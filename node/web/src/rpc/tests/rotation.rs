@@ -57,3 +57,16 @@ async fn the_state_names_the_proposer_after_its_block() {
             .await;
     }
 }
+
+#[tokio::test]
+async fn a_witness_serves_the_first_proposers_blocks() {
+    let (mut setup, _) = rotated();
+    setup.signer.pub_key.clear();
+    setup
+        .run(async |node| {
+            let block = async |height| node.json("StoreService/GetBlock", json!({"height": height})).await;
+            assert_eq!(block("2").await.1["block"]["header"]["header"]["height"], "2");
+            assert_eq!(block("3").await.0, 503);
+        })
+        .await;
+}
