@@ -2,10 +2,10 @@
 # Builds the RocksDB library of the `rocksdb` crate once, and stores it in the cache directory for every target
 # directory and clone. Prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh [--quick] [TARGET])"
+#     eval "$(scripts/rocksdb.sh [--quick | --unoptimised] [TARGET])"
 #
-# --quick optimises less, for devnets and tests. TARGET is a Rust target triple. CXX, CXXFLAGS and RUSTFLAGS apply as
-# they do in a cargo build, and each combination gets its own library.
+# --quick optimises less, for tests; --unoptimised is for devnets. TARGET is a Rust target triple. CXX, CXXFLAGS and
+# RUSTFLAGS apply as they do in a cargo build, and each combination gets its own library.
 #
 # The sources are the crate's, unchanged. This step only saves time: if it fails, the script prints no variables and
 # cargo builds the library itself.
@@ -17,10 +17,10 @@ give_up() { say "rocksdb: $*; cargo builds its own, which takes three times as l
 
 # RocksDB's own releases use level 2.
 level=2
-if [ "${1:-}" = --quick ]; then
-    level=1
-    shift
-fi
+case ${1:-} in
+    --quick) level=1 && shift ;;
+    --unoptimised) level=0 && shift ;;
+esac
 triple=${1:-}
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
