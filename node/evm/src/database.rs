@@ -1,6 +1,8 @@
 //! Implements the `revm` database traits on top of the stored state.
 
-use std::cell::RefCell;
+mod code;
+
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use alloy_primitives::{Address, B256, U256};
@@ -9,6 +11,7 @@ use revm::database_interface::DBErrorMarker;
 use revm::state::{AccountInfo, Bytecode};
 use revm::{Database, DatabaseRef};
 
+pub(crate) use self::code::CodeCache;
 use crate::state;
 use crate::tables::{self, BlockRecord, Key, damaged};
 
@@ -38,6 +41,9 @@ pub struct StateAt<'a> {
     backend: &'a dyn Backend,
     /// The block number, or `None` for the current state.
     number: Option<u64>,
+    /// Whether block `number` was the last executed block at the previous read.
+    is_head: Cell<bool>,
+    code: Option<&'a CodeCache>,
     failure: Failure,
 }
 
@@ -52,19 +58,48 @@ impl<'a> StateAt<'a> {
     /// other task, the state could change between two reads.
     #[must_use]
     pub fn now(backend: &'a dyn Backend) -> Self {
-        Self { backend, number: None, failure: Failure::default() }
+        Self { backend, number: None, is_head: Cell::new(false), code: None, failure: Failure::default() }
     }
 
     /// Creates a view of the state after block `number`. Executing further blocks does not affect the view.
     #[must_use]
     pub fn after(backend: &'a dyn Backend, number: u64) -> Self {
-        Self { backend, number: Some(number), failure: Failure::default() }
+        Self { number: Some(number), ..Self::now(backend) }
+    }
+
+    /// Like `after`, but faster for as long as block `number` is the last executed block.
+    pub(crate) fn after_head(backend: &'a dyn Backend, number: u64) -> Self {
+        Self { is_head: Cell::new(true), ..Self::after(backend, number) }
+    }
+
+    /// Reads code through a cache, which must belong to the same store.
+    pub(crate) fn with_code(self, cache: &'a CodeCache) -> Self {
+        Self { code: Some(cache), ..self }
     }
 
     /// Returns a handle to the first store error.
     #[must_use]
     pub fn failure(&self) -> Failure {
         self.failure.clone()
+    }
+
+    /// Reads a value from the current state if that is the viewed state, and through the undo log otherwise.
+    fn read<T>(
+        &self,
+        current: impl FnOnce() -> Result<T, StoreError>,
+        historical: impl FnOnce(u64) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let Some(number) = self.number else { return current() };
+        if self.is_head.get() {
+            let value = current()?;
+            // A block's changes and its undo record are written in one batch. If the next block has no undo
+            // record after the read, it cannot have changed the value.
+            if self.backend.get(Family::KvUndo, &(number + 1).to_be_bytes())?.is_none() {
+                return Ok(value);
+            }
+            self.is_head.set(false);
+        }
+        historical(number)
     }
 
     fn record_failure<T>(&self, read: Result<T, StoreError>) -> Result<T, ReadError> {
@@ -79,10 +114,10 @@ impl DatabaseRef for StateAt<'_> {
     type Error = ReadError;
 
     fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, ReadError> {
-        let account = match self.number {
-            None => state::account(self.backend, address),
-            Some(number) => state::account_at(self.backend, address, number),
-        };
+        let account = self.read(
+            || state::account(self.backend, address),
+            |number| state::account_at(self.backend, address, number),
+        );
         Ok(self.record_failure(account)?.map(|account| AccountInfo {
             balance: account.balance,
             nonce: account.nonce,
@@ -93,6 +128,9 @@ impl DatabaseRef for StateAt<'_> {
     }
 
     fn code_by_hash_ref(&self, hash: B256) -> Result<Bytecode, ReadError> {
+        if let Some(code) = self.code.and_then(|cache| cache.get(&hash)) {
+            return Ok(code);
+        }
         let code = state::code(self.backend, hash).and_then(|code| {
             let code = code.ok_or_else(|| damaged("code", &format!("that of hash {hash} is missing")))?;
             // A genesis can contain code that starts like an EIP-7702 delegation without being one. As in
@@ -100,14 +138,17 @@ impl DatabaseRef for StateAt<'_> {
             let code = alloy_primitives::Bytes::from(code);
             Ok(Bytecode::new_raw_checked(code.clone()).unwrap_or_else(|_| Bytecode::new_legacy(code)))
         });
+        if let (Some(cache), Ok(code)) = (self.code, &code) {
+            cache.insert(hash, code);
+        }
         self.record_failure(code)
     }
 
     fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, ReadError> {
-        let value = match self.number {
-            None => state::slot(self.backend, address, slot),
-            Some(number) => state::slot_at(self.backend, address, slot, number),
-        };
+        let value = self.read(
+            || state::slot(self.backend, address, slot),
+            |number| state::slot_at(self.backend, address, slot, number),
+        );
         self.record_failure(value)
     }
 

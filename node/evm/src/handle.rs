@@ -9,6 +9,7 @@ use alloy_primitives::Address;
 use tokio::sync::watch;
 
 use crate::chain::Chain;
+use crate::database::CodeCache;
 use crate::pool::Pool;
 use crate::tx::Senders;
 
@@ -41,6 +42,7 @@ pub struct EvmHandle {
     pub head: Arc<watch::Sender<u64>>,
     /// The node's wall clock.
     pub clock: Clock,
+    pub(crate) code: CodeCache,
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Arc<Header>>>>,
     rollbacks: Arc<AtomicU64>,
@@ -56,6 +58,7 @@ impl EvmHandle {
             pool: Pool::default(),
             head: Arc::new(watch::Sender::new(0)),
             clock: Clock::default(),
+            code: CodeCache::default(),
             newest: Arc::default(),
             rollbacks: Arc::default(),
         }

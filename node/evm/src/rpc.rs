@@ -11,6 +11,7 @@
 mod accounts;
 mod addresses;
 pub(crate) mod blocks;
+mod blooms;
 mod body;
 mod budget;
 mod calls;
@@ -180,6 +181,7 @@ pub struct Api {
     filters: Arc<filters::Filters>,
     front: front::Front,
     block_cache: Arc<indexed::BlockCache>,
+    open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     opened_states: history::OpenedStates,
     capacity: Capacity,
@@ -219,6 +221,7 @@ impl Api {
             filters,
             front: front::Front::default(),
             block_cache: Arc::default(),
+            open_section: Default::default(),
             horizon: Default::default(),
             opened_states: Default::default(),
             capacity,

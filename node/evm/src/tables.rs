@@ -2,7 +2,8 @@
 //!
 //! The engine uses the four column families that the store reserves for engines:
 //!
-//! - `KvState`: current and historical state, blocks, receipts and indexes, and the optional `address_index`
+//! - `KvState`: current and historical state, blocks, receipts and indexes, including `address_index` and
+//!   `rpc::blooms`
 //! - `KvTree`: trie nodes
 //! - `KvUndo`: the accounts and slots that each block changed
 //! - `KvMeta`: the engine's progress, such as its last executed block (`Head`)

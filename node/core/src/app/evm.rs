@@ -166,6 +166,7 @@ impl App for EvmApp {
                 tokio::spawn(pending::follow_member(api.clone()));
                 tokio::spawn(api.track_sync(intake.status.clone()));
                 tokio::spawn(api.maintain_address_index());
+                tokio::spawn(api.maintain_bloom_index());
                 super::eth_server::router(rpc::Server::Embedded(api), intake)
             })
         };

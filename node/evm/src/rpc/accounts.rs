@@ -101,7 +101,7 @@ impl Api {
     fn pending_proof(&self, address: Address, slots: &[U256]) -> Result<Proof, RpcError> {
         let (backend, block, budget) = (self.backend.as_ref(), self.next_block()?, self.budget(Work::Call));
         let paths = block.roots(backend, &budget)?.0.prove(address, slots)?;
-        let view = View::pending(backend, block, &budget);
+        let view = View::pending(self, block, &budget);
         let AccountInfo { nonce, balance, code_hash, .. } = view.basic_ref(address)?.unwrap_or_default();
         let slots =
             slots.iter().zip(paths.slots).map(|(slot, nodes)| Ok((view.storage_ref(address, *slot)?, nodes)));

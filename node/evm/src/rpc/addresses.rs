@@ -62,7 +62,7 @@ fn not_ready() -> RpcError {
 }
 
 impl Api {
-    fn epoch(&self) -> (u64, u64) {
+    pub(super) fn epoch(&self) -> (u64, u64) {
         (self.backend.generation(), self.shared.rollbacks())
     }
 

@@ -1,12 +1,13 @@
 //! Looks up blocks, transactions and receipts, and converts them to their JSON-RPC types.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use alloy_consensus::transaction::Transaction as _;
-use alloy_consensus::{Eip658Value, Receipt, Sealed, Typed2718};
-use alloy_eips::eip2718::Encodable2718;
+use alloy_consensus::transaction::{RlpEcdsaDecodableTx, Transaction as _};
+use alloy_consensus::{Eip658Value, Receipt, Sealed, Signed, TxEip1559, Typed2718};
+use alloy_eips::eip2718::{EIP1559_TX_TYPE_ID, Encodable2718};
 use alloy_eips::{BlockId, BlockNumberOrTag, RpcBlockHash};
-use alloy_primitives::{B256, Bytes, TxKind, U256};
+use alloy_primitives::{Address, B256, Bloom, Bytes, TxKind, U256, keccak256};
 use alloy_rpc_types_eth::{AnyReceiptEnvelope, BlockTransactions, Header, Log};
 use baton_messages::chain::Block as Body;
 use baton_messages::types::Height;
@@ -93,8 +94,23 @@ impl Api {
     pub(super) fn block_with_state(&self, id: Option<BlockId>) -> Result<BlockRecord, RpcError> {
         let block =
             self.block(id.unwrap_or_default())?.ok_or_else(|| RpcError::server("header not found"))?;
-        self.open_state(&block)?;
+        self.open_state(&block.header, block.hash)?;
         Ok(block)
+    }
+
+    /// Like `block_with_state`, but does not read the latest block's record, which grows with its transactions.
+    pub(super) fn header_with_state(
+        &self,
+        id: Option<BlockId>,
+    ) -> Result<Arc<alloy_consensus::Header>, RpcError> {
+        let is_latest = id.is_none_or(|id| id.is_latest());
+        let Some(header) = self.shared.newest().filter(|newest| is_latest && newest.number == self.head())
+        else {
+            return Ok(Arc::new(self.block_with_state(id)?.header));
+        };
+        self.expect_verified(header.number)?;
+        self.open_state(&header, header.hash_slow())?;
+        Ok(header)
     }
 
     /// Returns the Baton block from which `block` was executed.
@@ -146,20 +162,16 @@ impl Api {
 
     /// Converts a block to its JSON-RPC type, with full transactions or only their hashes.
     pub(super) fn rpc_block(&self, block: BlockRecord, full: bool) -> Result<Block, RpcError> {
+        let header = Header { size: Some(U256::from(block.size)), ..header(&block) };
         let transactions = match full {
-            false => BlockTransactions::Hashes(block.txs.clone()),
+            false => BlockTransactions::Hashes(block.txs),
             true => {
                 let bodies = self.bodies(&block)?;
                 let txs = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
                 BlockTransactions::Full(txs.collect())
             }
         };
-        Ok(Block {
-            header: Header { size: Some(U256::from(block.size)), ..header(&block) },
-            uncles: vec![],
-            transactions,
-            withdrawals: Some(Default::default()),
-        })
+        Ok(Block { header, uncles: vec![], transactions, withdrawals: Some(Default::default()) })
     }
 
     /// Looks up an executed or pending transaction.
@@ -200,7 +212,8 @@ impl Api {
         if indexed.record.hash != block.hash {
             return Err(chain_changed());
         }
-        (0..block.txs.len()).map(|index| Ok(receipt(&indexed, &body, index)?)).collect()
+        let mut hashes = BloomHashes::default();
+        (0..block.txs.len()).map(|index| Ok(receipt(&indexed, &body, index, &mut hashes)?)).collect()
     }
 
     /// Returns the receipt of a transaction, or `None` if no stored block has executed it.
@@ -208,7 +221,7 @@ impl Api {
         let Some((number, index)) = self.tx_location(hash)? else { return Ok(None) };
         let (block, body) = self.indexed_with_body(number)?;
         expect_tx(&block.record, index, hash)?;
-        Ok(Some(receipt(&block, &body, index)?))
+        Ok(Some(receipt(&block, &body, index, &mut BloomHashes::default())?))
     }
 
     /// Handles `eth_getTransactionReceipt`.
@@ -241,6 +254,13 @@ fn executed_tx(block: &BlockRecord, body: &Body, index: usize) -> Result<Sent, S
     let found = position.and_then(|position| body.txs().get(position)).zip(block.senders.get(index));
     let (raw, sender) =
         found.ok_or_else(|| damaged("a block", &format!("transaction {index} is missing")))?;
+    // The general decoder hashes the transaction. The most common type takes the stored hash instead.
+    if let (Some(mut fields), Some(hash)) = (raw.0.strip_prefix(&[EIP1559_TX_TYPE_ID]), block.txs.get(index))
+        && let Ok((tx, signature)) = TxEip1559::rlp_decode_with_signature(&mut fields)
+    {
+        let tx = Signed::new_unchecked(tx, signature, *hash).into();
+        return Ok(Sent::new_unchecked(envelope::Envelope::Ethereum(tx), *sender));
+    }
     envelope::executed(&raw.0, Some(*sender)).map_err(|error| damaged("an executed transaction", &error))
 }
 
@@ -286,8 +306,35 @@ pub(super) fn located(block: &BlockRecord, index: usize, position: usize, log: a
     }
 }
 
+/// The hashes of addresses and topics, most of which recur within a block.
+#[derive(Default)]
+struct BloomHashes {
+    addresses: HashMap<Address, B256>,
+    topics: HashMap<B256, B256>,
+}
+
+impl BloomHashes {
+    fn bloom(&mut self, logs: &[Log]) -> Bloom {
+        let mut bloom = Bloom::ZERO;
+        for log in logs {
+            bloom.m3_2048_hashed(
+                self.addresses.entry(log.address()).or_insert_with(|| keccak256(log.address())),
+            );
+            for topic in log.topics() {
+                bloom.m3_2048_hashed(self.topics.entry(*topic).or_insert_with(|| keccak256(topic)));
+            }
+        }
+        bloom
+    }
+}
+
 /// Builds the receipt at `index`. No other transaction or receipt of the block is decoded.
-fn receipt(indexed: &IndexedBlock, body: &Body, index: usize) -> Result<TransactionReceipt, StoreError> {
+fn receipt(
+    indexed: &IndexedBlock,
+    body: &Body,
+    index: usize,
+    hashes: &mut BloomHashes,
+) -> Result<TransactionReceipt, StoreError> {
     let (block, record) = (&indexed.record, indexed.receipt(index)?);
     let tx = executed_tx(block, body, index)?;
     let (gas_before, logs_before) = indexed.totals_before(index);
@@ -297,10 +344,7 @@ fn receipt(indexed: &IndexedBlock, body: &Body, index: usize) -> Result<Transact
         cumulative_gas_used: record.cumulative_gas_used,
         logs: logs.collect::<Vec<_>>(),
     };
-    let bloom = inner.logs.iter().fold(alloy_primitives::Bloom::ZERO, |mut bloom, log| {
-        bloom.accrue_log(&log.inner);
-        bloom
-    });
+    let bloom = hashes.bloom(&inner.logs);
     let inner = alloy_consensus::ReceiptWithBloom::new(inner, bloom);
     let inner =
         ReceiptBody { receipt: AnyReceiptEnvelope { inner, r#type: tx.ty() }, fee_payer: tx.fee_payer() };

@@ -8,6 +8,7 @@ use alloy_primitives::B256;
 use alloy_rpc_types_eth::Log;
 use tokio::time::Instant;
 
+use super::blooms::Candidates;
 use super::error::RpcError;
 use super::logs::LogQuery;
 use super::{Api, blocks, history};
@@ -137,6 +138,8 @@ impl Api {
     }
 
     /// Reads the matching logs from `next` up to block `last`.
+    ///
+    /// With an `index`, the cursor skips blocks, and the caller must check that the chain was not replaced.
     pub(super) fn read_logs(
         &self,
         query: &LogQuery,
@@ -144,9 +147,19 @@ impl Api {
         last: u64,
         budget: Budget,
         unit: Unit,
+        mut index: Option<&mut Candidates<'_>>,
     ) -> Result<Step<Log>, RpcError> {
         let (mut items, mut bytes) = (Vec::new(), 0);
+        let start = next.block;
         while next.block <= last {
+            if next.block > start && Instant::now() >= budget.deadline {
+                return Ok(Step { items, next, stop: Stop::Deadline });
+            }
+            let candidate = index.as_mut().map_or(Ok(next.block), |index| index.seek(next.block))?;
+            if candidate > next.block {
+                next = Cursor::at(candidate.min(last + 1));
+                continue;
+            }
             let header = self.header_at(next)?;
             if query.may_match(&header) {
                 let (block, hash) = (self.indexed(next.block)?, header.hash());
@@ -159,10 +172,10 @@ impl Api {
                     Progress::Start | Progress::After { .. } => 0,
                 };
                 for position in first..block.log_count() {
-                    let log = block.log(position)?;
-                    if !query.matches(&log) {
+                    if !block.log_matches(position, query)? {
                         continue;
                     }
+                    let log = block.log(position)?;
                     bytes += LOG_BYTES + TOPIC_BYTES * log.topics().len() + 2 * log.data.data.len();
                     let is_full = items.len() >= budget.items;
                     if (is_full || bytes > budget.bytes) && !is_exempt && !items.is_empty() {
@@ -177,9 +190,6 @@ impl Api {
                 }
             }
             next = Cursor::after(&header);
-            if next.block <= last && Instant::now() >= budget.deadline {
-                return Ok(Step { items, next, stop: Stop::Deadline });
-            }
         }
         Ok(Step { items, next, stop: Stop::End })
     }

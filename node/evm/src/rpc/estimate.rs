@@ -57,7 +57,7 @@ impl Api {
         let mut env = chain.next(&head.header, self.next_time(&head.header));
         // Clients derive their fees from either block.
         env.block_env.basefee = env.block_env.basefee.min(head.header.base_fee_per_gas.unwrap_or_default());
-        let view = View::after(self.backend.as_ref(), head.header.number, &self.budget(Work::Call));
+        let view = View::after(self, head.header.number, &self.budget(Work::Call));
         let mut sandbox = Sandbox::new(chain, view, env);
         sandbox.begin_block(head.hash)?;
         Ok(sandbox)

@@ -82,15 +82,15 @@ impl Api {
         result
     }
 
-    /// Checks that the state after `block` is available, and records the block for [`Api::consistently`].
-    pub(super) fn open_state(&self, block: &BlockRecord) -> Result<(), RpcError> {
-        let number = block.header.number;
+    /// Checks that the state after a block is available, and records the block for [`Api::consistently`].
+    pub(super) fn open_state(&self, header: &Header, hash: B256) -> Result<(), RpcError> {
+        let number = header.number;
         let oldest = self.position()?.oldest;
         if number < oldest {
-            return Err(no_state(&block.header.state_root, oldest));
+            return Err(no_state(&header.state_root, oldest));
         }
         if let Some(opened) = &self.opened_states.0 {
-            opened.lock().unwrap_or_else(PoisonError::into_inner).push(BlockNumHash::new(number, block.hash));
+            opened.lock().unwrap_or_else(PoisonError::into_inner).push(BlockNumHash::new(number, hash));
         }
         Ok(())
     }
@@ -128,10 +128,16 @@ impl Api {
 
     /// Reads a block that this node has executed, or has verified since a snapshot.
     pub(super) fn stored_block(&self, number: u64) -> Result<BlockRecord, RpcError> {
-        if history::first_verified(self.backend.as_ref())?.is_some_and(|first| (1..first).contains(&number)) {
-            return Err(self.missing_block(number));
-        }
+        self.expect_verified(number)?;
         execution::block_record(self.backend.as_ref(), number)?.ok_or_else(|| self.missing_block(number))
+    }
+
+    /// Returns an error for a block that came with a snapshot and is not verified yet.
+    pub(super) fn expect_verified(&self, number: u64) -> Result<(), RpcError> {
+        match history::first_verified(self.backend.as_ref())? {
+            Some(first) if (1..first).contains(&number) => Err(self.missing_block(number)),
+            _ => Ok(()),
+        }
     }
 
     /// Reads the header of a block that this node has executed, without decoding its transaction lists.

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use alloy_primitives::Log;
+use alloy_primitives::{Address, B256, Log};
 use alloy_rlp::{Decodable, Header};
 use baton_messages::chain::Block;
 use baton_storage::{Family, StoreError};
@@ -15,6 +15,7 @@ use lru::LruCache;
 
 use super::Api;
 use super::error::RpcError;
+use super::logs::LogQuery;
 use crate::tables::{BlockRecord, Key, ReceiptRecord, damaged};
 
 /// Memory budget of the cache, in bytes.
@@ -77,6 +78,22 @@ impl IndexedBlock {
     /// Decodes the log at `position`, which must be below `log_count`.
     pub(super) fn log(&self, position: usize) -> Result<Log, StoreError> {
         Log::decode(&mut &self.encoded[self.logs[position]..]).map_err(|error| damaged("a log", &error))
+    }
+
+    /// Returns whether the log at `position` matches a query, without allocating or reading its data.
+    pub(super) fn log_matches(&self, position: usize, query: &LogQuery) -> Result<bool, StoreError> {
+        let matches = || -> alloy_rlp::Result<bool> {
+            let mut fields = Header::decode_bytes(&mut &self.encoded[self.logs[position]..], true)?;
+            let (address, mut list) =
+                (Address::decode(&mut fields)?, Header::decode_bytes(&mut fields, true)?);
+            let (mut topics, mut count) = ([B256::ZERO; 4], 0);
+            while !list.is_empty() && count < topics.len() {
+                topics[count] = B256::decode(&mut list)?;
+                count += 1;
+            }
+            Ok(query.matches(address, &topics[..count]))
+        };
+        matches().map_err(|error| damaged("a log", &error))
     }
 
     /// Returns the index of the transaction that emitted the log at `position`.
@@ -193,8 +210,6 @@ impl Api {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::{Address, B256};
-
     use super::*;
     use crate::tables;
 

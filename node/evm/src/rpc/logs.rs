@@ -6,15 +6,20 @@
 
 use alloy_consensus::{Header, Sealed};
 use alloy_eips::BlockNumberOrTag;
-use alloy_primitives::{Bloom, U64};
+use alloy_primitives::{Address, B256, Bloom, U64};
 use alloy_rpc_types_eth::{Filter, FilterBlockOption, Log};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Api;
+use super::blooms::Candidates;
 use super::cursor::{Budget, Cursor, Step, Stop, Unit};
 use super::error::RpcError;
+use super::history::chain_changed;
+
+/// Length of a range from which the bloom index is cheaper than reading each header.
+const MIN_INDEXED_BLOCKS: u64 = 16;
 
 /// The criteria of a log query.
 #[derive(Clone, Debug, Default)]
@@ -57,8 +62,19 @@ impl LogQuery {
             && self.filter.matches_bloom(header.logs_bloom)
     }
 
-    pub(super) fn matches(&self, log: &alloy_primitives::Log) -> bool {
-        log.topics().len() >= self.topics && self.filter.matches(log)
+    pub(super) fn matches(&self, address: Address, topics: &[B256]) -> bool {
+        topics.len() >= self.topics
+            && self.filter.matches_address(address)
+            && self.filter.matches_topics(topics)
+    }
+
+    /// Applies `term` to the addresses, and to the alternatives at each topic position. Wildcards are omitted.
+    pub(super) fn conditions<T>(&self, term: impl Fn(&[u8]) -> T) -> Vec<Vec<T>> {
+        let addresses: Vec<_> = self.filter.address.iter().map(|address| term(address.as_slice())).collect();
+        let topics =
+            self.filter.topics.iter().map(|set| set.iter().map(|topic| term(topic.as_slice())).collect());
+        // Later topics tend to be the most selective.
+        topics.rev().chain([addresses]).filter(|terms| !terms.is_empty()).collect()
     }
 }
 
@@ -74,7 +90,17 @@ impl Api {
         }
         let deadline = Instant::now() + config.history.search_timeout;
         let budget = Budget { items: config.logs, bytes: config.answer_bytes, deadline };
-        let Step { items, next, stop } = self.read_logs(query, Cursor::at(from), to, budget, Unit::Block)?;
+        let mut index = (to - from >= MIN_INDEXED_BLOCKS).then(|| Candidates::new(self, query));
+        let epoch = self.epoch();
+        let step = self.read_logs(query, Cursor::at(from), to, budget, Unit::Block, index.as_mut());
+        // Parent hashes do not reveal a rollback or a snapshot across skipped blocks.
+        if index.is_some() {
+            self.expect_kept(from, to)?;
+            if self.epoch() != epoch {
+                return Err(chain_changed());
+            }
+        }
+        let Step { items, next, stop } = step?;
         let searched = next.block - 1;
         let (reason, last) = match stop {
             Stop::End => return Ok(items),

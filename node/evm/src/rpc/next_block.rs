@@ -193,7 +193,7 @@ impl Api {
             trace_bytes,
         };
         let budget = Budget::start(limits, Work::Call);
-        let view = View::after(self.backend.as_ref(), parent.header.number, &budget);
+        let view = View::after(self, parent.header.number, &budget);
         let mut sandbox = Sandbox::new(chain, view, chain.next(&parent.header, time));
         let mut block = match previous {
             Some(previous) => {

@@ -55,7 +55,7 @@ impl Api {
         }
         let env =
             chain.with_byte_price(chain.env_of(header), &self.block_with_state(Some(parent.into()))?.header);
-        let view = View::after(self.backend.as_ref(), parent, &self.budget(work));
+        let view = View::after(self, parent, &self.budget(work));
         let mut sandbox = Sandbox::new(chain, view, env);
         sandbox.begin_block(header.parent_hash)?;
         for tx in &block.txs[..earlier] {

@@ -91,10 +91,10 @@ impl Api {
         let (base, view, roots) = if id.is_some_and(|id| id.is_pending()) {
             let block = self.next_block()?;
             let (base, roots) = (self.pending_record(&block)?.clone(), block.roots(backend, &budget)?.0);
-            (base, View::pending(backend, block, &budget), roots)
+            (base, View::pending(self, block, &budget), roots)
         } else {
             let base = self.block_with_state(id)?;
-            let view = View::after(backend, base.header.number, &budget);
+            let view = View::after(self, base.header.number, &budget);
             let roots = Roots::new(backend, base.header.clone(), &budget);
             (base, view, roots)
         };

@@ -1,6 +1,7 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
 mod addresses;
+mod blooms;
 mod budgets;
 mod calls;
 mod events;

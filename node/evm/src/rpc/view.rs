@@ -53,15 +53,17 @@ impl std::fmt::Debug for View<'_> {
 
 impl<'a> View<'a> {
     /// Creates a view of the state after block `number`.
-    pub(super) fn after(backend: &'a dyn Backend, number: u64, budget: &Rc<Budget>) -> Self {
-        let stored = StateAt::after(backend, number);
+    pub(super) fn after(api: &'a Api, number: u64, budget: &Rc<Budget>) -> Self {
+        let backend = api.backend.as_ref();
+        let open = if number == api.head() { StateAt::after_head } else { StateAt::after };
+        let stored = open(backend, number).with_code(&api.shared.code);
         Self { backend, number, stored, pending: None, budget: Rc::clone(budget) }
     }
 
     /// Creates a view of the state after the pending block.
-    pub(super) fn pending(backend: &'a dyn Backend, block: Arc<NextBlock>, budget: &Rc<Budget>) -> Self {
+    pub(super) fn pending(api: &'a Api, block: Arc<NextBlock>, budget: &Rc<Budget>) -> Self {
         let parent = block.parent.number;
-        Self { pending: Some(block), ..Self::after(backend, parent, budget) }
+        Self { pending: Some(block), ..Self::after(api, parent, budget) }
     }
 
     fn changed(&self, address: Address) -> Option<&DbAccount> {
@@ -131,13 +133,12 @@ impl Api {
         id: Option<BlockId>,
         budget: &Rc<Budget>,
     ) -> Result<(View<'_>, EvmEnv), RpcError> {
-        let backend = self.backend.as_ref();
         if id.is_some_and(|id| id.is_pending()) {
             let block = self.next_block()?;
             let env = block.env.clone();
-            return Ok((View::pending(backend, block, budget), env));
+            return Ok((View::pending(self, block, budget), env));
         }
-        let header = self.block_with_state(id)?.header;
-        Ok((View::after(backend, header.number, budget), self.shared.chain.env_of(&header)))
+        let header = self.header_with_state(id)?;
+        Ok((View::after(self, header.number, budget), self.shared.chain.env_of(&header)))
     }
 }

@@ -79,7 +79,7 @@ impl Api {
     ) -> Result<Step<Log>, RpcError> {
         let head = self.head();
         let last = self.log_bound(watch.query.bounds().1, head)?.min(head);
-        self.read_logs(&watch.query, next, last, budget, Unit::Log)
+        self.read_logs(&watch.query, next, last, budget, Unit::Log, None)
     }
 }
 

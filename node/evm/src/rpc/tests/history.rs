@@ -59,7 +59,7 @@ impl Backend for Interrupted {
 }
 
 /// Returns a copy of `api` that runs `action` just before its first read of `key`.
-fn interrupted(
+pub(super) fn interrupted(
     api: &Api,
     key: StoreKey,
     action: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
@@ -384,4 +384,28 @@ async fn history_that_is_still_fetched_gets_code_4444() {
     assert_eq!(api.find_logs(&query(range(3, 4))).unwrap().len(), 2);
     let at_its_limit = configured(&node, |config| config.history.keep_blocks = 2);
     assert_eq!(at_its_limit.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+}
+
+#[tokio::test]
+async fn a_new_block_does_not_change_an_open_state() {
+    let (mut node, sender) = (Node::at(0), Key::of(0).address());
+    grow(&mut node, 1);
+    let api = interrupted(&node.reads(), StoreKey::Account(sender), move || {
+        node.execute(vec![emit(1, 1, 0)]);
+        Ok(())
+    });
+    for nonce in ["0x1", "0x2"] {
+        assert_eq!(api.answer("eth_getTransactionCount", json!([sender, "latest"])).await.unwrap(), nonce);
+    }
+}
+
+#[test]
+fn each_node_reads_code_from_its_store_once() {
+    let (api, contract) = (Node::at(0).reads(), alloy_eips::eip4788::BEACON_ROOTS_ADDRESS);
+    let code = api.code(contract, None).unwrap();
+    let key = StoreKey::Code(keccak256(&code));
+    let read =
+        |api: &Api| interrupted(api, key, || Err(StoreError::Io("no disk".into()))).code(contract, None);
+    assert_eq!(read(&api), Ok(code));
+    assert!(read(&Node::at(0).reads()).is_err());
 }
