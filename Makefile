@@ -48,7 +48,5 @@ bench: ## Run the benchmarks
 	@scripts/setup.sh
 	@scripts/cargo.sh bench --locked --package baton-benches
 
-bench-peers: ## Compare Baton with ev-node (BATON_EVNODE=path/to/testapp, ROUNDS=3, SECONDS=10, PARTS="table stages kills cadence growth")
-	@scripts/setup.sh
-	@scripts/cargo.sh build --release --locked --package baton
-	@BATON_BIN=$${BATON_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/baton} scripts/cargo.sh bench --locked --package baton-benches --bench peers
+bench-peers: ## Compare Baton with geth and ev-node (BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see docs/benchmarks.md)
+	@scripts/bench-peers.sh

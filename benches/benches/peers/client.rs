@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 /// Timeout for a response.
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Connection(BufReader<TcpStream>);
 
@@ -28,10 +28,28 @@ impl Connection {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        let Head { status, body, .. } = Head::of(&head).ok_or(io::ErrorKind::InvalidData)?;
+        let Head { status, body, chunked, .. } = Head::of(&head).ok_or(io::ErrorKind::InvalidData)?;
+        if chunked {
+            return Ok((status, self.read_chunks()?));
+        }
         let mut body = vec![0; body];
         self.0.read_exact(&mut body)?;
         Ok((status, body))
+    }
+
+    /// Reads a chunked body without trailers.
+    fn read_chunks(&mut self) -> io::Result<Vec<u8>> {
+        let mut body = vec![];
+        loop {
+            let mut line = String::new();
+            self.0.read_line(&mut line)?;
+            let size = u64::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
+            self.0.by_ref().take(size).read_to_end(&mut body)?;
+            self.0.read_exact(&mut [0; 2])?;
+            if size == 0 {
+                return Ok(body);
+            }
+        }
     }
 
     /// Calls a method of ev-node's `StoreService`. Returns `Null` on failure.
@@ -52,17 +70,20 @@ pub struct Head {
     pub status: u16,
     bytes: usize,
     body: usize,
+    chunked: bool,
 }
 
 impl Head {
     fn of(message: &[u8]) -> Option<Self> {
-        let mut head = Self { status: 0, bytes: 0, body: 0 };
+        let mut head = Self { status: 0, bytes: 0, body: 0, chunked: false };
         for line in message.split_inclusive(|byte| *byte == b'\n') {
             head.bytes += line.len();
             if line == b"\r\n" {
                 return Some(head);
             } else if let Some(rest) = line.strip_prefix(b"HTTP/1.1 ") {
                 head.status = str::from_utf8(rest.get(..3)?).ok()?.parse().ok()?;
+            } else if line.eq_ignore_ascii_case(b"transfer-encoding: chunked\r\n") {
+                head.chunked = true;
             } else if let Some((name, value)) = line.split_at_checked(15)
                 && name.eq_ignore_ascii_case(b"content-length:")
             {

@@ -14,6 +14,7 @@ mod fleet;
 mod floor;
 mod growth;
 mod load;
+mod numbers;
 mod process;
 mod stages;
 mod table;
@@ -21,6 +22,8 @@ mod table;
 use std::env;
 use std::process::ExitCode;
 use std::time::Duration;
+
+use crate::numbers::{number, quantile};
 
 struct Options {
     rounds: u64,
@@ -30,20 +33,6 @@ struct Options {
     rows: String,
     kills: u64,
     minutes: u64,
-}
-
-/// Returns the `share` quantile of `values`, by the nearest-rank method.
-fn quantile(values: impl Iterator<Item = f64>, share: f64) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values[((values.len() as f64 * share).ceil() as usize).saturating_sub(1)]
-}
-
-/// Reads a positive number from an environment variable. The error is a message for the user.
-fn number(name: &str, default: u64) -> Result<u64, String> {
-    let Ok(text) = env::var(name) else { return Ok(default) };
-    let number = text.trim().parse().ok().filter(|number| *number > 0);
-    number.ok_or_else(|| format!("{name} is {text:?}, but must be a number above zero"))
 }
 
 fn part(name: &str) -> Result<fn(&Options), String> {

@@ -37,7 +37,7 @@ impl Process {
         server
     }
 
-    fn runs(&mut self) -> bool {
+    pub fn runs(&mut self) -> bool {
         self.0.try_wait().is_ok_and(|ended| ended.is_none())
     }
 }

@@ -1,0 +1,133 @@
+//! A closed loop: sends signed transactions as fast as a network mines them.
+
+use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use crate::network::Network;
+use crate::process::WAIT_TIMEOUT;
+use crate::rpc::{Rpc, quantity};
+use crate::threads::Threads;
+use crate::txs::{self, Sender};
+
+const CONNECTIONS: usize = 16;
+/// Transactions per request.
+pub const BATCH: usize = 20;
+/// Pause between polls, and before a refused transaction is repeated.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The result of a run, which ends when every node has executed every transaction.
+pub struct Run {
+    pub txs: f64,
+    /// Transactions per second.
+    pub rate: f64,
+    /// Processor time of all nodes per transaction, in µs.
+    pub micros: f64,
+    /// Processor time of each node's threads.
+    pub threads: Vec<Threads>,
+    pub blocks: RangeInclusive<u64>,
+    /// Number of refusals, after each of which the transaction was repeated.
+    pub refusals: usize,
+}
+
+impl Run {
+    /// Returns the µs per transaction of the busiest node's engine thread.
+    pub fn engine_micros(&self) -> Option<f64> {
+        self.threads.iter().filter_map(Threads::engine).reduce(f64::max).map(|micros| micros / self.txs)
+    }
+
+    pub fn log(&self, name: &str) {
+        eprintln!("{name}: {:.0} tx/s, {:.0} µs, {} refusals", self.rate, self.micros, self.refusals);
+        for threads in &self.threads {
+            eprintln!("    {}", threads.describe(self.txs));
+        }
+    }
+}
+
+/// Returns whether a refusal means that an earlier attempt has succeeded.
+pub fn is_duplicate(message: &str) -> bool {
+    message.contains("already known") || message.contains("nonce too low")
+}
+
+/// Repeats transactions until all are accepted, and returns the number of refusals.
+pub fn deliver(rpc: &mut Rpc, sender: &Sender, mut nonces: Vec<usize>) -> usize {
+    let (since, mut count) = (Instant::now(), 0);
+    loop {
+        let mut refusals = rpc.submit(&sender.requests, &nonces);
+        refusals.retain(|(_, message)| !is_duplicate(message));
+        let Some((_, message)) = refusals.first() else { return count };
+        assert!(since.elapsed() < WAIT_TIMEOUT, "a transaction is still refused: {message}");
+        count += refusals.len();
+        nonces = refusals.into_iter().map(|(nonce, _)| nonce).collect();
+        sleep(PAUSE);
+    }
+}
+
+/// Returns the number of transactions in a block, once the node has executed it.
+pub fn tx_count(rpc: &mut Rpc, height: u64) -> Option<u64> {
+    rpc.try_number("eth_getBlockTransactionCountByNumber", &json!([quantity(height)]))
+}
+
+/// Adds the transactions of the blocks after `height` to `mined`, until it reaches `total`. Returns the last
+/// height. Panics if mining stalls.
+pub fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64) -> u64 {
+    let (mut rpc, mut progressed) = (network.client(0), Instant::now());
+    while mined.load(Relaxed) < total {
+        assert!(progressed.elapsed() < WAIT_TIMEOUT, "only {mined:?} of {total} transactions were mined");
+        let Some(count) = tx_count(&mut rpc, height + 1) else {
+            sleep(PAUSE);
+            continue;
+        };
+        height += 1;
+        if count > 0 {
+            mined.fetch_add(count, Relaxed);
+            progressed = Instant::now();
+        }
+    }
+    height
+}
+
+/// Sends all transactions of `senders`, which have equally many. At most `window` are sent and not mined.
+pub fn run(network: &Network, senders: &[Sender], window: u64) -> Run {
+    let nonces: Vec<usize> = (0..senders[0].requests.len()).collect();
+    let total = (senders.len() * nonces.len()) as u64;
+    let (sent, mined) = (AtomicU64::new(0), AtomicU64::new(0));
+    let send = |connection: usize| {
+        let (mut rpc, mut refusals) = (network.client(connection), 0);
+        for batch in nonces.chunks(BATCH) {
+            for sender in senders.iter().skip(connection).step_by(CONNECTIONS) {
+                let (position, since) = (sent.fetch_add(batch.len() as u64, Relaxed), Instant::now());
+                while position >= mined.load(Relaxed) + window {
+                    assert!(since.elapsed() < 2 * WAIT_TIMEOUT, "the window stays full");
+                    sleep(PAUSE);
+                }
+                refusals += deliver(&mut rpc, sender, batch.to_vec());
+            }
+        }
+        refusals
+    };
+    let (first, threads, cpu, since) = (network.height(), network.threads(), network.cpu(), Instant::now());
+    let (last, refusals) = scope(|scope| {
+        let clients: Vec<_> =
+            (0..CONNECTIONS).map(|connection| scope.spawn(move || send(connection))).collect();
+        let last = await_mined(network, first, total, &mined);
+        (last, clients.into_iter().map(|client| client.join().expect("the client succeeds")).sum())
+    });
+    network.await_executed(last);
+    let txs = total as f64;
+    let run = Run {
+        txs,
+        rate: txs / since.elapsed().as_secs_f64(),
+        micros: (network.cpu() - cpu).as_secs_f64() * 1e6 / txs,
+        threads: network.threads_since(&threads),
+        blocks: first + 1..=last,
+        refusals,
+    };
+    network.check_agreement(last);
+    assert_eq!(txs::nonces(&mut network.client(0), senders), vec![nonces.len(); senders.len()]);
+    run
+}

@@ -1,0 +1,134 @@
+//! Reads the benchmark's options from the environment.
+
+use std::env;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use crate::numbers::number;
+use crate::process;
+use crate::stores::Stores;
+use crate::txs::{SENDERS, Workload};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A single Baton node.
+    One,
+    /// Three members with quorum acknowledgements.
+    Quorum,
+    /// Three members with local acknowledgements.
+    Local,
+    Geth,
+}
+
+/// A system under test.
+#[derive(Clone)]
+pub struct System {
+    /// The entry of `SYSTEMS`: a kind, optionally followed by `@` and the path of a program.
+    pub name: String,
+    pub kind: Kind,
+    pub program: PathBuf,
+}
+
+impl System {
+    /// Returns whether the help text of `command` lists `flag`.
+    pub fn has_flag(&self, command: &str, flag: &str) -> bool {
+        let help = Command::new(&self.program).args(command.split(' ')).arg("--help").output();
+        let help = help.unwrap_or_else(|error| panic!("{}: {error}", self.program.display()));
+        String::from_utf8_lossy(&help.stdout).contains(flag)
+    }
+
+    /// Returns a single node of `BATON_BIN`, which prepares the stores.
+    pub fn preparer() -> Self {
+        Self { name: "one".to_owned(), kind: Kind::One, program: process::baton() }
+    }
+}
+
+pub struct Options {
+    pub systems: Vec<System>,
+    pub workloads: Vec<Workload>,
+    pub overload_workloads: Vec<Workload>,
+    pub rounds: u64,
+    /// Duration of each timed measurement.
+    pub time: Duration,
+    pub txs_per_sender: usize,
+    /// Maximum number of transactions that are sent and not mined.
+    pub window: u64,
+    pub accounts: u64,
+    pub blocks: u64,
+    pub init_flags: String,
+    pub start_flags: String,
+    /// The directory of the npm packages `v2-core` and `v2-periphery`.
+    pub uniswap: PathBuf,
+    pub stores: Stores,
+}
+
+impl Options {
+    /// Reads all options. The error is a message for the user.
+    pub fn read() -> Result<Self, String> {
+        let workloads = Workload::ALL.map(|workload| (workload.name(), workload));
+        Ok(Self {
+            systems: systems()?,
+            workloads: choices("WORKLOADS", "transfer erc20 swap", &workloads)?,
+            overload_workloads: choices("WORKLOADS", "erc20", &workloads)?,
+            rounds: number("ROUNDS", 3)?,
+            time: Duration::from_secs(number("SECONDS", 10)?),
+            txs_per_sender: (number("TXS", 30_000)? as usize).div_ceil(SENDERS),
+            window: number("WINDOW", 12_000)?,
+            accounts: number("ACCOUNTS", 10_000_000)?,
+            blocks: number("BLOCKS", 1_000_000)?,
+            init_flags: text("INIT_FLAGS").unwrap_or_default(),
+            start_flags: text("START_FLAGS").unwrap_or_default(),
+            uniswap: text("BATON_UNISWAP").ok_or("BATON_UNISWAP is empty")?.into(),
+            stores: Stores::new(text("STORES").map(PathBuf::from)),
+        })
+    }
+
+    /// Returns the systems other than geth.
+    pub fn batons(&self) -> impl Iterator<Item = &System> {
+        self.systems.iter().filter(|system| system.kind != Kind::Geth)
+    }
+
+    pub fn systems_of(&self, kind: Kind) -> impl Iterator<Item = &System> {
+        self.systems.iter().filter(move |system| system.kind == kind)
+    }
+}
+
+fn text(variable: &str) -> Option<String> {
+    env::var(variable).ok().filter(|text| !text.trim().is_empty())
+}
+
+fn choice<T: Copy>(variable: &str, word: &str, known: &[(&str, T)]) -> Result<T, String> {
+    known.iter().find(|(name, _)| *name == word).map(|(_, value)| *value).ok_or_else(|| {
+        let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
+        format!("{variable} has {word:?}, but the choices are {}", names.join(", "))
+    })
+}
+
+/// Looks up each word of an environment variable in `known`. The error is a message for the user.
+pub fn choices<T: Copy>(variable: &str, default: &str, known: &[(&str, T)]) -> Result<Vec<T>, String> {
+    let words = text(variable).unwrap_or_else(|| default.to_owned());
+    words.split_whitespace().map(|word| choice(variable, word, known)).collect()
+}
+
+/// Returns the selected systems that can run, and prints the names of the others.
+fn systems() -> Result<Vec<System>, String> {
+    let kinds = [("one", Kind::One), ("quorum", Kind::Quorum), ("local", Kind::Local), ("geth", Kind::Geth)];
+    let mut systems = vec![];
+    for name in text("SYSTEMS").as_deref().unwrap_or("one quorum local geth").split_whitespace() {
+        let (kind, path) = name.split_once('@').map_or((name, None), |(kind, path)| (kind, Some(path)));
+        let kind = choice("SYSTEMS", kind, &kinds)?;
+        let variable = if kind == Kind::Geth { "BATON_GETH" } else { "BATON_BIN" };
+        let Some(program) = path.map(str::to_owned).or_else(|| text(variable)) else {
+            println!("{name}: skipped, {variable} is not set\n");
+            continue;
+        };
+        let system = System { name: name.to_owned(), kind, program: program.into() };
+        if kind == Kind::Quorum && !system.has_flag("init", "--sequencer.acknowledge") {
+            println!("{name}: skipped, this version lacks sequencer.acknowledge\n");
+        } else {
+            systems.push(system);
+        }
+    }
+    Ok(systems)
+}

@@ -1,0 +1,163 @@
+//! Creates the homes of a system's nodes in a directory, and starts the nodes.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use serde_json::Value;
+
+use crate::genesis::GAS_LIMIT;
+use crate::network::{Network, Node};
+use crate::options::{Kind, Options, System};
+use crate::process::{self, Process};
+
+/// The first port and the number of ports. They are below the range for outgoing connections, which could
+/// take a port before its node listens.
+const PORTS: (u32, u32) = (29_000, 2_000);
+
+fn free_address() -> String {
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    // Concurrent benchmarks begin at different ports.
+    let next = |_| PORTS.0 + (std::process::id() * 101 + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.1;
+    let mut addresses = (0..PORTS.1).map(next).map(|port| format!("127.0.0.1:{port}"));
+    addresses.find(|address| TcpListener::bind(address).is_ok()).expect("a port is free")
+}
+
+/// The files of a system under test.
+pub struct Site<'a> {
+    pub options: &'a Options,
+    pub system: &'a System,
+    pub directory: &'a Path,
+}
+
+impl Site<'_> {
+    pub fn home(&self, node: usize) -> PathBuf {
+        self.directory.join(format!("node{node}"))
+    }
+
+    pub fn log(&self) -> PathBuf {
+        self.directory.join("log")
+    }
+
+    fn nodes(&self) -> usize {
+        if matches!(self.system.kind, Kind::Quorum | Kind::Local) { 3 } else { 1 }
+    }
+
+    /// Splits a command line into words, and replaces a leading `./` with the site's directory.
+    fn words(&self, line: &str) -> Vec<String> {
+        let resolve = |word: &str| match word.strip_prefix("./") {
+            Some(path) => self.directory.join(path).display().to_string(),
+            None => word.to_owned(),
+        };
+        line.split_whitespace().map(resolve).collect()
+    }
+
+    /// Runs the system's program to completion.
+    pub fn run(&self, line: &str) {
+        let words = self.words(line);
+        process::run(
+            &self.system.program,
+            &self.log(),
+            &words.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
+    }
+
+    fn spawn(&self, line: &str) -> Process {
+        let words = self.words(line);
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        Process::start(&self.system.program, &self.log(), Stdio::null(), &words)
+    }
+
+    /// Creates the homes of a new chain. `flags` apply to Baton only.
+    pub fn init(&self, genesis: &Value, flags: &str) {
+        for node in 0..self.nodes() {
+            let config = self.home(node).join("config");
+            fs::create_dir_all(&config).expect("the directory is writable");
+            fs::write(config.join("eth-genesis.json"), genesis.to_string()).expect("the disk has room");
+        }
+        let acknowledge = match self.system.kind {
+            Kind::Geth => return self.run("init --datadir ./node0 ./node0/config/eth-genesis.json"),
+            Kind::Quorum => "--sequencer.acknowledge quorum",
+            Kind::Local if self.system.has_flag("init", "--sequencer.acknowledge") => {
+                "--sequencer.acknowledge local"
+            }
+            Kind::Local | Kind::One => "",
+        };
+        process::passphrase(self.directory);
+        let addresses: Vec<String> = (0..self.nodes()).map(|_| free_address()).collect();
+        let peers: Vec<String> =
+            addresses.iter().enumerate().map(|(node, address)| format!("node{node}@{address}")).collect();
+        for (node, address) in addresses.iter().enumerate() {
+            let role = match node {
+                0 => "--chain_id bench",
+                _ => "--member --genesis ./node0/config/genesis.json --signer-from ./node0/config",
+            };
+            let raft = format!(
+                "--raft.enable --raft.tls.insecure_loopback --raft.node_id node{node} \
+                 --raft.raft_addr {address} --raft.peers {}",
+                peers.join(",")
+            );
+            self.run(&format!(
+                "init --home ./node{node} {role} {} {acknowledge} --engine.kind evm --insecure-fast-kdf \
+                 --signer.passphrase_file ./passphrase --da.address http://{} --da.namespace bench \
+                 --da.block_time 1s --da.mempool_ttl 1 --p2p.listen_address= --kv.listen= {flags} {}",
+                if peers.len() > 1 { &raft } else { "" },
+                free_address(),
+                self.options.init_flags
+            ));
+        }
+    }
+
+    /// Starts the system, and waits until it accepts transactions. `flags` apply to Baton only.
+    pub fn start(&self, flags: &str) -> Network {
+        if self.system.kind == Kind::Geth {
+            // One second is geth's shortest period.
+            return self.start_geth("--dev.period 1 --verbosity 2");
+        }
+        let mut network = self.start_baton(flags, &[]);
+        network.await_ready();
+        network
+    }
+
+    /// Starts the system for reads of a stored chain. DA fails all requests, so Baton does not spend the
+    /// measurement on posting the chain.
+    pub fn start_for_reads(&self) -> Network {
+        if self.system.kind == Kind::Geth {
+            return self.start_geth("--dev.period 0 --history.logs 0");
+        }
+        let flags = format!(
+            "--node.lazy_mode --node.lazy_block_interval 24h --eth.log_blocks {}",
+            self.options.blocks
+        );
+        self.start_baton(&flags, &["--error-rate", "1"])
+    }
+
+    fn start_baton(&self, flags: &str, da_flags: &[&str]) -> Network {
+        let da = free_address();
+        let server = Process::da(self.directory, &da, da_flags);
+        let start = |node| {
+            let (eth, rpc) = (free_address(), free_address());
+            let process = self.spawn(&format!(
+                "start --home ./node{node} --signer.passphrase_file ./passphrase --da.address http://{da} \
+                 --eth.address {eth} --rpc.address {rpc} {flags} {}",
+                self.options.start_flags
+            ));
+            Node { eth, rpc: Some(rpc), process }
+        };
+        Network::new((0..self.nodes()).map(start).collect(), Some(server), self.log())
+    }
+
+    fn start_geth(&self, flags: &str) -> Network {
+        let eth = free_address();
+        let (host, port) = eth.split_once(':').expect("an address has a port");
+        let process = self.spawn(&format!(
+            "--dev --datadir ./node0 --miner.gaslimit {GAS_LIMIT} --ipcdisable --nodiscover --maxpeers 0 \
+             --nat none --http --http.addr {host} --http.port {port} --rpc.txfeecap 0 \
+             --txpool.accountslots 1000 --txpool.globalslots 100000 \
+             --txpool.accountqueue 1000 --txpool.globalqueue 100000 {flags}"
+        ));
+        Network::new(vec![Node { eth, rpc: None, process }], None, self.log())
+    }
+}

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Runs the parts of `make bench-peers` that PARTS names. docs/benchmarks.md describes them and their variables.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+cd "$root"
+
+peers=() ethereum=()
+for part in ${PARTS:-table stages workloads overload latency idle}; do
+    case $part in
+        table | stages | kills | cadence | growth) peers+=("$part") ;;
+        workloads | overload | latency | idle | accounts | reads | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
+        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, workloads, overload, latency, idle, accounts, reads, prepare-accounts and prepare-reads" ;;
+    esac
+done
+
+bench() { PARTS=${*:2} scripts/cargo.sh bench --locked --package baton-benches --bench "$1"; }
+
+scripts/setup.sh
+if [ -z "${BATON_BIN:-}" ]; then scripts/cargo.sh build --release --locked --package baton; fi
+export BATON_BIN=${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/release/baton}
+if ((${#peers[@]})); then bench peers "${peers[@]}"; fi
+((${#ethereum[@]})) || exit 0
+
+if [ -z "${BATON_UNISWAP:-}" ]; then
+    core=1.0.1 periphery=1.1.0-beta.0
+    place=$cache/uniswap-$core-$periphery
+    if [ ! -e "$place/complete" ]; then
+        if ! command -v npm >/dev/null; then
+            [ -z "${PARTS:-}" ] || die "Node.js is missing: install it with npm"
+            say "${ethereum[*]}: skipped, npm is missing"
+            exit 0
+        fi
+        mkdir -p "$place"
+        npm install --prefix "$place" --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel error \
+            "@uniswap/v2-core@$core" "@uniswap/v2-periphery@$periphery" >&2
+        touch "$place/complete"
+    fi
+    export BATON_UNISWAP=$place/node_modules/@uniswap
+fi
+if [ -z "${BATON_GETH+set}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
+bench ethereum "${ethereum[@]}"
