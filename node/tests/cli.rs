@@ -460,6 +460,27 @@ fn a_generated_chain_is_valid_and_the_engine_can_be_rolled_back() {
     verify(&node);
 }
 
+#[test]
+fn generated_blocks_have_the_given_txs_and_interval() {
+    let node = Node::made();
+    let generate = |txs: &str, interval: &str| {
+        let file = node.write("txs", txs).display().to_string();
+        node.run(&["store", "generate", "--blocks", "2", "--txs-from", &file, "--interval", interval])
+    };
+    for (txs, interval, reason) in [("3 00", "7us", "line 1"), ("", "0s", "zero"), ("", "24h", "future")] {
+        let (code, _, message) = generate(txs, interval);
+        assert!(code == 64 && message.contains(reason), "{code}: {message}");
+    }
+    let (code, _, message) = generate("2 0x613d62", "7us");
+    assert_eq!(code, 0, "{message}");
+    let store = node.open_store();
+    let block = |height| store.reader().block(baton_messages::types::Height(height)).unwrap().unwrap();
+    assert!(block(1).data().txs.is_empty());
+    assert_eq!(block(2).data().txs, [baton_messages::types::Tx("a=b".into())]);
+    assert_eq!(block(2).header().time.0 - block(1).header().time.0, 7_000);
+    store.close();
+}
+
 /// Asserts that every block extends its predecessor and is signed with the chain's key.
 fn verify(node: &Node) {
     let store = node.open_store();

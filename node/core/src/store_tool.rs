@@ -1,7 +1,11 @@
 //! Inspects a store, and fills an empty store with a long valid chain for tests.
 
+mod contents;
+mod tx_file;
+
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +15,7 @@ use baton_messages::chain::{Block, Data, Header, Metadata, Signer, State};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{Hash, Height, Member, MemberId, StateRoot, Term, Tx};
+use baton_messages::types::{Hash, Height, Member, MemberId, StateRoot, Term};
 use baton_storage::raft_types::{Entry, Membership, Payload, Vote, log_id};
 use baton_storage::{LogStore, Store, Writer};
 use bytes::Bytes;
@@ -20,8 +24,9 @@ use futures::executor::block_on;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use serde::Serialize;
 
-use crate::app::{self, MakeTx, StoppedEngine};
-use crate::config::table;
+use self::contents::BlockTxs;
+use crate::app::{self, StoppedEngine};
+use crate::config::value::parse_duration;
 use crate::exit::{ExitCode, ExitError};
 use crate::import::proposers;
 use crate::keys;
@@ -45,6 +50,14 @@ pub struct GenerateArgs {
     #[arg(long, value_name = "B", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=65_536))]
     pub tx_bytes: u32,
 
+    /// Take the transactions from a file. Each line has a block number, from 1, and a transaction in hex.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["txs", "tx_bytes"])]
+    pub txs_from: Option<PathBuf>,
+
+    /// Time between blocks, from the genesis's `start_time`. No block may be in the future [default: 1us].
+    #[arg(long, value_name = "D", value_parser = parse_duration)]
+    pub interval: Option<Duration>,
+
     /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -53,7 +66,7 @@ pub struct GenerateArgs {
 /// Number of blocks that are appended and committed in one batch.
 const BATCH_BLOCKS: u64 = 256;
 
-/// Time between generated blocks. It is short so that no block's timestamp is in the future.
+/// Default time between generated blocks. It is short so that no block's timestamp is in the future.
 const BLOCK_INTERVAL: Duration = Duration::from_micros(1);
 
 /// The Raft term of all generated blocks.
@@ -173,7 +186,7 @@ pub fn inspect(place: &StoppedNode, genesis: &Genesis, store: &Store) -> Result<
 ///
 /// # Errors
 ///
-/// Returns an error if the store already holds blocks, or a file in the home is invalid.
+/// Returns an error if the store already holds blocks, or an argument or a file is invalid.
 pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     let genesis = place.genesis()?;
@@ -184,21 +197,12 @@ pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     let key = key.ok_or_else(|| {
         ExitError::config("this home lacks the key of the genesis's proposer: use a new home")
     })?;
-    let make_tx = app::make_tx(&place.files, &place.settings, args.tx_bytes as usize)?;
-    let make_tx = match (make_tx, args.txs) {
-        (Some(make_tx), _) => make_tx,
-        (None, 0) => Box::new(|_, _| Tx(Bytes::new())),
-        (None, _) => {
-            let kind = place.settings.value(table::ENGINE_KIND);
-            return Err(ExitError::usage(format!(
-                "engine.kind {kind} cannot generate transactions: use --txs 0"
-            )));
-        }
-    };
+    contents::check_interval(args, &genesis)?;
+    let block_txs = contents::block_txs(args, &place)?;
     let store = place.open_store(&genesis)?;
     let name = place.settings.node_id();
     let made = app::engine(&place.files, &place.settings, &genesis, &store)
-        .and_then(|engine| Generator::begin(&store, engine, make_tx, &genesis, key, &name))
+        .and_then(|engine| Generator::begin(&store, engine, block_txs, &genesis, key, &name))
         .and_then(|generator| generator.run(args, &mut progress(args.blocks)));
     store.close();
     let committed = made?;
@@ -223,7 +227,7 @@ struct Generator<'a> {
     log: LogStore,
     writer: Writer,
     engine: Box<dyn Execution>,
-    make_tx: MakeTx,
+    block_txs: BlockTxs,
     key: Box<dyn Key>,
     id: MemberId,
     state: State,
@@ -237,7 +241,7 @@ impl<'a> Generator<'a> {
     fn begin(
         store: &'a Store,
         mut engine: Box<dyn Execution>,
-        make_tx: MakeTx,
+        block_txs: BlockTxs,
         genesis: &'a Genesis,
         key: Box<dyn Key>,
         name: &str,
@@ -258,7 +262,7 @@ impl<'a> Generator<'a> {
             log: store.log(),
             writer: store.writer(Box::new(|_| {})),
             engine,
-            make_tx,
+            block_txs,
             key,
             id,
             state: State::before_first(genesis, &root),
@@ -294,7 +298,7 @@ impl<'a> Generator<'a> {
         let blocks = args.blocks;
         let mut entries = vec![];
         for number in 1..=blocks {
-            let block = self.next_block(args.txs);
+            let block = self.next_block(number, args.interval.unwrap_or(BLOCK_INTERVAL));
             let entry = BlockEntry {
                 term: Term(TERM),
                 block: block.clone(),
@@ -317,16 +321,15 @@ impl<'a> Generator<'a> {
         Ok(keys::Committed { tip: self.store.reader().tip(), last_signed: Some(signed) })
     }
 
-    fn next_block(&mut self, txs: u32) -> Arc<Block> {
+    fn next_block(&mut self, number: u64, interval: Duration) -> Arc<Block> {
         let height = self.state.last_block_height.next();
         let begin = self.state.last_block_time.unwrap_or(self.genesis.start_time);
         let first = height == self.genesis.initial_height;
-        let time = if first { begin } else { begin.plus(BLOCK_INTERVAL) };
+        let time = if first { begin } else { begin.plus(interval) };
         let chain_id = self.genesis.chain_id.clone();
         let last_data_hash = self.last_data_hash.clone();
         let metadata = Metadata { chain_id: chain_id.clone(), height, time, last_data_hash };
-        let txs = (0..txs).map(|number| (self.make_tx)(height, number));
-        let data = Data { metadata: Some(metadata), txs: txs.collect() };
+        let data = Data { metadata: Some(metadata), txs: (self.block_txs)(number, height) };
         let header = Header {
             height,
             time,
