@@ -48,17 +48,11 @@ impl Run {
     }
 }
 
-/// Returns whether a refusal means that an earlier attempt has succeeded.
-pub fn is_duplicate(message: &str) -> bool {
-    message.contains("already known") || message.contains("nonce too low")
-}
-
 /// Repeats transactions until all are accepted, and returns the number of refusals.
-pub fn deliver(rpc: &mut Rpc, sender: &Sender, mut nonces: Vec<usize>) -> usize {
+fn deliver(rpc: &mut Rpc, sender: &Sender, mut nonces: Vec<usize>) -> usize {
     let (since, mut count) = (Instant::now(), 0);
     loop {
-        let mut refusals = rpc.submit(&sender.requests, &nonces);
-        refusals.retain(|(_, message)| !is_duplicate(message));
+        let refusals = rpc.submit(&sender.requests, &nonces);
         let Some((_, message)) = refusals.first() else { return count };
         assert!(since.elapsed() < WAIT_TIMEOUT, "a transaction is still refused: {message}");
         count += refusals.len();
@@ -74,7 +68,7 @@ pub fn tx_count(rpc: &mut Rpc, height: u64) -> Option<u64> {
 
 /// Adds the transactions of the blocks after `height` to `mined`, until it reaches `total`. Returns the last
 /// height. Panics if mining stalls.
-pub fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64) -> u64 {
+fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64) -> u64 {
     let (mut rpc, mut progressed) = (network.client(0), Instant::now());
     while mined.load(Relaxed) < total {
         assert!(progressed.elapsed() < WAIT_TIMEOUT, "only {mined:?} of {total} transactions were mined");

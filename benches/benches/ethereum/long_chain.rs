@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, hex};
+use baton_benches::place;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -47,8 +48,7 @@ pub fn prepare<'a>(options: &'a Options, genesis: &Genesis) -> Vec<(&'a System, 
     let baton = options.stores.get(&format!("blocks-{}-baton", options.blocks), |directory| {
         let site = Site { options, system: preparer, directory };
         assert!(preparer.has_flag("store generate", "--txs-from"), "prepare STORES with a newer BATON_BIN");
-        site.init(&file, "");
-        generate(&site, genesis).expect("the disk has room");
+        init_in_the_past(&site, &file).and_then(|()| generate(&site, genesis)).expect("the disk has room");
     });
     let mut chains: Vec<_> = options.systems_of(Kind::One).map(|system| (system, baton.clone())).collect();
     for system in options.systems_of(Kind::Geth) {
@@ -75,6 +75,22 @@ fn genesis_file(genesis: &Genesis) -> Value {
     file
 }
 
+/// Creates a home whose chain begins one second per block ago, because geth requires rising timestamps. A
+/// draft home provides the key and the genesis.
+fn init_in_the_past(site: &Site, file: &Value) -> io::Result<()> {
+    let directory = place::directory();
+    let draft = Site { directory: directory.path(), ..*site };
+    draft.init(file, "");
+    let (from, to) = (draft.home(0).join("config"), site.home(0).join("config"));
+    let mut chain: Value = serde_json::from_slice(&fs::read(from.join("genesis.json"))?)?;
+    chain["start_time"] = (Timestamp::now() - Duration::from_secs(site.options.blocks)).to_string().into();
+    fs::create_dir_all(&to)?;
+    fs::write(to.join("genesis.json"), chain.to_string())?;
+    fs::copy(from.join("signer.json"), to.join("signer.json"))?;
+    site.init(file, "--new-chain");
+    Ok(())
+}
+
 fn generate(site: &Site, genesis: &Genesis) -> io::Result<()> {
     let blocks = site.options.blocks;
     let mut planned: Vec<_> = spread(blocks, FREQUENT_BLOCKS).zip((0..SENDERS).cycle()).collect();
@@ -95,20 +111,16 @@ fn generate(site: &Site, genesis: &Genesis) -> io::Result<()> {
         nonces[sender] += 1;
     }
     file.flush()?;
-
-    // geth requires a later second in each block, so the chain must begin in the past.
-    let path = site.home(0).join("config/genesis.json");
-    let mut chain: Value = serde_json::from_slice(&fs::read(&path)?)?;
-    chain["start_time"] = (Timestamp::now() - Duration::from_secs(blocks)).to_string().into();
-    fs::write(path, chain.to_string())?;
-    // The empty store belongs to the previous genesis.
-    site.run("unsafe-clean --home ./node0 --yes");
     site.run(&format!("store generate --home ./node0 --blocks {blocks} --interval 1s --txs-from ./txs"));
-    // The first start purges the Raft log and compacts the store.
-    let network = site.start_for_reads();
-    network.await_quiet();
-    network.stop();
-    Ok(())
+    // Earlier binaries can open this home as long as it is never started and has no newer settings.
+    let settings = json!({
+        "node": { "aggregator": true },
+        "engine": { "kind": "evm" },
+        "da": { "namespace": "bench" },
+        "p2p": { "listen_address": "" },
+        "kv": { "listen": "" },
+    });
+    fs::write(site.home(0).join("config/evnode.yaml"), settings.to_string())
 }
 
 fn export(site: &Site, file: File) -> io::Result<()> {

@@ -4,7 +4,6 @@
 //! so the table shows the load that was really offered.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicU64;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -16,6 +15,9 @@ use crate::process::until;
 use crate::rpc::Rpc;
 use crate::table::Table;
 use crate::txs::{self, ALL_SENDERS, Sender};
+
+/// Time without a mined transaction after which the backlog counts as stuck.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The replies to one sender.
 #[derive(Default)]
@@ -33,12 +35,19 @@ struct Tally {
     refusal_millis: Vec<f64>,
 }
 
+impl Tally {
+    /// Returns the number of accepted transactions with at least this nonce.
+    fn accepted_from(&self, first: usize) -> usize {
+        (first..self.accepted_end).filter(|nonce| !self.refused.contains(nonce)).count()
+    }
+}
+
 pub fn print(options: &Options, genesis: &Genesis) {
     for workload in &options.overload_workloads {
         let make = |sender, nonce| workload.tx(genesis, sender, nonce);
         let probe = workload.sign(genesis, options.txs_per_sender);
         let mut senders = txs::sign(genesis, 0..ALL_SENDERS, 0, make);
-        let mut table = Table::default();
+        let (mut table, mut unmined) = (Table::default(), 0);
         for system in (0..options.rounds).flat_map(|_| options.batons()) {
             let start = || Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
             let capacity = load::run(&start(), &probe, options.window);
@@ -49,17 +58,15 @@ pub fn print(options: &Options, genesis: &Genesis) {
             let count = (options.time.div_duration_f64(period) as usize + 1) * BATCH;
             senders.iter_mut().for_each(|sender| sender.sign_up_to(genesis, count, make));
             let network = start();
-            measure(&network, &senders, period, options.time, &mut table, &system.name);
+            unmined += measure(&network, &senders, period, options.time, &mut table, &system.name);
             workload.check(genesis, &mut network.client(0), &senders);
         }
-        table.print(&format!(
-            "Twice the capacity for {:?} ({}); every accepted transaction was mined",
-            options.time,
-            workload.name()
-        ));
+        table.print(&format!("Twice the capacity for {:?} ({})", options.time, workload.name()));
+        assert_eq!(unmined, 0, "accepted transactions were not mined");
     }
 }
 
+/// Adds one run to the table, and returns the number of accepted transactions that were not mined.
 fn measure(
     network: &Network,
     senders: &[Sender],
@@ -67,7 +74,7 @@ fn measure(
     time: Duration,
     table: &mut Table,
     column: &str,
-) {
+) -> usize {
     // The delay lets all threads start.
     let start = Instant::now() + Duration::from_millis(200);
     let (first, last, tallies) = scope(|scope| {
@@ -83,7 +90,7 @@ fn measure(
         let tallies = clients.into_iter().map(|client| client.join().expect("the client succeeds"));
         (first, last, tallies.collect::<Vec<_>>())
     });
-    drain(network, senders, &tallies);
+    let unmined = drain(network, senders, &tallies);
     let drained = (start + time).elapsed();
 
     let (mut rpc, mut mined) = (network.client(0), 0);
@@ -98,7 +105,8 @@ fn measure(
     table.add("offered, tx/s", column, rate(tallies.iter().map(|tally| tally.offered).sum()));
     table.add("mined, tx/s", column, mined as f64 / (last.1 - first.1).as_secs_f64());
     table.add("refused, tx/s", column, rate(messages.values().sum()));
-    table.add("backlog mined after, s", column, drained.as_secs_f64());
+    table.add("accepted and never mined", column, unmined as f64);
+    table.add("wait for the backlog, s", column, drained.as_secs_f64());
     // The range includes the block that was in progress at the end.
     let intervals = network.intervals(&(first.0 + 1..=last.0 + 1));
     table.add_quantiles("block interval", column, &intervals.expect("the system is Baton"));
@@ -108,6 +116,7 @@ fn measure(
     for (message, count) in messages {
         table.add(&format!("`{message}`, tx/s"), column, rate(count));
     }
+    unmined
 }
 
 /// Sends one batch per period until `end`. A batch begins with the refused nonces.
@@ -119,8 +128,7 @@ fn offer(mut rpc: Rpc, sender: &Sender, mut due: Instant, period: Duration, end:
         let repeated = std::mem::take(&mut tally.refused);
         let nonces: Vec<usize> = repeated.into_iter().chain(&mut unsent).take(BATCH).collect();
         let since = Instant::now();
-        let mut refusals = rpc.submit(&sender.requests, &nonces);
-        refusals.retain(|(_, message)| !load::is_duplicate(message));
+        let refusals = rpc.submit(&sender.requests, &nonces);
         let latencies =
             if refusals.is_empty() { &mut tally.acceptance_millis } else { &mut tally.refusal_millis };
         latencies.push(since.elapsed().as_secs_f64() * 1e3);
@@ -144,23 +152,36 @@ fn without_numbers(message: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Closes the nonce gaps that refusals have left, and waits until every accepted transaction is mined. No
-/// accepted transaction is sent again.
-fn drain(network: &Network, senders: &[Sender], tallies: &[Tally]) {
-    for (number, (sender, tally)) in senders.iter().zip(tallies).enumerate() {
-        let gaps: Vec<usize> = tally.refused.range(..tally.accepted_end).copied().collect();
-        if !gaps.is_empty() {
-            load::deliver(&mut network.client(number), sender, gaps);
+/// Closes the nonce gaps that refusals have left, and waits for the accepted transactions, without sending
+/// any of them again. Returns the number that remain when mining stalls.
+fn drain(network: &Network, senders: &[Sender], tallies: &[Tally]) -> usize {
+    let gaps = tallies.iter().map(|tally| tally.refused.range(..tally.accepted_end).copied().collect());
+    let mut gaps: Vec<Vec<usize>> = gaps.collect();
+    let expected: u64 = tallies.iter().map(|tally| tally.accepted_end as u64).sum();
+    let (mut rpc, mut height, mut mined, mut progressed) = (network.client(0), 0, 0, Instant::now());
+    loop {
+        for (number, gap) in gaps.iter_mut().enumerate().filter(|(_, gap)| !gap.is_empty()) {
+            let refusals = network.client(number).submit(&senders[number].requests, gap);
+            *gap = refusals.into_iter().map(|(nonce, _)| nonce).collect();
         }
+        while let Some(count) = load::tx_count(&mut rpc, height + 1) {
+            height += 1;
+            mined += count;
+            if count > 0 {
+                progressed = Instant::now();
+            }
+        }
+        let stalled = progressed.elapsed() > STALL_TIMEOUT;
+        // The count can include transactions whose reply was a timeout, so the nonces decide.
+        if mined >= expected || stalled {
+            let nonces = txs::nonces(&mut rpc, senders);
+            let unmined = tallies.iter().zip(nonces).map(|(tally, next)| tally.accepted_from(next)).sum();
+            if unmined == 0 || stalled {
+                network.await_executed(height);
+                network.check_agreement(height);
+                return unmined;
+            }
+        }
+        sleep(Duration::from_millis(100));
     }
-    let accepted = tallies.iter().map(|tally| tally.accepted_end as u64).sum();
-    load::await_mined(network, 0, accepted, &AtomicU64::new(0));
-    // The count can include transactions whose reply was a timeout.
-    until("every accepted transaction", || {
-        let nonces = txs::nonces(&mut network.client(0), senders);
-        nonces.iter().zip(tallies).all(|(nonce, tally)| *nonce >= tally.accepted_end)
-    });
-    let height = network.height();
-    network.await_executed(height);
-    network.check_agreement(height);
 }

@@ -26,6 +26,11 @@ fn take_result(reply: &mut Value) -> Value {
     reply["result"].take()
 }
 
+/// Returns whether an error means that an earlier attempt has succeeded.
+fn is_duplicate(message: &str) -> bool {
+    message.contains("already known") || message.contains("nonce too low")
+}
+
 pub struct Rpc {
     address: String,
     connection: Option<Connection>,
@@ -97,7 +102,8 @@ impl Rpc {
             }
         });
         let refusal = |reply: &Value| {
-            let message = reply["error"]["message"].as_str()?.to_owned();
+            let message =
+                reply["error"]["message"].as_str().filter(|message| !is_duplicate(message))?.to_owned();
             Some((reply["id"].as_u64().expect("a reply has its request's id") as usize, message))
         };
         match replies {
