@@ -114,7 +114,10 @@ impl Site<'_> {
     pub fn start(&self, flags: &str) -> Network {
         if self.system.kind == Kind::Geth {
             // One second is geth's shortest period.
-            return self.start_geth("--dev.period 1 --verbosity 2");
+            let network = self.start_geth("--dev.period 1 --verbosity 2");
+            // geth stays busy for seconds after its start, which must not count as work on transactions.
+            network.await_quiet();
+            return network;
         }
         let mut network = self.start_baton(flags, &[]);
         network.await_ready();
@@ -127,8 +130,10 @@ impl Site<'_> {
         if self.system.kind == Kind::Geth {
             return self.start_geth("--dev.period 0 --history.logs 0");
         }
+        // The stored settings lack this value, which `baton init` writes.
+        let reads = if self.system.has_flag("start", "--rpc.reads") { "--rpc.reads consistent" } else { "" };
         let flags = format!(
-            "--node.lazy_mode --node.lazy_block_interval 24h --eth.log_blocks {}",
+            "{reads} --node.lazy_mode --node.lazy_block_interval 24h --eth.log_blocks {}",
             self.options.blocks
         );
         self.start_baton(&flags, &["--error-rate", "1"])
