@@ -10,6 +10,7 @@
 
 pub mod build;
 mod building;
+mod lazy;
 mod links;
 mod metrics;
 mod pausing;
@@ -30,7 +31,6 @@ use baton_messages::engine::EngineError;
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
-use baton_messages::sequencer::AwaitTxs;
 use baton_messages::supervisor::{CheckAgain, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 use baton_storage::Reader;
@@ -187,6 +187,8 @@ pub struct Executor {
     /// covers the whole failover. Later blocks link to it with `follows_from`.
     failover: Span,
     last_block_at: Option<Instant>,
+    /// The tip at which lazy mode last waited for transactions.
+    waited_at: Option<Height>,
     pause: Option<String>,
     /// Whether a block is due, as reported to the supervisor. The value is false during a pause that would
     /// also stop any other leader. The supervisor then attempts no hand-off, which would be useless.
@@ -238,6 +240,7 @@ impl Executor {
             round: Span::none(),
             failover: Span::current(),
             last_block_at: None,
+            waited_at: None,
             pause: None,
             due: true,
             awaits_forced: false,
@@ -525,27 +528,6 @@ impl Executor {
             }
             _ => self.schedule_round(self.config.retry_after, ctx),
         }
-    }
-
-    /// Waits in lazy mode until transactions arrive, the lazy interval ends, or the inbox must be polled.
-    fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
-        self.phase.enter(Phase::Scheduled);
-        if !self.stopping.is_empty() {
-            return self.close();
-        }
-        let idle = self.idle_for();
-        let at_most = self.config.lazy_interval.saturating_sub(idle);
-        let every = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
-        let at_most = at_most.min(every).max(Duration::from_millis(1));
-        let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
-        // The queue may hold only transactions that cannot go into a block yet. `AwaitTxs` then replies at
-        // once, and the minimum delay prevents a busy loop.
-        let not_before = self.config.block_time.saturating_sub(idle).max(Duration::from_millis(5));
-        let waiting = async move {
-            let _ = available.await;
-            tokio::time::sleep(not_before).await;
-        };
-        ctx.spawn(waiting.into_actor(self).map(|(), this, ctx| this.begin_round(ctx)));
     }
 
     /// Logs and reports a change of the reason why production pauses.

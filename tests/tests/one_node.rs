@@ -59,10 +59,16 @@ fn an_idle_lazy_node_produces_at_once_for_a_transaction() {
         tokio::time::sleep(Duration::from_secs(5)).await;
         let before = node.tip().height;
         assert!(before <= Height(2), "an idle lazy node made {before} blocks in five seconds");
+        let began = tokio::time::Instant::now();
         let outcome = node.submit_and_wait("a=1", Level::Committed).await.expect("committed");
-        assert_eq!(outcome.place.height, before.next());
+        assert_eq!((outcome.place.height, began.elapsed()), (before.next(), Duration::ZERO));
+        let outcome = node.submit_and_wait("a=2", Level::Committed).await.expect("committed");
+        assert!(began.elapsed() >= plan.block_time, "the block time is the minimum interval");
         tokio::time::sleep(Duration::from_secs(25)).await;
-        assert!(node.tip().height > before.next(), "the longest interval without a block is ten seconds");
+        assert!(
+            node.tip().height > outcome.place.height,
+            "the longest interval without a block is ten seconds"
+        );
         node.drain().await;
         check_chain(&machine);
     });

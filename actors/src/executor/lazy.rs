@@ -1,0 +1,41 @@
+//! Lazy mode: a block starts when a transaction arrives, but no sooner than one block time after the previous one.
+
+use std::time::Duration;
+
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use baton_messages::sequencer::AwaitTxs;
+use tokio::time::Instant;
+
+use super::{Executor, Phase};
+
+/// Interval between rounds while the queue holds only transactions that cannot go into a block yet. `AwaitTxs` then
+/// replies at once.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+impl Executor {
+    /// Waits until transactions arrive, the lazy interval ends, or the inbox must be polled.
+    pub(super) fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
+        self.phase.enter(Phase::Scheduled);
+        if !self.stopping.is_empty() {
+            return self.close();
+        }
+        let (idle, tip) = (self.idle_for(), self.reader.tip().height);
+        let at_most = self.config.lazy_interval.saturating_sub(idle);
+        let every = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
+        let at_most = at_most.min(every).max(Duration::from_millis(1));
+        let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
+        let at_least = if self.waited_at.replace(tip) == Some(tip) { POLL_INTERVAL } else { Duration::ZERO };
+        let not_before = Instant::now() + self.config.block_time.saturating_sub(idle).max(at_least);
+        let waiting = async move {
+            let _ = available.await;
+            // Even an expired timer can wait for the next millisecond.
+            if Instant::now() < not_before {
+                tokio::time::sleep_until(not_before).await;
+            }
+        };
+        ctx.spawn(waiting.into_actor(self).map(|(), this, ctx| {
+            this.slot = Instant::now();
+            this.begin_round(ctx);
+        }));
+    }
+}
