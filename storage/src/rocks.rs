@@ -229,7 +229,12 @@ fn family_options(family: Family, cache: &Cache) -> Options {
             options.set_blob_compression_type(DBCompressionType::Lz4);
             options.set_enable_blob_gc(true);
         }
-        Family::KvState | Family::KvTree => options.set_write_buffer_size(16 * MIB),
+        Family::KvState | Family::KvTree => {
+            options.set_write_buffer_size(16 * MIB);
+            // Most reads are of keys that have not changed recently. A filter saves their search of the write buffer.
+            options.set_memtable_whole_key_filtering(true);
+            options.set_memtable_prefix_bloom_ratio(0.02);
+        }
         _ => {}
     }
     options
