@@ -18,10 +18,11 @@ use alloy_evm::EvmEnv;
 use alloy_evm::block::{BlockExecutionError, BlockExecutor, BlockValidationError, CommitChanges};
 use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor};
 use alloy_hardforks::EthereumHardforks;
+use alloy_primitives::map::HashSet;
 use alloy_primitives::{Address, B256, Bloom, U256};
 use alloy_rlp::Encodable;
 use baton_messages::mutation::{Mutation, planted};
-use baton_storage::{Backend, StoreError};
+use baton_storage::StoreError;
 use bytes::Bytes;
 use revm::context::Block;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
@@ -49,6 +50,8 @@ pub struct ExecutionOutput {
     pub changes: BTreeMap<Address, AccountChange>,
     /// Newly deployed code, by hash.
     pub codes: BTreeMap<B256, Bytes>,
+    /// See `OpenBlock::changes`.
+    pub(crate) change_count: usize,
     gas_used: u64,
     requests: Requests,
     env: EvmEnv,
@@ -82,13 +85,13 @@ pub fn after(parent_hash: B256) -> Context {
 /// Returns an error if the state cannot be read or a system contract call fails.
 pub fn run(
     chain: &Chain,
-    backend: &dyn Backend,
+    database: StateAt<'_>,
     env: EvmEnv,
     context: Context,
     txs: &[Result<impl Borrow<Sent>, Refusal>],
 ) -> Result<ExecutionOutput, StoreError> {
     let context = Context { tx_count_hint: Some(txs.len()), ..context };
-    run_with(chain, backend, env, context, |block| {
+    run_with(chain, database, env, context, |block| {
         let mut execute = |tx: &Sent| Ok(block.execute(tx)?.err());
         txs.iter()
             .map(|tx| tx.as_ref().map_or_else(|refusal| Ok(Some(refusal.clone())), |tx| execute(tx.borrow())))
@@ -102,18 +105,32 @@ pub(crate) trait OpenBlock {
     fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError>;
 
     fn gas_used(&self) -> u64;
+
+    /// Returns the number of executed transactions, plus that of the distinct accounts and slots that they have written.
+    fn changes(&self) -> usize;
 }
 
 /// An `OpenBlock` around a closure, which hides the type of the EVM.
 struct Steps<F> {
-    /// Executes a transaction and returns the gas that it used.
+    /// Executes a transaction, records what it has written, and returns the gas that it used.
     execute: F,
     gas_used: u64,
+    txs: usize,
+    written: Written,
 }
 
-impl<F: FnMut(&Sent) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
+/// A set of accounts and slots.
+type Written = HashSet<(Address, Option<U256>)>;
+
+impl<F: FnMut(&Sent, &mut Written) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
     fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
-        Ok((self.execute)(tx)?.map(|used| self.gas_used += used))
+        let used = (self.execute)(tx, &mut self.written)?;
+        self.txs += usize::from(used.is_ok());
+        Ok(used.map(|used| self.gas_used += used))
+    }
+
+    fn changes(&self) -> usize {
+        self.txs + self.written.len()
     }
 
     fn gas_used(&self) -> u64 {
@@ -127,13 +144,12 @@ impl<F: FnMut(&Sent) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for 
 /// Building a block and executing a committed one both use this function, so they have the same rules.
 pub(crate) fn run_with(
     chain: &Chain,
-    backend: &dyn Backend,
+    database: StateAt<'_>,
     env: EvmEnv,
     context: Context,
     fill: impl FnOnce(&mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError>,
 ) -> Result<ExecutionOutput, StoreError> {
-    let database = StateAt::now(backend);
-    let failure = database.failure();
+    let (backend, failure) = (database.backend, database.failure());
     let mut state = State::builder().with_database(database).with_bundle_update().build();
     let evm = Machine::new(chain, &mut state, env.clone());
     let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, Receipts);
@@ -144,7 +160,7 @@ pub(crate) fn run_with(
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let execute = |tx: &Sent| {
+    let execute = |tx: &Sent, written: &mut Written| {
         let mut outcome = Ok(0);
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
             let result = &ran.result.result;
@@ -152,6 +168,10 @@ pub(crate) fn run_with(
                 true => Err(Refusal::Deposit),
                 false => Ok(result.gas().tx_gas_used()),
             };
+            for (address, account) in ran.result.state.iter().filter(|(_, account)| account.is_touched()) {
+                written.insert((*address, None));
+                written.extend(account.changed_storage_slots().map(|(slot, _)| (*address, Some(*slot))));
+            }
             if outcome.is_ok() { CommitChanges::Yes } else { CommitChanges::No }
         });
         match executed {
@@ -163,7 +183,8 @@ pub(crate) fn run_with(
             },
         }
     };
-    let skipped = fill(&mut Steps { execute, gas_used: 0 })?;
+    let mut block = Steps { execute, gas_used: 0, txs: 0, written: Written::default() };
+    let (skipped, change_count) = (fill(&mut block)?, block.changes());
     let (_, result) = executor.finish().map_err(|error| failed(&error))?;
     state.merge_transitions(BundleRetention::PlainState);
     let bundle = state.take_bundle();
@@ -187,7 +208,7 @@ pub(crate) fn run_with(
     })?;
     let context = if extra_data.is_empty() { context } else { Context { extra_data, ..context } };
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
-    Ok(ExecutionOutput { skipped, receipts, changes, codes, gas_used, requests, env, context })
+    Ok(ExecutionOutput { skipped, receipts, changes, codes, change_count, gas_used, requests, env, context })
 }
 
 /// Converts an execution error into the reason for skipping a transaction.

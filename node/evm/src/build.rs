@@ -10,10 +10,15 @@ use bytes::Bytes;
 
 use crate::block::{self, Context, ExecutionOutput};
 use crate::chain::Chain;
+use crate::database::StateAt;
 use crate::envelope::Envelope;
 use crate::state::State;
 use crate::tables::{self, BlockRecord, Key, PlaceRecord, ReceiptRecord};
 use crate::tx::{Refusal, Sent};
+use crate::workers;
+
+/// Number of transactions from which hashing them and their receipts is worth another thread.
+const MIN_PARALLEL_TXS: usize = 128;
 
 /// Builds the next block of a chain.
 pub struct Builder<'a> {
@@ -49,7 +54,11 @@ impl Builder<'_> {
             size: first_size(&header),
             header,
         };
-        self.store_receipts(0, &[]);
+        self.batch.put(
+            Family::KvState,
+            Key::Receipts(0).bytes(),
+            tables::encode(&Vec::<ReceiptRecord>::new()),
+        );
         store_block(self.batch, &record);
         Ok(record)
     }
@@ -66,7 +75,7 @@ impl Builder<'_> {
         chain_hash: B256,
         txs: &[Result<impl Borrow<Sent>, Refusal>],
     ) -> Result<(ExecutionOutput, BlockRecord), StoreError> {
-        let ran = block::run(self.chain, self.backend, env, context, txs)?;
+        let ran = block::run(self.chain, StateAt::now(self.backend), env, context, txs)?;
         let record = BlockRecord { chain_hash, ..self.seal(&ran, txs)? };
         store_block(self.batch, &record);
         Ok((ran, record))
@@ -79,16 +88,21 @@ impl Builder<'_> {
         ran: &ExecutionOutput,
         txs: &[Result<impl Borrow<Sent>, Refusal>],
     ) -> Result<BlockRecord, StoreError> {
-        let state_root = self.state.change(self.backend, self.batch, ran.number(), &ran.changes)?;
-        for (hash, code) in &ran.codes {
-            self.batch.put(Family::KvState, Key::Code(*hash).bytes(), code.clone());
-        }
         let included: Vec<usize> = ran.included().collect();
         let sent: Vec<&Sent> =
             included.iter().filter_map(|index| txs[*index].as_ref().ok()).map(Borrow::borrow).collect();
         let envelopes: Vec<&Envelope> = sent.iter().map(|tx| tx.inner()).collect();
-        let (header, size) = ran.header(self.chain, state_root, &envelopes);
-        self.store_receipts(ran.number(), &ran.receipt_records());
+        let is_parallel = self.state.threads > 1 && sent.len() >= MIN_PARALLEL_TXS;
+        let mut hash_state = || self.state.change(self.backend, self.batch, ran.number(), &ran.changes);
+        let hash_rest =
+            || (ran.header(self.chain, B256::ZERO, &envelopes), tables::encode(&ran.receipt_records()));
+        let (state_root, ((header, size), receipts)) =
+            if is_parallel { workers::both(hash_state, hash_rest) } else { (hash_state(), hash_rest()) };
+        let header = Header { state_root: state_root?, ..header };
+        for (hash, code) in &ran.codes {
+            self.batch.put(Family::KvState, Key::Code(*hash).bytes(), code.clone());
+        }
+        self.batch.put(Family::KvState, Key::Receipts(ran.number()).bytes(), receipts);
         Ok(BlockRecord {
             hash: header.hash_slow(),
             chain_hash: B256::ZERO,
@@ -98,10 +112,6 @@ impl Builder<'_> {
             size,
             header,
         })
-    }
-
-    fn store_receipts(&mut self, number: u64, receipts: &[ReceiptRecord]) {
-        self.batch.put(Family::KvState, Key::Receipts(number).bytes(), tables::encode(&receipts.to_vec()));
     }
 }
 

@@ -38,7 +38,7 @@ impl Failure {
 
 /// Read-only view of the state after a block.
 pub struct StateAt<'a> {
-    backend: &'a dyn Backend,
+    pub(crate) backend: &'a dyn Backend,
     /// The block number, or `None` for the current state.
     number: Option<u64>,
     /// Whether block `number` was the last executed block at the previous read.

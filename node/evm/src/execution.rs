@@ -28,6 +28,7 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use self::building::{Candidate, Sealed};
 pub(crate) use self::proposer::ROTATED;
@@ -38,6 +39,7 @@ use crate::filter::Filter;
 pub use crate::handle::EvmHandle as Shared;
 pub use crate::handle::EvmHandle;
 use crate::history::StoredHistory;
+use crate::pace::Pace;
 use crate::snapshot::Import;
 use crate::state::{self, State};
 use crate::tables::{self, BlockRecord, Head, Key, PlaceRecord, ReceiptRecord, damaged};
@@ -80,6 +82,7 @@ pub struct Evm {
     generation: u64,
     /// The block that this engine built last, until a block is executed.
     candidate: Option<Candidate>,
+    pace: Pace,
     /// The snapshot import in progress.
     pub(crate) importing: Import,
     /// The source of the cluster's settings record.
@@ -241,6 +244,7 @@ impl Evm {
             needs_reload: false,
             generation,
             candidate: None,
+            pace: Pace::default(),
             importing,
             record: None,
         })
@@ -308,7 +312,9 @@ impl Evm {
             return Err(EngineError::NotNext { asked: height, at: Height(at.head.number) });
         }
         self.check_agreement(height.0)?;
-        let Sealed { skipped, mut batch, record, state } = self.results_of(block).map_err(failed)?;
+        let Sealed { skipped, mut batch, record, state, effort: (changes, sealing) } =
+            self.results_of(block).map_err(failed)?;
+        let began = Instant::now();
         let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
         store_block(&mut batch, &record);
         self.record_rotation(&mut batch, height.0).map_err(failed)?;
@@ -322,6 +328,7 @@ impl Evm {
         // The state in memory is now ahead of the store, and must be reloaded if the write fails.
         (at.state, self.needs_reload) = (state, true);
         self.commit(batch, head, Some(record))?;
+        self.pace.finished(changes, sealing + began.elapsed());
         let results = skipped.iter().map(|skipped| match skipped {
             None => TxResult::Applied(Bytes::new()),
             Some(reason) => TxResult::Skipped(reason.to_string()),

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::block::OpenBlock;
 use crate::filter::{self, Candidate, Filter};
+use crate::pace::Pace;
 use crate::pool::{Order, PendingTx};
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
@@ -35,20 +36,23 @@ pub(crate) struct Filled {
     /// The block's list, encoded and decoded.
     pub(crate) txs: Vec<Tx>,
     pub(crate) listed: Vec<Listed>,
+    /// The number of candidates after which the time was up, if it was.
+    pub(crate) late_after: Option<usize>,
 }
 
 /// A block that is being filled.
 pub(crate) struct Filling<'a> {
     filter: &'a Filter<'a>,
     request: &'a BuildBlock,
+    pace: Pace,
     filled: Filled,
     /// Total encoded size of the listed transactions.
     bytes: usize,
 }
 
 impl<'a> Filling<'a> {
-    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock) -> Self {
-        Self { filter, request, filled: Filled::default(), bytes: 0 }
+    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock, pace: Pace) -> Self {
+        Self { filter, request, pace, filled: Filled::default(), bytes: 0 }
     }
 
     /// Executes the candidates that fit. Returns for each listed transaction the reason why it was skipped, if it was.
@@ -108,8 +112,8 @@ impl<'a> Filling<'a> {
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
     ) -> Result<(), StoreError> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
+        let began = Instant::now();
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
-        let deadline = Instant::now() + self.request.budget;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
         // transactions could then never run again.
         let elasticity = self.filter.chain.base_fee_params(self.filter.head.number + 1).elasticity_multiplier;
@@ -142,7 +146,8 @@ impl<'a> Filling<'a> {
                 // committed, so the transaction stays.
                 Err(_) => FilterStatus::Hold,
             };
-            is_closed = Instant::now() >= deadline;
+            is_closed = self.pace.is_late(self.request.budget, began.elapsed(), block.changes());
+            self.filled.late_after = is_closed.then_some(place + 1);
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ pub mod genesis;
 mod handle;
 mod history;
 pub mod machine;
+mod pace;
 pub mod pool;
 pub mod proof;
 pub mod proposer;
@@ -33,6 +34,7 @@ pub mod state;
 pub mod tables;
 pub mod trie;
 pub mod tx;
+mod workers;
 
 pub use chain::{Chain, GenesisError};
 #[doc(hidden)]

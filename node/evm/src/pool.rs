@@ -37,7 +37,7 @@ pub use self::fate::Fate;
 use self::index::{Index, Origin};
 use self::intake::Submit;
 pub use self::ledger::{AccountState, Ledger, Reading, Signatures, StoreLedger};
-use self::mempool::{AwaitDeparture, Forget};
+use self::mempool::{AwaitDeparture, Forget, LimitCandidates};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
 use self::relayed::Settle;
@@ -291,6 +291,13 @@ impl Pool {
     pub fn forget(&self, hash: B256, reason: String) {
         if let Some(mempool) = self.0.mempool.get() {
             mempool.do_send(Forget { hash, reason });
+        }
+    }
+
+    /// Limits the number of candidates for the following blocks.
+    pub(crate) fn limit_candidates(&self, limit: usize) {
+        if let Some(mempool) = self.0.mempool.get() {
+            mempool.do_send(LimitCandidates(limit));
         }
     }
 

@@ -10,6 +10,7 @@
 
 mod accounts;
 mod addresses;
+mod backlog;
 pub(crate) mod blocks;
 mod blooms;
 mod body;

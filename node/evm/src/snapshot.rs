@@ -25,7 +25,7 @@ use crate::build::{Builder, store_block};
 use crate::chain::Chain;
 use crate::execution::{self, Evm, HEAD, ROTATED, failed, root};
 use crate::history::FIRST_VERIFIED;
-use crate::state::{self, AccountChange, State, set_slots};
+use crate::state::{self, AccountChange, State, StorageTries};
 use crate::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damaged};
 
 /// Number of recent blocks that `BLOCKHASH` can access.
@@ -183,7 +183,7 @@ impl Import {
         let mut batch = Batch::default();
         for (address, slots) in &sorted.slots {
             let root = storage_root(store, *address)?;
-            let root = set_slots(store, &mut batch, *address, root, slots)?;
+            let root = StorageTries::default().set_slots(store, &mut batch, (*address, root), slots, 1)?;
             batch.put(Family::KvTree, pending_root_key(*address), Bytes::copy_from_slice(root.as_slice()));
         }
         store.write(batch)?;

@@ -6,6 +6,8 @@
 //! When a block overwrites a value, the old value is saved under the block's number. The saved values form
 //! the undo log, which is used for rollbacks and historical queries.
 
+mod storage;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -14,10 +16,11 @@ use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
 
+pub(crate) use self::storage::StorageTries;
 use crate::tables::{self, Account, Key, SlotName, UndoRecord};
 use crate::trie::{Nodes, Trie};
 
-/// Number of top levels of the account trie that stay in memory. They hold some tens of thousands of nodes.
+/// Number of top levels of a trie that stay in memory.
 const CACHED_DEPTH: usize = 4;
 
 /// A block's changes to one account.
@@ -133,13 +136,16 @@ pub(crate) fn slot_leaf(value: U256) -> Vec<u8> {
 #[derive(Debug)]
 pub struct State {
     accounts: Trie,
+    storage: StorageTries,
+    /// The number of threads that hash a large block.
+    pub(crate) threads: usize,
 }
 
 impl State {
     /// Creates a writer for the state with the given root.
     #[must_use]
     pub fn new(root: B256) -> Self {
-        Self { accounts: Trie::new(root) }
+        Self { accounts: Trie::new(root), storage: StorageTries::default(), threads: 1 }
     }
 
     /// Adds a block's changes and its undo log to `batch`, and returns the new state root.
@@ -154,7 +160,7 @@ impl State {
         number: u64,
         changes: &BTreeMap<Address, AccountChange>,
     ) -> Result<B256, StoreError> {
-        let mut undo = UndoRecord::default();
+        let (mut undo, mut leaves) = (UndoRecord::default(), Vec::with_capacity(changes.len()));
         for (address, change) in changes {
             let before = account(backend, *address)?;
             batch.put(Family::KvState, Key::AccountBefore(*address, number).bytes(), stored(before.as_ref()));
@@ -165,10 +171,14 @@ impl State {
                 batch.put(Family::KvState, key, tables::slot_bytes(before));
                 undo.slots.push(SlotName { address: *address, slot: *slot });
             }
-            self.set(backend, batch, *address, before, change)?;
+            leaves.push((keccak256(address), self.write(backend, batch, *address, before, change)?));
         }
         batch.put(Family::KvUndo, Bytes::copy_from_slice(&number.to_be_bytes()), tables::encode(&undo));
-        Ok(self.root(batch))
+        let (root, nodes) =
+            self.accounts.update(&StoredNodes { backend, owner: None }, leaves, self.threads)?;
+        store_nodes(batch, None, nodes);
+        self.accounts.forget_below(CACHED_DEPTH);
+        Ok(root)
     }
 
     /// Adds the writes that revert the last block to `batch`, and returns the previous state root.
@@ -212,24 +222,33 @@ impl State {
         now: Option<Account>,
         change: &AccountChange,
     ) -> Result<(), StoreError> {
+        let nodes = StoredNodes { backend, owner: None };
+        match self.write(backend, batch, address, now, change)? {
+            Some(leaf) => self.accounts.set(&nodes, keccak256(address), leaf),
+            None => self.accounts.remove(&nodes, keccak256(address)),
+        }
+    }
+
+    /// Like `set`, but returns the account's leaf instead of updating the account trie.
+    fn write(
+        &mut self,
+        backend: &dyn Backend,
+        batch: &mut Batch,
+        address: Address,
+        now: Option<Account>,
+        change: &AccountChange,
+    ) -> Result<Option<Vec<u8>>, StoreError> {
         let root = now.map_or(EMPTY_ROOT_HASH, |now| now.storage_root);
         let storage_root = match change.slots.is_empty() {
             true => root,
-            false => set_slots(backend, batch, address, root, &change.slots)?,
+            false => self.storage.set_slots(backend, batch, (address, root), &change.slots, self.threads)?,
         };
         let account = change.account.map(|account| Account { storage_root, ..account });
-        let (key, leaf) = (Key::Account(address).bytes(), keccak256(address));
-        let nodes = StoredNodes { backend, owner: None };
         match account {
-            Some(account) => {
-                batch.put(Family::KvState, key, account.bytes());
-                self.accounts.set(&nodes, leaf, account.leaf())
-            }
-            None => {
-                batch.delete(Family::KvState, key);
-                self.accounts.remove(&nodes, leaf)
-            }
+            Some(account) => batch.put(Family::KvState, Key::Account(address).bytes(), account.bytes()),
+            None => batch.delete(Family::KvState, Key::Account(address).bytes()),
         }
+        Ok(account.as_ref().map(Account::leaf))
     }
 
     /// Adds the changed nodes of the account trie to `batch`, and returns the state root.
@@ -243,30 +262,6 @@ impl State {
 
 fn stored(account: Option<&Account>) -> Bytes {
     account.map(Account::bytes).unwrap_or_default()
-}
-
-/// Updates slots in the storage trie with the given root, and returns the new root.
-pub(crate) fn set_slots(
-    backend: &dyn Backend,
-    batch: &mut Batch,
-    address: Address,
-    root: B256,
-    slots: &BTreeMap<U256, U256>,
-) -> Result<B256, StoreError> {
-    let (mut trie, nodes) = (Trie::new(root), StoredNodes { backend, owner: Some(address) });
-    for (slot, value) in slots {
-        let (key, leaf) = (Key::Slot(address, *slot).bytes(), keccak256(slot.to_be_bytes::<32>()));
-        if value.is_zero() {
-            batch.delete(Family::KvState, key);
-            trie.remove(&nodes, leaf)?;
-        } else {
-            batch.put(Family::KvState, key, tables::slot_bytes(*value));
-            trie.set(&nodes, leaf, slot_leaf(*value))?;
-        }
-    }
-    let (root, changes) = trie.commit();
-    store_nodes(batch, Some(address), changes);
-    Ok(root)
 }
 
 fn store_nodes(batch: &mut Batch, owner: Option<Address>, changes: crate::trie::Changes) {

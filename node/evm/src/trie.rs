@@ -13,6 +13,11 @@ use bytes::Bytes;
 mod range;
 #[cfg(test)]
 mod tests;
+mod update;
+
+/// Maximum encoded sizes of a branch, and of an account's leaf.
+const MAX_BRANCH_BYTES: usize = 532;
+const MAX_LEAF_BYTES: usize = 148;
 
 /// Source of the stored nodes of one trie.
 pub trait Nodes {
@@ -382,13 +387,14 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
         }
         Node::Branch(children) => {
             for (nibble, child) in (0..16).zip(children.iter_mut()) {
-                if let Some(child) = child {
+                if let Some(child @ Link { reference: None, .. }) = child {
                     commit(child, changes, &below(path, nibble));
                 }
             }
         }
     }
-    let mut encoded = vec![];
+    let mut encoded =
+        Vec::with_capacity(if matches!(node, Node::Branch(_)) { MAX_BRANCH_BYTES } else { MAX_LEAF_BYTES });
     let reference = encode(node, &mut encoded);
     // Nodes shorter than 32 bytes are inlined in their parent. The root has no parent, so it is stored at any
     // size.

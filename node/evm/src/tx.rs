@@ -249,12 +249,16 @@ impl Default for Senders {
 }
 
 impl Senders {
-    /// Sets the number of threads that `read_all` uses. Threads help because recovering a sender takes longer
-    /// than executing a transfer.
+    /// Sets the number of threads that recover senders, and that an engine with this cache uses for hashing. With one,
+    /// all work stays on the calling thread, as the simulation requires.
     #[must_use]
     pub const fn on_threads(mut self, threads: usize) -> Self {
         self.threads = threads;
         self
+    }
+
+    pub(crate) const fn threads(&self) -> usize {
+        self.threads
     }
 
     /// Sets the rules by which `admission` reads and checks transactions. The default is Ethereum's.
@@ -300,15 +304,7 @@ impl Senders {
     pub fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
         let read = |txs: &[&Tx]| txs.iter().map(|tx| self.read(&tx.0)).collect::<Vec<_>>();
         let share = txs.len().div_ceil(self.threads.max(1)).max(MIN_TXS_PER_THREAD);
-        if txs.len() <= share {
-            return read(txs);
-        }
-        std::thread::scope(|scope| {
-            let shares: Vec<_> = txs.chunks(share).map(|txs| scope.spawn(move || read(txs))).collect();
-            let done =
-                shares.into_iter().map(|share| share.join().expect("reading a transaction does not panic"));
-            done.flatten().collect()
-        })
+        crate::workers::each(txs.chunks(share), read).into_iter().flatten().collect()
     }
 }
 

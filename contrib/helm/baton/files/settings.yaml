@@ -64,6 +64,7 @@ eth.keep_states: number
 eth.call_gas: number
 eth.call_timeout: duration
 eth.call_memory: bytes
+eth.threads: number
 eth.trace_bytes: bytes
 eth.log_blocks: number
 eth.order: text

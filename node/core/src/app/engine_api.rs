@@ -201,8 +201,8 @@ impl App for EngineApi {
         let agreement = format!("engine-api {} {} {}", config.dialect, config.genesis, config.fee_recipient);
         let rules = rules(config.genesis, config.fee_recipient);
         let rising_seconds = config.dialect.needs_rising_seconds();
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let senders = Senders::default().on_threads(threads).with_rules(config.dialect.rules());
+        let senders =
+            Senders::default().on_threads(pool::threads(settings)).with_rules(config.dialect.rules());
         let shared = RemoteHandle { senders, pool: pool::configured(settings), ..Default::default() };
         let client = Client::new(&config.eth_url, None, LEDGER_WITHIN).map_err(ExitError::retry_later)?;
         let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));

@@ -72,9 +72,8 @@ impl App for EvmApp {
                 genesis.initial_height
             )));
         }
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut shared = EvmHandle::new(Arc::clone(&chain));
-        shared.senders = shared.senders.on_threads(threads);
+        shared.senders = shared.senders.on_threads(pool::threads(settings));
         shared.pool = pool::configured(settings);
         shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
         let signatures = match settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {

@@ -21,6 +21,13 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
     })
 }
 
+/// Returns the number of threads for signatures and hashing. More threads than cores would gain nothing.
+pub(super) fn threads(settings: &Settings) -> usize {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let configured = usize::try_from(settings.value(table::ETH_THREADS)).ok();
+    configured.filter(|threads| (1..cores).contains(threads)).unwrap_or(cores)
+}
+
 /// Describes the actor that owns `pool`, for a node's wiring.
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
     pool.expect_actor();

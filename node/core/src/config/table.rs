@@ -192,6 +192,7 @@ settings! {
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
     ETH_CALL_TIMEOUT = own("eth.call_timeout", Duration, "5s").rule(Rule::Positive).doc("Time limit of a request that executes code, such as a call, an estimate or a trace.");
     ETH_CALL_MEMORY = own("eth.call_memory", Bytes, "100663296").rule(Rule::Positive).doc("Working memory of a request that executes code. Four run at a time.");
+    ETH_THREADS = own("eth.threads", Count, "0").doc("Threads that share the signatures and the hashing of a large block; 0: one per core.");
     ETH_TRACE_BYTES = own("eth.trace_bytes", Bytes, "33554432").rule(Rule::Positive).doc("Maximum size of the result of a trace or simulation.");
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
     ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one.");

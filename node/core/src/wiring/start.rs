@@ -170,9 +170,18 @@ where
 {
     match threads {
         Threads::Dedicated => A::start_in_arbiter(&Arbiter::new().handle(), |ctx| {
+            name_thread::<A>();
             ctx.set_mailbox_capacity(MAILBOX);
             make()
         }),
         Threads::Shared => make().start(),
+    }
+}
+
+/// Names the calling thread after its actor, for `top` and profilers. actix gives all its threads the same prefix.
+fn name_thread<A>() {
+    let name = std::any::type_name::<A>().rsplit("::").next().unwrap_or_default();
+    if let Err(error) = std::fs::write("/proc/thread-self/comm", name.to_lowercase()) {
+        tracing::debug!(%error, name, "cannot name a thread");
     }
 }

@@ -5,6 +5,7 @@
 //! parent, time and transactions are the same. Until then nothing is written or shown (P5).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_consensus::Header;
 use alloy_evm::EvmEnv;
@@ -13,11 +14,13 @@ use baton_messages::chain::Block;
 use baton_messages::engine::{BuildBlock, FilterStatus};
 use baton_messages::types::{Timestamp, Tx};
 use baton_storage::{Batch, StoreError};
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::{Evm, LoadedState};
 use crate::block::{self, ExecutionOutput};
 use crate::build::Builder;
+use crate::database::StateAt;
 use crate::fill::{self, Listed};
 use crate::filter::{self, Filter};
 use crate::state::{self, State};
@@ -48,6 +51,8 @@ pub(super) struct Sealed {
     pub(super) record: BlockRecord,
     /// The state writer after the block.
     pub(super) state: State,
+    /// The number of changes, and the time that sealing them took.
+    pub(super) effort: (usize, Duration),
 }
 
 /// Returns the Ethereum timestamp of a block. Consecutive blocks may share one, but it never decreases.
@@ -58,6 +63,10 @@ fn seconds(parent: &Header, time: Timestamp) -> u64 {
 impl Evm {
     fn loaded(&self) -> &LoadedState {
         self.at.as_ref().expect("the caller has read it")
+    }
+
+    fn database(&self) -> StateAt<'_> {
+        StateAt::now(self.backend.as_ref()).with_code(&self.shared.code)
     }
 
     fn next_env(&self, time: Timestamp) -> EvmEnv {
@@ -72,18 +81,21 @@ impl Evm {
         let (chain, head) = (shared.chain.as_ref(), &parent.header);
         let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
-        let mut filling = fill::Filling::new(&filter, request);
+        let mut filling = fill::Filling::new(&filter, request, self.pace);
         let ran = block::run_with(
             chain,
-            backend,
+            self.database(),
             self.next_env(request.time),
             block::after(parent.hash),
             |block| filling.fill(block, |sender| state::account(backend, sender)),
         )?;
-        let fill::Filled { statuses, txs, listed } = filling.finish();
+        let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         let (parent, time) = (parent.hash, seconds(head, request.time));
         self.candidate =
             Some(Candidate { parent, time, txs, progress: Progress::Executed(Box::new(ran), listed) });
+        if let Some(limit) = self.pace.built(late_after) {
+            self.shared.pool.limit_candidates(limit);
+        }
         Ok(statuses)
     }
 
@@ -113,7 +125,7 @@ impl Evm {
         let read = filter::read(&self.shared.pool, &self.shared.senders, block.txs());
         let listed: Vec<Listed> = read.into_iter().map(|tx| fill::listed(&*tx?)).collect();
         let (env, context) = (self.next_env(time), block::after(parent.hash));
-        let ran = block::run(&self.shared.chain, self.backend.as_ref(), env, context, &listed)?;
+        let ran = block::run(&self.shared.chain, self.database(), env, context, &listed)?;
         self.sealed(Progress::Executed(Box::new(ran), listed))
     }
 
@@ -126,10 +138,12 @@ impl Evm {
         // state, so discarding the result leaves no trace.
         let at = self.at.as_mut().expect("the caller has read it");
         let mut state = std::mem::replace(&mut at.state, State::new(at.block.header.state_root));
+        state.threads = self.shared.senders.threads();
+        let began = Instant::now();
         let (chain, mut batch) = (Arc::clone(&self.shared.chain), Batch::default());
         let mut builder =
             Builder { chain: &chain, backend: self.backend.as_ref(), state: &mut state, batch: &mut batch };
         let record = builder.seal(&ran, &listed)?;
-        Ok(Sealed { skipped: ran.skipped, batch, record, state })
+        Ok(Sealed { skipped: ran.skipped, batch, record, state, effort: (ran.change_count, began.elapsed()) })
     }
 }

@@ -21,9 +21,6 @@ use super::sender::Stage;
 use super::{Fate, Ledger, Mempool, PendingTx, Pool, Queue, Reading, Status};
 use crate::tx::Refusal;
 
-/// Number of signatures that are verified before other work on the thread gets a turn.
-const DECODE_STEP: usize = 128;
-
 /// Timeout for the sequencer to store transactions.
 const STORE_WITHIN: Duration = Duration::from_secs(30);
 
@@ -71,15 +68,7 @@ fn not_ready(error: SubmitError) -> String {
 
 impl Intake {
     pub(super) async fn decode(&self, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
-        let mut decoded = Vec::with_capacity(txs.len());
-        for (step, txs) in txs.chunks(DECODE_STEP).enumerate() {
-            if step > 0 {
-                tokio::task::yield_now().await;
-            }
-            let txs: Vec<&Tx> = txs.iter().collect();
-            decoded.extend(self.ledger.decode(&txs).into_iter().map(|tx| tx.map(Arc::new)));
-        }
-        decoded
+        self.ledger.decode_new(txs).await.into_iter().map(|tx| tx.map(Arc::new)).collect()
     }
 
     async fn admit(&mut self, mut groups: Vec<Group>, origin: Origin) -> Vec<Verdict> {

@@ -9,15 +9,25 @@ use alloy_primitives::{Address, B256, U256};
 use async_trait::async_trait;
 use baton_messages::types::Tx;
 use baton_storage::{Backend, StoreError};
+use tokio::sync::Semaphore;
 
 use super::PendingTx;
 use crate::chain::Chain;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Senders};
-use crate::{admission, execution, state};
+use crate::{admission, execution, state, workers};
 
 /// Maximum number of blocks whose changed accounts are listed.
 const MAX_CHANGED_BLOCKS: u64 = 64;
+
+/// Number of signatures that are verified before other work on the thread gets a turn.
+const DECODE_STEP: usize = 128;
+
+/// Number of signatures that take less time to verify than to pass to another thread.
+const MAX_INLINE_TXS: usize = 4;
+
+/// Maximum number of batches that are decoded at a time.
+const CONCURRENT_DECODES: usize = 2;
 
 /// An account after a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +58,11 @@ pub struct Reading {
 pub trait Ledger: 'static {
     /// Decodes transactions and verifies their signatures.
     fn decode(&self, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>>;
+
+    /// Like `decode`, but lets the pool's actor provide the candidates for a block meanwhile.
+    async fn decode_new(&self, txs: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
+        decode_in_steps(self, txs).await
+    }
 
     /// Runs the checks that need no account, for the block after `head`.
     ///
@@ -81,6 +96,17 @@ pub trait Ledger: 'static {
     fn is_external(&self) -> bool;
 }
 
+async fn decode_in_steps(ledger: &(impl Ledger + ?Sized), txs: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
+    let mut decoded = Vec::with_capacity(txs.len());
+    for (step, txs) in txs.chunks(DECODE_STEP).enumerate() {
+        if step > 0 {
+            tokio::task::yield_now().await;
+        }
+        decoded.extend(ledger.decode(&txs.iter().collect::<Vec<_>>()));
+    }
+    decoded
+}
+
 /// The signatures that a node accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signatures {
@@ -98,6 +124,8 @@ pub struct StoreLedger {
     signatures: Signatures,
     /// The last header that was read, with the store's generation at that time.
     header: Mutex<Option<(u64, Arc<Header>)>>,
+    /// Limits the batches that are decoded on other threads.
+    decoding: Semaphore,
 }
 
 impl std::fmt::Debug for StoreLedger {
@@ -109,7 +137,14 @@ impl std::fmt::Debug for StoreLedger {
 impl StoreLedger {
     #[must_use]
     pub fn new(chain: Arc<Chain>, senders: Senders, backend: Arc<dyn Backend>) -> Self {
-        Self { chain, senders, backend, signatures: Signatures::ReplayProtected, header: Mutex::default() }
+        Self {
+            chain,
+            senders,
+            backend,
+            signatures: Signatures::ReplayProtected,
+            header: Mutex::default(),
+            decoding: Semaphore::new(CONCURRENT_DECODES),
+        }
     }
 
     /// Sets the signatures that the pool accepts. The default is [`Signatures::ReplayProtected`].
@@ -136,8 +171,7 @@ impl StoreLedger {
         let unreadable = |error: StoreError| format!("the node cannot read its store: {error}");
         let header = self.header().map_err(unreadable)?;
         let header = header.ok_or("the chain has not begun: this node waits for its cluster")?;
-        let accounts = addresses.iter().map(|address| Ok((*address, self.account(*address, header.number)?)));
-        let accounts = accounts.collect::<Result<_, StoreError>>().map_err(unreadable)?;
+        let accounts = self.accounts(addresses, header.number).map_err(unreadable)?;
         Ok(Reading {
             base_fee: self.chain.next_base_fee(&header),
             gas_limit: self.chain.next_gas_limit(&header),
@@ -157,10 +191,27 @@ impl StoreLedger {
         Ok(cached.as_ref().map(|(_, header)| Arc::clone(header)))
     }
 
-    fn account(&self, address: Address, block: u64) -> Result<AccountState, StoreError> {
+    /// Reads accounts after `block`. The slower undo log is needed only if the engine has moved on meanwhile.
+    fn accounts(
+        &self,
+        addresses: &BTreeSet<Address>,
+        block: u64,
+    ) -> Result<BTreeMap<Address, AccountState>, StoreError> {
         let backend = self.backend.as_ref();
-        let Account { nonce, balance, code_hash, .. } =
-            state::account_at(backend, address, block)?.unwrap_or(Account::EMPTY);
+        let current = addresses.iter().map(|address| state::account(backend, *address));
+        let current = current.collect::<Result<Vec<_>, _>>()?;
+        let is_current =
+            current.is_empty() || execution::head(backend)?.is_some_and(|head| head.number == block);
+        let read = |(address, current): (&Address, _)| {
+            let account = if is_current { current } else { state::account_at(backend, *address, block)? };
+            Ok((*address, self.describe(account, block)?))
+        };
+        addresses.iter().zip(current).map(read).collect()
+    }
+
+    fn describe(&self, account: Option<Account>, block: u64) -> Result<AccountState, StoreError> {
+        let backend = self.backend.as_ref();
+        let Account { nonce, balance, code_hash, .. } = account.unwrap_or(Account::EMPTY);
         let is_contract = code_hash != Account::EMPTY.code_hash
             && !state::code(backend, code_hash)?
                 .is_some_and(|code| code.starts_with(&EIP7702_DELEGATION_DESIGNATOR));
@@ -173,6 +224,19 @@ impl StoreLedger {
 impl Ledger for StoreLedger {
     fn decode(&self, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
         admission::read_all(&self.senders, txs)
+    }
+
+    async fn decode_new(&self, txs: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
+        if self.senders.threads() == 1 || txs.len() <= MAX_INLINE_TXS {
+            return decode_in_steps(self, txs).await;
+        }
+        let _slot = self.decoding.acquire().await;
+        let (senders, txs) = (self.senders.clone(), txs.to_vec());
+        let decode = move || admission::read_all(&senders, &txs.iter().collect::<Vec<_>>());
+        workers::INTAKE
+            .spawn_blocking(decode)
+            .await
+            .expect("decoding does not panic, and the threads never stop")
     }
 
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {

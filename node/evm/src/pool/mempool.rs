@@ -78,6 +78,7 @@ pub struct Mempool {
     changes_known_to: u64,
     /// A request for candidates that waits for the sequencer's report of the previous block.
     next_batch: Option<(NextBatch, oneshot::Sender<Batch>)>,
+    max_candidates: usize,
     waiters: BTreeMap<B256, Vec<oneshot::Sender<Option<Fate>>>>,
     waiter_count: usize,
 }
@@ -115,6 +116,7 @@ impl Mempool {
             refresh: Refresh::Idle,
             changes_known_to: 0,
             next_batch: None,
+            max_candidates: MAX_TXS,
             waiters: BTreeMap::new(),
             waiter_count: 0,
         }
@@ -306,8 +308,10 @@ impl Mempool {
         let Some((request, reply)) = self.next_batch.take_if(is_scanned) else { return };
         let candidates = index.candidates(request.max_bytes, self.ledger.is_external());
         // The executor may have stopped.
-        let _ = reply
-            .send(Batch { txs: candidates.take(MAX_TXS).map(|tx| tx.raw.clone()).collect(), current: true });
+        let _ = reply.send(Batch {
+            txs: candidates.take(self.max_candidates).map(|tx| tx.raw.clone()).collect(),
+            current: true,
+        });
     }
 }
 
@@ -382,6 +386,19 @@ impl Handler<NextBatch> for Mempool {
         Box::pin(async move {
             tokio::time::timeout(SCAN_WAIT, batch).await.ok().and_then(Result::ok).unwrap_or_default()
         })
+    }
+}
+
+/// Offer at most this many candidates per block. Sent by the engine, which has no time to examine a whole backlog.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(super) struct LimitCandidates(pub(super) usize);
+
+impl Handler<LimitCandidates> for Mempool {
+    type Result = ();
+
+    fn handle(&mut self, LimitCandidates(limit): LimitCandidates, _: &mut Context<Self>) {
+        self.max_candidates = limit;
     }
 }
 

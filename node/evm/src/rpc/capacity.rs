@@ -1,15 +1,17 @@
 //! The server's threads, memory and connections, and one client's access to them.
 
 use std::net::IpAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 
+use super::backlog::{Backlog, Waiting};
 use super::clients::{Client, Counted, Counts, Rates};
 use super::error::RpcError;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
 use super::{Config, next_block};
+use crate::workers::{BACKGROUND, INTAKE};
 
 const MIB: usize = 1 << 20;
 
@@ -19,10 +21,6 @@ const MAX_INLINE_BYTES: usize = 64 << 10;
 /// Maximum size of a plain read's parameters. Larger ones, such as long lists of addresses, take longer to parse than
 /// a read takes.
 const MAX_READ_PARAMS_BYTES: usize = 4 << 10;
-
-/// Increase of the nice value for threads that search, execute or notify. All twelve then weigh a third of one
-/// ordinary thread.
-const NICENESS: i32 = 16;
 
 /// Number of WebSocket connections that a client may have once three quarters of all are taken.
 const SOCKETS_WHEN_SCARCE: usize = 8;
@@ -101,20 +99,6 @@ impl Slots {
     pub(crate) const EXTERNAL: Self = Self { submit: 32, read: 32, scan: 8, execute: 8, ..Self::EMBEDDED };
 }
 
-/// The threads for searches, execution and notifications. They are a pool of their own, because an unprivileged thread
-/// cannot raise its priority again.
-static BACKGROUND: LazyLock<Runtime> = LazyLock::new(|| {
-    let lower_priority = || {
-        // On Linux, the nice value belongs to the thread.
-        if let Err(error) = rustix::process::nice(NICENESS) {
-            tracing::debug!(%error, "cannot lower the priority of a thread");
-        }
-    };
-    let runtime =
-        Builder::new_current_thread().thread_name("eth-execute").on_thread_start(lower_priority).build();
-    runtime.expect("a runtime without drivers needs no system resources")
-});
-
 #[derive(Debug)]
 struct Resources {
     config: Arc<Config>,
@@ -128,6 +112,7 @@ struct Resources {
     answer_memory: Arc<Budget>,
     socket_memory: Arc<Budget>,
     rates: Rates,
+    backlog: Arc<Backlog>,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
@@ -155,6 +140,7 @@ impl Capacity {
             answer_memory: Budget::new(64 * MIB, 192 * MIB),
             socket_memory: Budget::new(64 * MIB, 64 * MIB),
             rates: Rates::default(),
+            backlog: Arc::default(),
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
@@ -217,7 +203,8 @@ impl Capacity {
     ) -> Result<T, RpcError> {
         let threads = match cost {
             Cost::Scan | Cost::Execute | Cost::Notify => BACKGROUND.handle().clone(),
-            Cost::Memory | Cost::Submit | Cost::Read | Cost::Forward => Handle::current(),
+            Cost::Submit => INTAKE.handle().clone(),
+            Cost::Memory | Cost::Read | Cost::Forward => Handle::current(),
         };
         // The thread owns the slot, because the work continues if the client disconnects.
         let done = threads.spawn_blocking(move || {
@@ -251,6 +238,18 @@ impl Capacity {
         }
         let refuse = || RpcError::limit(format!("too many concurrent requests: at most {limit}"));
         self.resources.requests.add(self.client(), |_, own| own < limit).map(Some).ok_or_else(refuse)
+    }
+
+    /// Counts transactions as waiting for their acknowledgement.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the client submits faster than the node can accept.
+    pub(super) fn begin_submission(&self, txs: usize) -> Result<Waiting, RpcError> {
+        let refuse = || {
+            RpcError::limit("the node is overloaded: the transaction was not accepted, send it again later")
+        };
+        self.resources.backlog.add(self.client(), txs).ok_or_else(refuse)
     }
 
     /// Counts a WebSocket connection. The last quarter of the connections is kept for clients that have few.

@@ -36,6 +36,10 @@ impl Server {
     /// returned in its place.
     pub(super) async fn send_all(&self, raw: Vec<Result<Bytes, RpcError>>) -> Vec<Result<B256, RpcError>> {
         let (senders, count) = (self.senders().clone(), raw.len());
+        let _waiting = match self.capacity().begin_submission(count) {
+            Ok(waiting) => waiting,
+            Err(error) => return vec![Err(error); count],
+        };
         let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
         let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
         let txs: Vec<Result<PendingTx, RpcError>> = match verified.await {

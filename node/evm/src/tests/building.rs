@@ -125,3 +125,13 @@ fn the_filter_judges_forced_txs_by_declared_gas() {
     let statuses = now(Rig::new().engine.filter_txs(FilterTxs { txs, max_bytes: 1 << 20, forced: 3 }));
     assert_eq!(statuses.unwrap(), [Ok, Remove, Postpone]);
 }
+
+#[test]
+fn a_large_block_has_the_same_hash_on_any_number_of_threads() {
+    let (mut parallel, mut serial) = (Rig::new(), Rig::new());
+    parallel.engine.shared.senders = parallel.engine.shared.senders.clone().on_threads(4);
+    let txs: Vec<Tx> = (0..300).map(|number| transfer(number % 4, number / 4, 1_000 + number, 1)).collect();
+    assert_eq!(parallel.execute(txs.clone()), serial.execute(txs));
+    assert_eq!(parallel.hash(1), serial.hash(1));
+    assert_eq!(parallel.balance(Key::of(1_299).address()), U256::from(ETHER));
+}

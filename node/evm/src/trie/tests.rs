@@ -1,7 +1,7 @@
 //! Tests the trie's roots, proofs, stored nodes and memory use.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use alloy_trie::HashBuilder;
 use alloy_trie::proof::verify_proof;
@@ -11,17 +11,17 @@ use super::*;
 
 /// An in-memory node store.
 #[derive(Debug, Default)]
-struct Disk(RefCell<BTreeMap<Nibbles, Bytes>>);
+struct Disk(Mutex<BTreeMap<Nibbles, Bytes>>);
 
 impl Nodes for Disk {
     fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.0.borrow().get(path).cloned())
+        Ok(self.0.lock().unwrap().get(path).cloned())
     }
 }
 
 impl Disk {
     fn store(&self, changes: Changes) {
-        let mut nodes = self.0.borrow_mut();
+        let mut nodes = self.0.lock().unwrap();
         changes.removed.iter().for_each(|path| drop(nodes.remove(path)));
         nodes.extend(changes.written.into_iter().map(|(path, node)| (path, Bytes::from(node))));
     }
@@ -96,7 +96,7 @@ proptest! {
             anew.set(&all, *key, value.clone()).unwrap();
         }
         all.store(anew.commit().1);
-        prop_assert_eq!(&*disk.0.borrow(), &*all.0.borrow());
+        prop_assert_eq!(&*disk.0.lock().unwrap(), &*all.0.lock().unwrap());
     }
 }
 
@@ -109,7 +109,7 @@ fn a_damaged_trie_node_is_reported_as_corruption() {
     }
     let (root, changes) = trie.commit();
     disk.store(changes);
-    disk.0.borrow_mut().insert(Nibbles::default(), Bytes::from_static(b"\x80"));
+    disk.0.lock().unwrap().insert(Nibbles::default(), Bytes::from_static(b"\x80"));
     let error = Trie::new(root).set(&disk, key(1), vec![1]).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
 }
@@ -134,4 +134,28 @@ fn only_the_top_of_the_tree_stays_in_memory() {
         trie.forget_below(2);
         assert!(in_memory(&trie.root) <= 1 + 16, "{} nodes after block {block}", in_memory(&trie.root));
     }
+}
+
+#[test]
+fn an_update_stores_the_same_nodes_on_any_number_of_threads() {
+    // Each block sets one range of keys and removes another. The second fills empty subtrees; the last removes the root.
+    let blocks = [(0..3, 0..0), (2..500, 0..0), (400..900, 0..300), (900..1_300u32, 300..900)];
+    let run = |threads| {
+        let (disk, mut trie, mut entries) = (Disk::default(), Trie::new(EMPTY_ROOT_HASH), BTreeMap::new());
+        for (block, (written, removed)) in (1..).zip(blocks.clone()) {
+            let values = written.map(|key| (key, Some(vec![block]))).chain(removed.map(|key| (key, None)));
+            let values: Vec<_> = values.map(|(key, value)| (keccak256(key.to_be_bytes()), value)).collect();
+            for (key, value) in values.clone() {
+                entries.remove(&key);
+                entries.extend(value.map(|value| (key, value)));
+            }
+            let (root, changes) = trie.update(&disk, values, threads).unwrap();
+            assert_eq!(root, root_of(&entries), "block {block} on {threads} threads");
+            disk.store(changes);
+            trie.forget_below(1);
+        }
+        disk.0.into_inner().unwrap()
+    };
+    let alone = run(1);
+    assert!([2, 64].into_iter().all(|threads| run(threads) == alone));
 }

@@ -76,3 +76,15 @@ async fn nothing_is_evicted_for_a_tx_that_may_not_be_stored() {
     assert_eq!(rig.status(&cheap), Status::Ready);
     rig.send(&dear).await.unwrap();
 }
+
+#[actix::test]
+async fn a_block_that_runs_out_of_time_limits_the_candidates_for_a_while() {
+    let mut rig = Rig::new(by_tip(1_000)).await;
+    for nonce in 0..150 {
+        rig.accepted(0, transfer(nonce, 1)).await;
+    }
+    let budget = std::mem::take(&mut rig.budget);
+    assert_eq!(rig.mine().await.len(), 1);
+    rig.budget = budget;
+    assert_eq!([rig.mine().await.len(), rig.mine().await.len()], [66, 83]);
+}

@@ -61,6 +61,8 @@ pub(super) struct Rig {
     pub(super) mempool: Addr<Mempool>,
     pub(super) queue: Addr<FakeQueue>,
     pub(super) metrics: Metrics,
+    /// The time for building a block.
+    pub(super) budget: Duration,
     shared: EvmHandle,
     disk: Disk,
     leader: Evm,
@@ -95,7 +97,18 @@ impl Rig {
             (open(&disk, pool.clone()).await, open(&Disk::new(), Pool::default()).await);
         let queue = FakeQueue::with_room_for(config.max_txs);
         let mempool = start_measured(&shared, Arc::new(disk.attach()), Some(&queue), metrics.clone()).await;
-        Self { pool, mempool, queue, metrics, shared, disk, leader, follower, height: Height(0) }
+        Self {
+            pool,
+            mempool,
+            queue,
+            metrics,
+            budget: Duration::from_secs(1),
+            shared,
+            disk,
+            leader,
+            follower,
+            height: Height(0),
+        }
     }
 
     pub(super) async fn send(&self, tx: &Tx) -> Result<(), Refusal> {
@@ -151,8 +164,7 @@ impl Rig {
         let queued: Vec<Tx> = batch.txs.into_iter().filter(|tx| !forced.contains(tx)).collect();
         let (txs, time) = ([forced, queued].concat(), Timestamp((1_700_000_000 + height.0) * 1_000_000_000));
         let candidates = FilterTxs { txs: txs.clone(), max_bytes, forced: count };
-        let built =
-            self.leader.build_block(BuildBlock { candidates, time, budget: Duration::from_secs(1) }).await;
+        let built = self.leader.build_block(BuildBlock { candidates, time, budget: self.budget }).await;
         let chosen = build::filtered(txs, &built.unwrap().statuses, count);
         self.mempool.do_send(HoldTxs(chosen.hold));
         self.mempool.do_send(DropTxs { hashes: chosen.remove, reason: "rejected by the engine".to_owned() });

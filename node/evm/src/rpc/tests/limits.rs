@@ -101,7 +101,8 @@ async fn searches_and_calls_run_at_a_lower_priority() {
     let (own, of) = (nice(), async |cost| server.run(cost, move |_| Ok(nice())).await.unwrap());
     let lower = (own + 16).min(19);
     assert_eq!([of(Cost::Execute).await, of(Cost::Scan).await, of(Cost::Notify).await], [lower; 3]);
-    assert_eq!([of(Cost::Read).await, of(Cost::Submit).await, nice()], [own; 3]);
+    assert_eq!(of(Cost::Submit).await, (own + 8).min(19), "submissions rank between blocks and calls");
+    assert_eq!([of(Cost::Read).await, nice()], [own; 2]);
 }
 
 #[tokio::test(start_paused = true)]
