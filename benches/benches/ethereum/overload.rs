@@ -19,6 +19,9 @@ use crate::txs::{self, ALL_SENDERS, Sender};
 /// Time without a mined transaction after which the backlog counts as stuck.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Number of threads that watch for stalls. A hypervisor can pause a single core.
+const STALL_PROBES: usize = 4;
+
 /// The replies to one sender.
 #[derive(Default)]
 struct Tally {
@@ -77,18 +80,20 @@ fn measure(
 ) -> usize {
     // The delay lets all threads start.
     let start = Instant::now() + Duration::from_millis(200);
-    let (first, last, tallies) = scope(|scope| {
+    let (first, last, tallies, stall) = scope(|scope| {
         let spawn = |(number, sender)| {
             let due = start + period.mul_f64(number as f64 / senders.len() as f64);
             scope.spawn(move || offer(network.client(number), sender, due, period, start + time))
         };
         let clients: Vec<_> = senders.iter().enumerate().map(spawn).collect();
+        let probes = [(); STALL_PROBES].map(|()| scope.spawn(|| longest_stall(start + time)));
         let [first, last] = [start, start + time].map(|moment| {
             sleep(moment - Instant::now());
             (network.height(), Instant::now())
         });
         let tallies = clients.into_iter().map(|client| client.join().expect("the client succeeds"));
-        (first, last, tallies.collect::<Vec<_>>())
+        let stall = probes.into_iter().map(|probe| probe.join().expect("the probe succeeds")).max();
+        (first, last, tallies.collect::<Vec<_>>(), stall.unwrap_or_default())
     });
     let unmined = drain(network, senders, &tallies);
     let drained = (start + time).elapsed();
@@ -110,6 +115,7 @@ fn measure(
     // The range includes the block that was in progress at the end.
     let intervals = network.intervals(&(first.0 + 1..=last.0 + 1));
     table.add_quantiles("block interval", column, &intervals.expect("the system is Baton"));
+    table.add("longest stall of the machine, ms", column, stall.as_secs_f64() * 1e3);
     let all = |of: fn(&Tally) -> &[f64]| tallies.iter().flat_map(of).copied().collect::<Vec<_>>();
     table.add_quantiles("acceptance", column, &all(|tally| &tally.acceptance_millis));
     table.add_quantiles("refusal", column, &all(|tally| &tally.refusal_millis));
@@ -117,6 +123,17 @@ fn measure(
         table.add(&format!("`{message}`, tx/s"), column, rate(count));
     }
     unmined
+}
+
+/// Returns the longest delay of a thread that only sleeps. A node cannot keep its time better than that.
+fn longest_stall(end: Instant) -> Duration {
+    let (step, mut longest) = (Duration::from_millis(10), Duration::ZERO);
+    while Instant::now() < end {
+        let due = Instant::now() + step;
+        sleep(step);
+        longest = longest.max(due.elapsed());
+    }
+    longest
 }
 
 /// Sends one batch per period until `end`. A batch begins with the refused nonces.
