@@ -30,8 +30,8 @@ pub enum NotReady {
     Unstable,
     /// Too few voters can sign.
     #[error(
-        "no majority can sign with the new key ({able} of {voters} voters, {required} required): {}. Run \
-         `baton keys add` on these members, restart them, and check `baton keys status`",
+        "no majority can sign with the new key ({able} of {voters} voters, {required} required): {}. Repair \
+         the key on these members or add it with `baton keys add`, restart them, and check `baton keys status`",
         unable.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
     )]
     Minority { able: usize, required: usize, voters: usize, unable: Vec<Unable> },
