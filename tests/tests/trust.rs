@@ -48,6 +48,7 @@ fn every_planted_bug_is_found_within_two_hundred_seeds() {
     // again, which shortens the search.
     let first = mutants::found_before(mutants::FOUND);
     let hunts = mutants::hunt_all(Mutation::ALL, &first, &(0..LIMIT), 2, false, |_| {});
+    print!("{}", mutants::table(&hunts));
     let lost = hunts.iter().filter(|hunt| hunt.found.is_none());
     let lost: Vec<&str> = lost.map(|hunt| hunt.mutation.name()).collect();
     assert!(lost.is_empty(), "planted and not found: {lost:?}");
