@@ -12,7 +12,7 @@ cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
 # A devnet does not need the feature `kms`.
-build_baton quick 36 --no-default-features --features evm
+build_baton quick 25 --no-default-features --features evm
 built=$target/quick/baton
 # target/dist/baton.debug marks a build of `make release`, which this slower binary must not replace.
 if [ ! -e "$target/dist/baton.debug" ]; then install -D "$built" "$target/dist/baton"; fi
