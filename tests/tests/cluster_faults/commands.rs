@@ -75,9 +75,9 @@ async fn a_pause_survives_kills_of_all_members_until_it_is_lifted() {
         assert!(code == Some(75) && Instant::now() < resumed, "{code:?} {output}");
         sleep(Duration::from_millis(100)).await;
     }
-    // On a busy machine, the leader can lose its quorum for a moment.
-    let repeat = || async { members.command(members.leader().await, &["resume"]).await.0 == Some(0) };
-    members.until("a repeated resume succeeds", repeat).await;
+    let leader = members.leader().await;
+    let (code, output) = members.command(leader, &["resume"]).await;
+    assert_eq!(code, Some(0), "it may be asked again: {output}");
     verify_recovery(members, load).await;
 }
 

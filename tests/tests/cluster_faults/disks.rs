@@ -84,16 +84,10 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
 
     members.start(3, &[]);
     joined(&members, 3).await;
-    let name = members.name(lost).to_owned();
-    let replace = || async {
-        let (code, output) =
-            members.command(members.leader().await, &["cluster", "replace", &name, "n3"]).await;
-        // Code 75 asks for a retry, as after a change of leader on a busy machine.
-        assert!(matches!(code, Some(0 | 75)), "{code:?}: {output}");
-        code == Some(0)
-    };
-    members.until("the replacement", replace).await;
     let leader = members.leader().await;
+    let name = members.name(lost).to_owned();
+    let (code, output) = members.command(leader, &["cluster", "replace", &name, "n3"]).await;
+    assert_eq!(code, Some(0), "{output}");
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert!(voters.to_string().contains("n3") && !voters.to_string().contains(&name), "{voters}");
     // The name is now free, so the wiped node joins as a learner.
