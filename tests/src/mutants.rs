@@ -24,10 +24,11 @@ const ORDER_ATTEMPTS: u64 = 50;
 const MAX_LISTED_SEEDS: usize = 8;
 
 /// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
-const SHORT_HISTORIES: [(&str, &str); 12] = [
+const SHORT_HISTORIES: [(&str, &str); 14] = [
     ("accept before the quorum", include_str!("mutants/accept-before-the-quorum.json")),
     ("executed at commit", include_str!("mutants/executed-at-commit.json")),
     ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
+    ("post before execution", include_str!("mutants/post-before-execution.json")),
     ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
     ("read from a deposed leader", include_str!("mutants/read-from-a-deposed-leader.json")),
     ("leader commits without the record", include_str!("mutants/leader-commits-without-the-record.json")),
@@ -36,6 +37,7 @@ const SHORT_HISTORIES: [(&str, &str); 12] = [
     ("restored record votes", include_str!("mutants/restored-record-votes.json")),
     ("snapshot lifts no pause", include_str!("mutants/snapshot-lifts-no-pause.json")),
     ("snapshot without forced position", include_str!("mutants/snapshot-without-forced-position.json")),
+    ("tell before execution", include_str!("mutants/tell-before-execution.json")),
     ("window not rebuilt", include_str!("mutants/window-not-rebuilt.json")),
 ];
 

@@ -4,10 +4,13 @@
 //! request. At high block rates, the next entry arrives within a millisecond, and must then wait until the
 //! empty request has finished. This module avoids that wait: it delays the update briefly, so that one
 //! request carries both the update and the entry.
+//!
+//! The commit of a block with transactions is not delayed, because followers' clients wait for its receipts.
 
 use std::time::Duration;
 
-use baton_storage::raft_types::TypeConfig;
+use baton_messages::command::Command;
+use baton_storage::raft_types::{Entry, Payload, TypeConfig};
 use futures::{Stream, StreamExt, stream};
 use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
@@ -32,14 +35,20 @@ where
         }
         let request = requests.next().await?;
         let end = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let sent = Some(end.map_or(0, |end| end.index));
+        let sent = (!request.entries.last().is_some_and(has_txs)).then(|| end.map_or(0, |end| end.index));
         Some((request, (requests, last, sent)))
     }))
 }
 
+fn has_txs(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Normal(Command::Block(entry)) if !entry.block.txs().is_empty())
+}
+
 #[cfg(test)]
 mod tests {
-    use baton_messages::types::MemberId;
+    use baton_messages::chain::{Block, Data, Header};
+    use baton_messages::command::BlockEntry;
+    use baton_messages::types::{MemberId, Term, Tx};
     use baton_storage::raft_types::{Vote, log_id};
     use tokio::time::Instant;
 
@@ -65,5 +74,19 @@ mod tests {
         log.send_replace(8);
         assert!(requests.next().await.is_some());
         assert_eq!(began.elapsed(), COMMIT_WITHIN, "one was appended");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_commit_of_a_block_with_transactions_does_not_wait() {
+        for (txs, delay) in [(vec![], COMMIT_WITHIN), (vec![Tx("a=1".into())], Duration::ZERO)] {
+            let block = Block::shared(Header::default(), Data { metadata: None, txs });
+            let block = BlockEntry { term: Term(1), block, tail: None, forced: Default::default() };
+            let entries =
+                vec![Entry { log_id: log_id(1, 7), payload: Payload::Normal(Command::Block(block)) }];
+            let ((_log, last), began) = (watch::channel(7), Instant::now());
+            let requests = stream::iter([AppendEntriesRequest { entries, ..request(6) }, request(7)]);
+            assert_eq!(gathered(requests, last).take(2).count().await, 2);
+            assert_eq!(began.elapsed(), delay);
+        }
     }
 }
