@@ -28,6 +28,7 @@ mod filters;
 pub mod forward;
 mod freshness;
 pub mod front;
+mod grouping;
 mod hardhat;
 pub mod history;
 mod hosts;

@@ -8,9 +8,11 @@ use tokio::runtime::Handle;
 use super::backlog::{Backlog, Waiting};
 use super::clients::{Client, Counted, Counts, Rates};
 use super::error::RpcError;
+use super::grouping::Grouping;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
 use super::{Config, next_block};
+use crate::pool::PendingTx;
 use crate::workers::{BACKGROUND, INTAKE};
 
 const MIB: usize = 1 << 20;
@@ -113,6 +115,7 @@ struct Resources {
     socket_memory: Arc<Budget>,
     rates: Rates,
     backlog: Arc<Backlog>,
+    grouping: Grouping<PendingTx>,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
@@ -141,6 +144,7 @@ impl Capacity {
             socket_memory: Budget::new(64 * MIB, 64 * MIB),
             rates: Rates::default(),
             backlog: Arc::default(),
+            grouping: Grouping::new(),
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
@@ -250,6 +254,11 @@ impl Capacity {
             RpcError::limit("the node is overloaded: the transaction was not accepted, send it again later")
         };
         self.resources.backlog.add(self.client(), txs).ok_or_else(refuse)
+    }
+
+    /// Returns the submissions of all clients that have not reached the pool yet.
+    pub(super) fn grouping(&self) -> &Grouping<PendingTx> {
+        &self.resources.grouping
     }
 
     /// Counts a WebSocket connection. The last quarter of the connections is kept for clients that have few.

@@ -19,7 +19,13 @@ pub(super) struct Number(pub(super) u64);
 
 impl<'de> serde::Deserialize<'de> for Number {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        alloy_serde::quantity::deserialize(deserializer).map(Self)
+        let value = Value::deserialize(deserializer)?;
+        if value.is_number() && !value.is_u64() {
+            return Err(serde::de::Error::custom(format!(
+                "expected an unsigned 64-bit integer, got {value}"
+            )));
+        }
+        alloy_serde::quantity::deserialize(value).map(Self).map_err(serde::de::Error::custom)
     }
 }
 

@@ -40,12 +40,14 @@ impl Server {
             Ok(waiting) => waiting,
             Err(error) => return vec![Err(error); count],
         };
+        let expected = self.capacity().grouping().announce();
         let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
         let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
         let txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
             Ok(txs) => txs,
             Err(error) => return vec![Err(error); count],
         };
+        drop(expected);
         let hashes: Vec<Option<B256>> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| tx.hash)).collect();
         let mut answers = self.send_verified(txs).await;
         for (answer, hash) in answers.iter_mut().zip(hashes) {
@@ -102,7 +104,9 @@ impl Server {
             hashes.push(tx.as_ref().map(|tx| tx.hash).map_err(Clone::clone));
             txs.extend(tx);
         }
-        let mut submitted = self.pool().submit(txs).await.into_iter();
+        let pool = self.pool().clone();
+        let store = move |txs| async move { pool.submit(txs).await };
+        let mut submitted = self.capacity().grouping().submit(txs, store).await.into_iter();
         let mut answer = |hash: B256| match submitted.next().expect("one answer for each") {
             Ok(()) => Ok(hash),
             // The reaper may have been faster, with the copy in the external client's pool.

@@ -252,3 +252,10 @@ fn each_method_is_declared_once_in_a_known_namespace() {
         assert!(Config::NAMESPACES.contains(&method.name.split_once('_').unwrap().0), "{}", method.name);
     }
 }
+
+#[tokio::test]
+async fn a_negative_timeout_is_refused_by_name() {
+    let server = server(&Node::at(0), Config::default());
+    let reply = exchange(&server, 1, request("eth_sendRawTransactionSync", json!(["0x00", -1]))).await;
+    assert_eq!(reply["error"]["message"], "invalid argument 1: expected an unsigned 64-bit integer, got -1");
+}

@@ -112,3 +112,17 @@ async fn pending_transactions_are_announced_in_groups() {
     assert_eq!(feed.next().await.unwrap().len(), 2);
     assert!(began.elapsed() >= PENDING_PAUSE);
 }
+
+#[actix::test]
+async fn an_old_backlog_refuses_only_its_own_clients_transactions() {
+    let node = Node::at(0);
+    let server = Server::Embedded(node.member(10).await.0);
+    let _backlog = as_client(&server, 1).capacity().begin_submission(2_048).unwrap();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    tokio::time::resume();
+    let raw = Key::of(0).transfer(CHAIN_ID, 0, Address::ZERO, U256::ONE, 2_000_000_000);
+    let submit = |client| exchange(&server, client, request("eth_sendRawTransaction", json!([raw])));
+    assert_eq!(submit(1).await["error"]["code"], -32005);
+    assert_eq!(submit(2).await["result"], json!(alloy_primitives::keccak256(&raw)));
+}
