@@ -91,10 +91,14 @@ impl Workload {
         if self == Self::Transfer {
             return;
         }
+        // Transactions whose reply was a timeout may still be mined meanwhile.
+        let block = rpc::quantity(rpc.height().expect("the node replies"));
         let inputs =
             senders.iter().map(|sender| calldata("balanceOf(address)", &[sender.address.into_word()]));
-        let calls = inputs.map(|input| json!([{ "to": genesis.tokens[0], "data": input }, "latest"]));
-        for (balance, nonce) in rpc.call_each("eth_call", calls).into_iter().zip(nonces(rpc, senders)) {
+        let calls = inputs.map(|input| json!([{ "to": genesis.tokens[0], "data": input }, block]));
+        for (balance, nonce) in
+            rpc.call_each("eth_call", calls).into_iter().zip(nonces_at(rpc, senders, &block))
+        {
             assert_eq!(balance, json!(word(FUNDS - nonce as u128 * AMOUNT)), "a transaction reverted");
         }
     }
@@ -140,7 +144,11 @@ pub fn sign(
 
 /// Returns the number of mined transactions of each sender.
 pub fn nonces(rpc: &mut Rpc, senders: &[Sender]) -> Vec<usize> {
-    let params = senders.iter().map(|sender| json!([sender.address, "latest"]));
+    nonces_at(rpc, senders, "latest")
+}
+
+fn nonces_at(rpc: &mut Rpc, senders: &[Sender], block: &str) -> Vec<usize> {
+    let params = senders.iter().map(|sender| json!([sender.address, block]));
     let nonces = rpc.call_each("eth_getTransactionCount", params);
     nonces.iter().map(|nonce| rpc::number(nonce).expect("a nonce is a quantity") as usize).collect()
 }

@@ -83,6 +83,7 @@ impl App for EvmApp {
         let ledger = || {
             StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store))
                 .accepting(signatures)
+                .with_workers()
         };
         let (pool, pool_ledger) = (shared.pool.clone(), ledger());
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };

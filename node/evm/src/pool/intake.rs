@@ -31,10 +31,11 @@ type Group = Result<Vec<Arc<PendingTx>>, Refusal>;
 type Verdict = Result<Vec<Result<(), Refusal>>, Refusal>;
 
 /// The resources of one request.
+#[derive(Clone)]
 pub(super) struct Intake {
     pub(super) mempool: Addr<Mempool>,
     pool: Pool,
-    ledger: Rc<dyn Ledger>,
+    pub(super) ledger: Rc<dyn Ledger>,
     queue: Option<Queue>,
     is_queue_down: Rc<Cell<bool>>,
     /// The transactions that this request has added to the index.

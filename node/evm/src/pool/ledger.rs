@@ -124,8 +124,8 @@ pub struct StoreLedger {
     signatures: Signatures,
     /// The last header that was read, with the store's generation at that time.
     header: Mutex<Option<(u64, Arc<Header>)>>,
-    /// Limits the batches that are decoded on other threads.
-    decoding: Semaphore,
+    /// Limits the batches that are decoded on other threads. `None` if the pool's thread decodes them.
+    decoding: Option<Semaphore>,
 }
 
 impl std::fmt::Debug for StoreLedger {
@@ -143,7 +143,7 @@ impl StoreLedger {
             backend,
             signatures: Signatures::ReplayProtected,
             header: Mutex::default(),
-            decoding: Semaphore::new(CONCURRENT_DECODES),
+            decoding: None,
         }
     }
 
@@ -152,6 +152,12 @@ impl StoreLedger {
     pub const fn accepting(mut self, signatures: Signatures) -> Self {
         self.signatures = signatures;
         self
+    }
+
+    /// Verifies batches of new transactions on threads of a lower priority. A simulation cannot use these threads.
+    #[must_use]
+    pub fn with_workers(self) -> Self {
+        Self { decoding: Some(Semaphore::new(CONCURRENT_DECODES)), ..self }
     }
 
     /// Waives a refusal for a transaction that was mined before the rules changed. It is then reported as a repetition.
@@ -227,10 +233,10 @@ impl Ledger for StoreLedger {
     }
 
     async fn decode_new(&self, txs: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
-        if self.senders.threads() == 1 || txs.len() <= MAX_INLINE_TXS {
+        let Some(decoding) = self.decoding.as_ref().filter(|_| txs.len() > MAX_INLINE_TXS) else {
             return decode_in_steps(self, txs).await;
-        }
-        let _slot = self.decoding.acquire().await;
+        };
+        let _slot = decoding.acquire().await;
         let (senders, txs) = (self.senders.clone(), txs.to_vec());
         let decode = move || admission::read_all(&senders, &txs.iter().collect::<Vec<_>>());
         workers::INTAKE

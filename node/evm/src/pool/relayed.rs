@@ -9,12 +9,20 @@ use actix::{AsyncContext, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, RelayedPost, Repeats};
 use baton_messages::sequencer::{FindTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Height, Tx};
+use futures::{StreamExt, stream};
 
 use super::index::Origin;
 use super::intake::{Finish, Intake, no_reply};
 use super::sender::Stage;
 use super::{Mempool, PendingTx};
 use crate::tx::Refusal;
+
+/// Number of relayed transactions that are verified and admitted together. A whole batch at once would delay the next
+/// block: in the pool, in the log, and on every follower.
+pub(super) const STEP_TXS: usize = 128;
+
+/// Maximum number of steps that wait for a quorum. It covers a full batch, so a slow network adds no round per step.
+const CONCURRENT_STEPS: usize = 32;
 
 /// Converts the leader's verdict on one transaction for the relay.
 fn to_relayed(tx: &Tx, verdict: Result<(), Refusal>, queue: (usize, usize)) -> Result<Posted, SubmitError> {
@@ -73,7 +81,13 @@ impl Intake {
 
     /// Admits relayed transactions that must not repeat earlier ones.
     async fn submit_relayed(self, txs: Vec<Tx>) -> Vec<Result<(), Refusal>> {
-        let decoded = self.decode(&txs).await;
+        // An external client's replies could reorder the steps.
+        let step = if self.ledger.is_external() { usize::MAX } else { STEP_TXS };
+        let decoded = stream::iter(txs.chunks(step)).then(|txs| self.decode(txs));
+        decoded.map(|decoded| self.clone().submit_step(decoded)).buffered(CONCURRENT_STEPS).concat().await
+    }
+
+    async fn submit_step(self, decoded: Vec<Result<Arc<PendingTx>, Refusal>>) -> Vec<Result<(), Refusal>> {
         let valid = decoded.iter().flatten().cloned().collect();
         // A known transaction may be in this leader's local queue only.
         let mut verdicts = self.submit(valid, Origin::Client, |_| true).await.into_iter();

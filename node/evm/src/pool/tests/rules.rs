@@ -6,13 +6,15 @@ use alloy_consensus::{TxEip1559, TxEip7702};
 use alloy_eips::eip7702::Authorization;
 use alloy_primitives::{Address, TxKind, U256};
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
-use baton_messages::sequencer::{PostTxs, QueueChanged, Receipt, SubmitError, SubmitTxs};
+use baton_messages::relay::{AdmitPosts, RelayedPost, Repeats};
+use baton_messages::sequencer::{PostTxs, Posted, QueueChanged, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Height, MemberId, Tx};
 use serde_json::json;
 
 use super::FakeQueue;
 use super::rig::{CHAIN, ETHER, FUNDED, GWEI, Rig, by_tip, hash, signed, transfer};
 use crate::dev::Key;
+use crate::pool::relayed::STEP_TXS;
 use crate::pool::{Config, Fate, Obstacle, Order, Status};
 use crate::tx::Refusal;
 
@@ -394,4 +396,22 @@ async fn waiting_for_receipts_is_bounded() {
     assert!(first.is_err() && matches!(second, Ok(Err(Refusal::Unavailable(_)))));
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(wait().await.is_err(), "the place of a client that has left is free again");
+}
+
+#[actix::test]
+async fn a_relayed_batch_is_admitted_in_steps_and_keeps_its_order() {
+    let mut rig = Rig::new(Config::default()).await;
+    let valid: Vec<Tx> = (0..=2 * STEP_TXS as u64).map(|nonce| signed(0, transfer(nonce, 1))).collect();
+    let mut txs = valid.clone();
+    txs.insert(STEP_TXS, Tx("no transaction".into()));
+    txs.push(signed(0, declaring(22_000, 0, 1)));
+    let post = |tx: &Tx| RelayedPost { txs: vec![tx.clone()], since: None, repeats: Repeats::Refuse };
+    let results = rig.mempool.send(AdmitPosts { posts: txs.iter().map(post).collect(), checked: None });
+    let is_queued =
+        |(tx, result): (&Tx, Result<Posted, _>)| result.unwrap().receipts == [Receipt::Queued(tx.hash())];
+    let queued: Vec<bool> = txs.iter().zip(results.await.unwrap()).map(is_queued).collect();
+    assert_eq!(queued, txs.iter().map(|tx| valid.contains(tx)).collect::<Vec<_>>());
+    assert_eq!(FakeQueue::take_writes(&rig.queue).await, [STEP_TXS, STEP_TXS - 1, 2]);
+    rig.budget = Duration::from_secs(600);
+    assert_eq!(rig.mine().await, valid);
 }
