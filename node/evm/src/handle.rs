@@ -42,6 +42,7 @@ pub struct EvmHandle {
     pub head: Arc<watch::Sender<u64>>,
     /// The node's wall clock.
     pub clock: Clock,
+    /// Analysed code for calls. A block analyses each contract only once, and gains nothing from it.
     pub(crate) code: CodeCache,
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Arc<Header>>>>,

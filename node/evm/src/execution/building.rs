@@ -66,7 +66,7 @@ impl Evm {
     }
 
     fn database(&self) -> StateAt<'_> {
-        StateAt::now(self.backend.as_ref()).with_code(&self.shared.code)
+        StateAt::now(self.backend.as_ref())
     }
 
     fn next_env(&self, time: Timestamp) -> EvmEnv {
