@@ -120,7 +120,7 @@ pub struct Relay {
     phase: Phase,
     /// Rises with each attempt, so that the result of an abandoned one is ignored.
     attempt: u64,
-    /// The reason why the last attempt failed.
+    /// The reason why the last attempt failed. Until one fails, a post can expire only behind other posts.
     last_failure: String,
     leadership: Option<LeadershipChanged>,
     /// The time until which posts wait for earlier, locally acknowledged ones to reach the leader. `Some(None)` if
@@ -154,7 +154,7 @@ impl Relay {
             confirming: 0,
             phase: Phase::Idle,
             attempt: 0,
-            last_failure: String::new(),
+            last_failure: "earlier transactions were still waiting".to_owned(),
             leadership: None,
             has_answered_locally: false,
             is_stranger: false,
