@@ -118,6 +118,12 @@ impl Envelope {
         }
     }
 
+    /// Returns the value that is sent to `to`. For a batch, that is its first call's value, whereas `value` is the
+    /// total that the sender must hold.
+    pub(crate) fn recipient_value(&self) -> U256 {
+        self.batch().and_then(|batch| batch.calls().first()).map_or_else(|| self.value(), |call| call.value)
+    }
+
     /// Returns the sponsor of a transaction of type `0x76`, if it has a valid one.
     #[must_use]
     pub fn fee_payer(&self) -> Option<Address> {

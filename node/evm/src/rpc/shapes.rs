@@ -53,7 +53,7 @@ struct ShownBatch<'a> {
     hash: &'a B256,
     /// Not in ev-reth, like `summary`. Libraries fail on a transaction without these fields.
     gas: U64,
-    /// The first call, with the value of all calls.
+    /// The first call. Deposit scanners credit `value` to `to`, so it must not include later calls.
     #[serde(flatten)]
     summary: ShownCall<'a>,
 }
@@ -90,7 +90,7 @@ impl Serialize for Envelope {
             signature: *signature,
             hash: self.tx_hash(),
             gas: U64::from(tx.gas_limit),
-            summary: ShownCall { to: terms.to.to(), value: terms.value, input: &terms.input },
+            summary: ShownCall { to: terms.to.to(), value: self.recipient_value(), input: &terms.input },
         };
         shown.serialize(serializer)
     }

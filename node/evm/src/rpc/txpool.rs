@@ -109,8 +109,8 @@ pub(super) fn listed(tx: &Arc<PendingTx>) -> Result<Value, RpcError> {
 /// Formats a transaction's recipient, value, gas limit and gas price on one line.
 fn summary(tx: &PendingTx) -> String {
     let sent = tx.decoded.as_ref();
-    let (to, value, price) =
-        sent.map_or((None, U256::ZERO, 0), |sent| (sent.to(), sent.value(), sent.max_fee_per_gas()));
+    let (to, value, price) = sent
+        .map_or((None, U256::ZERO, 0), |sent| (sent.to(), sent.recipient_value(), sent.max_fee_per_gas()));
     let to = to.map_or_else(|| "contract creation".to_owned(), |to| to.to_string());
     format!("{to}: {value} wei + {} gas × {price} wei", tx.gas_limit)
 }

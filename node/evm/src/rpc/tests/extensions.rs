@@ -43,6 +43,22 @@ fn raw(tx: &Tx) -> Value {
 }
 
 #[actix::test]
+async fn a_batch_shows_only_what_its_first_recipient_gets() {
+    let mut node = node();
+    let api = limited(node.member(100).await.0, AMPLE);
+    let tx = batch(0, None, unsigned(0, &[pay(1), call(admin(), 50, Bytes::new())]));
+    let hash = get(&api, "eth_sendRawTransaction", raw(&tx)).await;
+    assert_eq!(get(&api, "eth_getTransactionByHash", json!([hash])).await["value"], "0x1");
+    let listed = get(&api, "txpool_inspect", json!([])).await.to_string();
+    assert!(listed.contains(&format!("{PAYEE}: 1 wei")), "{listed}");
+
+    node.execute(vec![tx]);
+    let shown = &get(&api, "eth_getBlockByNumber", json!(["0x1", true])).await["transactions"][0];
+    assert_eq!([&shown["to"], &shown["value"]], [&json!(PAYEE), &json!("0x1")]);
+    assert_eq!(get(&api, "eth_getBalance", json!([PAYEE, "latest"])).await, "0x1");
+}
+
+#[actix::test]
 async fn a_sponsored_batch_is_pending_and_then_has_a_receipt() {
     let mut node = node();
     let api = limited(node.member(100).await.0, AMPLE);
