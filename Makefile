@@ -1,7 +1,7 @@
 # Development commands. Run `make` without arguments to list them.
 
 SEEDS ?= 200
-SHAPE ?= 3
+KIND = $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
 .PHONY: help run test nightly check fix sim replay shrink mutations bench bench-peers release packages
 
@@ -32,14 +32,14 @@ fix: ## Format the code and apply clippy's fixes
 	@scripts/cargo.sh clippy --fix --allow-dirty --allow-staged --workspace --all-targets --profile ci --features failpoints
 	@cargo fmt --all
 
-sim: ## Simulate a cluster under random faults, one history per seed; resumes an interrupted run (SEEDS=200, SHAPE=3)
-	@scripts/sim.sh run --seeds $(SEEDS) --shape $(SHAPE)
+sim: ## Simulate a mix of clusters under random faults, one history per seed; resumes an interrupted run (SEEDS=200; one kind: SHAPE=3, EVM=1)
+	@scripts/sim.sh run --seeds $(SEEDS) $(KIND)
 
-replay: ## Replay one history and print its events (SEED=17, SHAPE=3)
-	@scripts/sim.sh replay $(SEED) --shape $(SHAPE)
+replay: ## Replay one history and print its events (SEED=17, SHAPE=3, EVM=1)
+	@scripts/sim.sh replay $(SEED) $(KIND)
 
-shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17, SHAPE=3)
-	@scripts/sim.sh shrink $(SEED) --shape $(SHAPE)
+shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17, SHAPE=3, EVM=1)
+	@scripts/sim.sh shrink $(SEED) $(KIND)
 
 mutations: ## Plant each known bug and check that the simulation finds it
 	@scripts/sim.sh mutations

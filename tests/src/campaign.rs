@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{Coverage, Form, History, Outcome};
+use crate::kind::{Chains, Kind};
 
 /// Number of seeds per chunk. Progress is recorded only for complete chunks.
 pub const CHUNK: u64 = 25;
@@ -94,9 +95,11 @@ fn millis(time: Duration) -> u64 {
 pub struct Campaign {
     /// The code version under test. Results of different versions are never merged.
     pub commit: String,
-    /// The shape of the simulated clusters.
+    /// The shape of the simulated clusters, unless the batch is mixed.
     #[serde(default)]
     pub form: Form,
+    #[serde(default)]
+    chains: Chains,
     pub seeds: Range<u64>,
     /// Number of seeds in each completed chunk, keyed by the chunk's first seed.
     done: BTreeMap<u64, u64>,
@@ -113,9 +116,9 @@ pub enum CampaignError {
     /// The file does not contain a valid campaign.
     #[error("{0} does not hold a campaign ({1}); name another file with --state, or remove it")]
     Format(String, serde_json::Error),
-    /// The file contains a campaign with a different version, cluster shape or seed range.
+    /// The file contains a campaign with a different version, app, cluster shape or seed range.
     #[error(
-        "{path} is about seeds {found:?} of clusters of {form}, version {commit}; name another file with --state, or remove it"
+        "{path} is about another batch (seeds {found:?}, clusters of {form}, version {commit}); name another file with --state, or remove it"
     )]
     Other {
         /// Path of the file.
@@ -133,7 +136,20 @@ impl Campaign {
     /// Creates a campaign with no completed chunks.
     #[must_use]
     pub fn new(commit: &str, form: Form, seeds: Range<u64>) -> Self {
-        Self { commit: commit.to_owned(), form, seeds, done: BTreeMap::new(), tally: Tally::default() }
+        Self {
+            commit: commit.to_owned(),
+            form,
+            chains: Chains::KeyValue,
+            seeds,
+            done: BTreeMap::new(),
+            tally: Tally::default(),
+        }
+    }
+
+    /// Selects other chains than those of the key-value app.
+    #[must_use]
+    pub fn with_chains(self, chains: Chains) -> Self {
+        Self { chains, ..self }
     }
 
     /// Resumes the campaign saved at `path`, or creates a new one if the file does not exist.
@@ -142,17 +158,28 @@ impl Campaign {
     ///
     /// Returns an error if the file is unreadable or invalid, or belongs to a different campaign.
     pub fn take_up(path: &Path, commit: &str, form: Form, seeds: Range<u64>) -> Result<Self, CampaignError> {
+        Self::new(commit, form, seeds).resume(path)
+    }
+
+    /// Returns this campaign with the progress saved at `path`, if the file exists.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is unreadable or invalid, or belongs to a different campaign.
+    pub fn resume(self, path: &Path) -> Result<Self, CampaignError> {
         let name = || path.display().to_string();
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                return Ok(Self::new(commit, form, seeds));
+                return Ok(self);
             }
             Err(error) => return Err(CampaignError::Io(name(), error)),
         };
         let found: Self =
             serde_json::from_str(&text).map_err(|error| CampaignError::Format(name(), error))?;
-        if found.commit != commit || found.form != form || found.seeds != seeds {
+        if (&found.commit, found.form, found.chains, &found.seeds)
+            != (&self.commit, self.form, self.chains, &self.seeds)
+        {
             let Self { commit, form, seeds: found, .. } = found;
             return Err(CampaignError::Other { path: name(), found, form, commit });
         }
@@ -201,7 +228,7 @@ impl Campaign {
         failed: impl Fn(&History, &Outcome) + Sync,
         mut on_chunk: impl FnMut(&Self) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (form, mut left) = (self.form, self.left());
+        let (form, chains, mut left) = (self.form, self.chains, self.left());
         left.reverse();
         let left = Mutex::new(left);
         let next = || left.lock().unwrap_or_else(PoisonError::into_inner).pop();
@@ -214,8 +241,9 @@ impl Campaign {
                     while let Some(chunk) = next() {
                         let mut tally = Tally::default();
                         for seed in chunk.clone() {
-                            let history = History::with(form, seed);
-                            let outcome = history.run();
+                            let kind = chains.kind(form, seed);
+                            let history = kind.history(seed);
+                            let outcome = kind.run(&history);
                             tally.add(seed, &outcome);
                             if outcome.broken.is_some() {
                                 failed(&history, &outcome);
@@ -248,7 +276,7 @@ impl Campaign {
 impl fmt::Display for Campaign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Tally { seeds, coverage, failures, .. } = &self.tally;
-        writeln!(f, "version {}, clusters of {}", self.commit, self.form)?;
+        writeln!(f, "version {}", self.commit)?;
         writeln!(
             f,
             "{seeds} of {} seeds, {:.1} virtual hours, {:.0}x real time per core, {} broke a promise",
@@ -257,9 +285,17 @@ impl fmt::Display for Campaign {
             self.tally.rate(),
             failures.len()
         )?;
+        let mut counts = BTreeMap::<Kind, u64>::new();
+        for seed in self.done.iter().flat_map(|(first, count)| *first..*first + *count) {
+            *counts.entry(self.chains.kind(self.form, seed)).or_default() += 1;
+        }
+        for (kind, count) in counts {
+            writeln!(f, "  {:<44} {count:>8}", kind.to_string())?;
+        }
         for failure in failures {
             let text = failure.text.lines().next().unwrap_or_default();
-            writeln!(f, "  seed {}: {}: {text}", failure.seed, failure.promise)?;
+            let replay = self.chains.kind(self.form, failure.seed).replay_command(failure.seed);
+            writeln!(f, "  {replay}: {}: {text}", failure.promise)?;
         }
         writeln!(f, "situations that were reached:")?;
         write!(f, "{coverage}")?;

@@ -25,7 +25,7 @@ use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
 use crate::app::{Sender, SimApp, SimPools};
-use crate::history::History;
+use crate::history::{Form, History};
 
 const CHAIN_ID: u64 = 31_337;
 
@@ -54,7 +54,11 @@ pub struct EvmChain;
 /// Generates the history of a seed for this app. Two in three have queues so small that floods fill them.
 #[must_use]
 pub fn history(seed: u64) -> History {
-    let mut history = History::of(seed);
+    history_with(Form::USUAL, seed)
+}
+
+pub(crate) fn history_with(form: Form, seed: u64) -> History {
+    let mut history = History::with(form, seed);
     if !seed.is_multiple_of(3) {
         history.shape.limits.queue_txs = history.shape.limits.queue_txs.min(SMALL_QUEUE_TXS);
     }

@@ -51,6 +51,7 @@ pub mod evm;
 mod following;
 pub mod history;
 mod key;
+pub mod kind;
 #[cfg(feature = "mutations")]
 pub mod mutants;
 mod neighbours;

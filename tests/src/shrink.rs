@@ -1,18 +1,28 @@
 //! Reduces a failing history to the shortest one that breaks the same promise.
 
 use crate::history::{Deed, History, Outcome};
+use crate::kind::Kind;
 
 /// Removes the deeds (faults and operator actions) that are not needed for the failure, then shortens the
 /// history's duration.
 ///
 /// Returns `None` if the history breaks no promise.
-pub fn shrink(history: &History, mut report_progress: impl FnMut(&str)) -> Option<(History, Outcome)> {
-    let first = history.run();
+pub fn shrink(history: &History, report_progress: impl FnMut(&str)) -> Option<(History, Outcome)> {
+    shrink_as(Kind::new(history.form, false), history, report_progress)
+}
+
+/// Like [`shrink`], for any kind of history.
+pub fn shrink_as(
+    kind: Kind,
+    history: &History,
+    mut report_progress: impl FnMut(&str),
+) -> Option<(History, Outcome)> {
+    let first = kind.run(history);
     let promise = first.broken.as_ref()?.promise.clone();
     report_progress(&format!("{} deeds break {promise}", history.deeds.len()));
     let run = |deeds: &[Deed], span_ms: u64| {
         let shorter = History { deeds: deeds.to_vec(), span_ms, ..history.clone() };
-        let outcome = shorter.run();
+        let outcome = kind.run(&shorter);
         let same = outcome.broken.as_ref().is_some_and(|broken| broken.promise == promise);
         same.then_some((shorter, outcome))
     };

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster::{FULL, FULL_NAME};
 use crate::history::{Broken, Event, EventKind, Form, History, Outcome};
+use crate::kind::Kind;
 
 pub use timeline::timeline;
 use words::{deed_text, event_text};
@@ -193,8 +194,22 @@ pub fn deeds(history: &History) -> String {
 ///
 /// Returns an error if the directory or a file cannot be written.
 pub fn write(history: &History, outcome: &Outcome, directory: &Path) -> io::Result<(PathBuf, PathBuf)> {
+    write_as(Kind::new(history.form, false), history, outcome, directory)
+}
+
+/// Like [`write()`], for any kind of history.
+///
+/// # Errors
+///
+/// Returns an error if the directory or a file cannot be written.
+pub fn write_as(
+    kind: Kind,
+    history: &History,
+    outcome: &Outcome,
+    directory: &Path,
+) -> io::Result<(PathBuf, PathBuf)> {
     std::fs::create_dir_all(directory)?;
-    let path = |extension: &str| directory.join(format!("{}.{extension}", file_name(history)));
+    let path = |extension: &str| directory.join(format!("{}.{extension}", kind.file_name(history.seed)));
     let (txt, svg) = (path("txt"), path("svg"));
     std::fs::write(&txt, story(history, outcome))?;
     std::fs::write(&svg, timeline(history, outcome))?;
@@ -204,10 +219,7 @@ pub fn write(history: &History, outcome: &Outcome, directory: &Path) -> io::Resu
 /// Returns the base name of a history's files, without an extension.
 #[must_use]
 pub fn file_name(history: &History) -> String {
-    match history.form {
-        Form::USUAL => format!("seed-{}", history.seed),
-        form => format!("seed-{form}-{}", history.seed),
-    }
+    Kind::new(history.form, false).file_name(history.seed)
 }
 
 /// Writes the event log and the timeline of a failed run, and returns a failure report.
@@ -216,11 +228,17 @@ pub fn file_name(history: &History) -> String {
 /// to `tests/seeds.txt`.
 #[must_use]
 pub fn failure(history: &History, outcome: &Outcome, directory: &Path) -> String {
+    failure_as(Kind::new(history.form, false), history, outcome, directory)
+}
+
+/// Like [`failure`], for any kind of history.
+#[must_use]
+pub fn failure_as(kind: Kind, history: &History, outcome: &Outcome, directory: &Path) -> String {
     let seed = history.seed;
     let Some(broken) = &outcome.broken else { return format!("seed {seed}: no promise was broken\n") };
     let mut text = format!("seed {seed} broke a promise after {} ms: {}\n", broken.at_ms, named(broken));
-    let _ = writeln!(text, "  replay it:       {}", replay_command(history));
-    match write(history, outcome, directory) {
+    let _ = writeln!(text, "  replay it:       {}", kind.replay_command(seed));
+    match write_as(kind, history, outcome, directory) {
         Ok((story, timeline)) => {
             let _ = writeln!(text, "  story, timeline: {} {}", story.display(), timeline.display());
         }
@@ -228,7 +246,7 @@ pub fn failure(history: &History, outcome: &Outcome, directory: &Path) -> String
             let _ = writeln!(text, "  story, timeline: not written to {}: {error}", directory.display());
         }
     }
-    let _ = writeln!(text, "  tests/seeds.txt: {}", regression_line(history, outcome));
+    let _ = writeln!(text, "  tests/seeds.txt: {}", regression_line_as(kind, seed, outcome));
     text
 }
 
@@ -242,11 +260,7 @@ pub fn in_words(event: &Event) -> String {
 /// Returns the command that replays a history.
 #[must_use]
 pub fn replay_command(history: &History) -> String {
-    let seed = history.seed;
-    match history.form {
-        Form::USUAL => format!("make replay SEED={seed}"),
-        form => format!("make replay SEED={seed} SHAPE={form}"),
-    }
+    Kind::new(history.form, false).replay_command(history.seed)
 }
 
 /// The name under which `tests/seeds.txt` lists histories with the default cluster size.
@@ -255,20 +269,23 @@ pub const HISTORIES: &str = "no_history_breaks_a_promise";
 /// Returns the name under which `tests/seeds.txt` lists histories with this cluster size.
 #[must_use]
 pub fn listed_as(form: Form) -> String {
-    match form {
-        Form::USUAL => HISTORIES.to_owned(),
-        form => format!("{HISTORIES}/{form}"),
-    }
+    Kind::new(form, false).listed_as()
 }
 
 /// Returns the line that adds this seed to the regression list, `tests/seeds.txt`.
 #[must_use]
 pub fn regression_line(history: &History, outcome: &Outcome) -> String {
+    regression_line_as(Kind::new(history.form, false), history.seed, outcome)
+}
+
+/// Like [`regression_line`], for any kind of history.
+#[must_use]
+pub fn regression_line_as(kind: Kind, seed: u64, outcome: &Outcome) -> String {
     let found = outcome.broken.as_ref().map_or_else(String::new, |broken| {
         let first = broken.text.lines().next().unwrap_or_default();
         format!(" {}", first.chars().take(120).collect::<String>())
     });
-    format!("{} {}{found}", listed_as(history.form), history.seed)
+    format!("{} {seed}{found}", kind.listed_as())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use sim::campaign::{Campaign, CampaignError};
 use sim::history::{Form, History, Outcome};
+use sim::kind::{Chains, Kind};
 use sim::{shrink, story};
 
 /// The simulation allocates and frees messages constantly. mimalloc needs 7 % less CPU time for it than the
@@ -30,9 +31,11 @@ struct Cli {
 #[derive(Subcommand)]
 enum Task {
     /// Run a range of seeds. Repeat the command to resume an interrupted run.
+    ///
+    /// Without --shape and --evm the batch is mixed: each seed selects its app and its cluster shape.
     Run(Run),
     /// Run one seed, print its event log and draw its timeline.
-    Replay(Replay),
+    Replay(One),
     /// Reduce a failing seed to the shortest history that breaks the same promise.
     Shrink(One),
     /// Print the digest of each seed's run, to check that runs are deterministic.
@@ -46,10 +49,8 @@ struct Run {
     /// Range of seeds, such as 0..1000. A single number N means 0..N.
     #[arg(long, default_value = "0..1000", value_parser = range)]
     seeds: Range<u64>,
-    /// Cluster shape: 1 to 7 voters, 3+w for three voters of which the last is a witness, or 2+r for two
-    /// machines and a vote record.
-    #[arg(long, default_value_t = Form::USUAL)]
-    shape: Form,
+    #[command(flatten)]
+    chain: Chain,
     /// Number of threads. Defaults to one per core.
     #[arg(long, default_value_t = cores())]
     threads: usize,
@@ -65,10 +66,8 @@ struct Run {
 struct One {
     /// Seed of the history.
     seed: u64,
-    /// Cluster shape: 1 to 7 voters, 3+w for three voters of which the last is a witness, or 2+r for two
-    /// machines and a vote record.
-    #[arg(long, default_value_t = Form::USUAL)]
-    shape: Form,
+    #[command(flatten)]
+    chain: Chain,
     /// Name of a bug to plant.
     #[arg(long)]
     mutation: Option<String>,
@@ -81,13 +80,22 @@ struct One {
 }
 
 #[derive(Args)]
-struct Replay {
-    #[command(flatten)]
-    one: One,
-    /// Run the seed's history of an Ethereum chain.
-    #[cfg(feature = "evm")]
-    #[arg(long, conflicts_with = "shape")]
+struct Chain {
+    /// Cluster shape: 1 to 7 voters, 3+w for three voters of which the last is a witness, or 2+r for two
+    /// machines and a vote record. Defaults to 3, except in a mixed batch.
+    #[arg(long)]
+    shape: Option<Form>,
+    /// Simulate an Ethereum chain instead of the key-value app.
+    #[arg(long)]
     evm: bool,
+}
+
+impl Chain {
+    fn kind(&self) -> anyhow::Result<Kind> {
+        let kind = Kind::new(self.shape.unwrap_or_default(), self.evm);
+        anyhow::ensure!(kind.is_ethereum == self.evm, "this program was built without the feature `evm`");
+        Ok(kind)
+    }
 }
 
 #[derive(Args)]
@@ -171,26 +179,35 @@ fn version() -> String {
 }
 
 fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
-    let state = run.state.clone().unwrap_or_else(|| {
-        out.join(format!("seeds-{}-{}-{}.json", run.shape, run.seeds.start, run.seeds.end))
-    });
+    let form = run.chain.kind()?.form;
+    let (chains, name) = match (run.chain.evm, run.chain.shape) {
+        (true, _) => (Chains::Ethereum, format!("evm-{form}")),
+        (false, Some(_)) => (Chains::KeyValue, form.to_string()),
+        (false, None) => (Chains::Mixed, "mixed".to_owned()),
+    };
+    let state = run
+        .state
+        .clone()
+        .unwrap_or_else(|| out.join(format!("seeds-{name}-{}-{}.json", run.seeds.start, run.seeds.end)));
     if let Some(directory) = state.parent() {
         std::fs::create_dir_all(directory)?;
     }
     let version = version();
-    let mut campaign = match Campaign::take_up(&state, &version, run.shape, run.seeds.clone()) {
+    let new = Campaign::new(&version, form, run.seeds.clone()).with_chains(chains);
+    let mut campaign = match new.clone().resume(&state) {
         saved if run.state.is_some() => saved?,
         // Without `--state`, resume a saved run only if it is unfinished. The sources must also be free of
         // uncommitted changes. The version string does not identify such changes, so the saved results may be
         // for other code.
         Ok(saved) if !saved.is_done() && !version.ends_with("-dirty") => saved,
-        Ok(_) | Err(CampaignError::Other { .. }) => Campaign::new(&version, run.shape, run.seeds.clone()),
+        Ok(_) | Err(CampaignError::Other { .. }) => new,
         Err(error) => return Err(error.into()),
     };
     let failed = |history: &History, outcome: &Outcome| {
-        eprint!("{}", story::failure(history, outcome, out));
+        let kind = chains.kind(form, history.seed);
+        eprint!("{}", story::failure_as(kind, history, outcome, out));
         if let Some(list) = &run.record {
-            let line = story::regression_line(history, outcome);
+            let line = story::regression_line_as(kind, history.seed, outcome);
             if let Err(error) = append(list, &line) {
                 eprintln!("cannot append to {}: {error}", list.display());
             }
@@ -228,48 +245,45 @@ fn chosen(one: &One) -> anyhow::Result<History> {
             let read = || anyhow::Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?);
             read().with_context(|| format!("cannot read a history from {}", path.display()))
         }
-        None => Ok(History::with(one.shape, one.seed)),
+        None => Ok(one.chain.kind()?.history(one.seed)),
     }
 }
 
-fn replay(options: &Replay, out: &Path) -> anyhow::Result<bool> {
-    let one = &options.one;
+fn replay(one: &One, out: &Path) -> anyhow::Result<bool> {
     let history = chosen(one)?;
+    let kind = Kind::new(history.form, one.chain.kind()?.is_ethereum);
     if let Some(filter) = &one.log {
         let filter = tracing_subscriber::EnvFilter::try_new(filter)?;
         tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+        tracing::debug!("{}", serde_json::to_string(&history).unwrap_or_default());
     }
-    #[cfg(feature = "evm")]
-    if options.evm {
-        let history = if one.history.is_some() { history } else { sim::evm::history(one.seed) };
-        let outcome = history.run_app(sim::evm::EvmChain);
-        print!("{}", story::story(&history, &outcome));
+    let outcome = kind.run(&history);
+    print!("{}", story::story(&history, &outcome));
+    if kind.is_ethereum {
         for situation in sim::history::Situation::OF_POOLS {
             println!("{situation}: {}", outcome.coverage.count(situation));
         }
-        return Ok(outcome.broken.is_none());
     }
-    let outcome = history.run();
-    print!("{}", story::story(&history, &outcome));
-    let (story_path, timeline_path) = story::write(&history, &outcome, out)?;
+    let (story_path, timeline_path) = story::write_as(kind, &history, &outcome, out)?;
     println!("written: {} {}", story_path.display(), timeline_path.display());
     if outcome.broken.is_some() {
-        println!("tests/seeds.txt: {}", story::regression_line(&history, &outcome));
+        println!("tests/seeds.txt: {}", story::regression_line_as(kind, history.seed, &outcome));
     }
     Ok(outcome.broken.is_none())
 }
 
 fn shrink_one(one: &One, out: &Path) -> anyhow::Result<bool> {
     let history = chosen(one)?;
-    let Some((shortest, outcome)) = shrink::shrink(&history, |line| eprintln!("{line}")) else {
+    let kind = Kind::new(history.form, one.chain.kind()?.is_ethereum);
+    let Some((shortest, outcome)) = shrink::shrink_as(kind, &history, |line| eprintln!("{line}")) else {
         println!("seed {} breaks no promise", history.seed);
         return Ok(true);
     };
     print!("{}", story::story(&shortest, &outcome));
     println!("{} of {} deeds are needed:", shortest.deeds.len(), history.deeds.len());
     print!("{}", story::deeds(&shortest));
-    let (story_path, timeline_path) = story::write(&shortest, &outcome, out)?;
-    let history_path = out.join(format!("{}.json", story::file_name(&shortest)));
+    let (story_path, timeline_path) = story::write_as(kind, &shortest, &outcome, out)?;
+    let history_path = out.join(format!("{}.json", kind.file_name(shortest.seed)));
     std::fs::write(&history_path, serde_json::to_string_pretty(&shortest)?)?;
     println!("written: {} {} {}", story_path.display(), timeline_path.display(), history_path.display());
     Ok(false)
