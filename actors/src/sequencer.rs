@@ -155,6 +155,7 @@ pub struct Sequencer {
     idle: Vec<oneshot::Sender<()>>,
     /// Whether this node is the leader.
     leads: bool,
+    is_witness: bool,
     /// The last value of `QueueChanged::Leads`.
     pool_admits: bool,
     forwarder: Forwarder,
@@ -214,6 +215,7 @@ impl Sequencer {
             refusals,
             idle: Vec::new(),
             leads: false,
+            is_witness: false,
             pool_admits: false,
             forwarder,
             forward_at: None,
@@ -224,6 +226,14 @@ impl Sequencer {
             stranger_to: None,
             leaving: None,
         }
+    }
+
+    /// Sets whether this node is a witness. A witness has no pool that could expire a transaction, and would resend it
+    /// without end. It therefore accepts none, and keeps those on its disk only until a leader has stored them.
+    #[must_use]
+    pub fn on_witness(mut self, is_witness: bool) -> Self {
+        self.is_witness = is_witness;
+        self
     }
 
     /// Loads the queue from disk at startup and after the store is reopened. Returns `false` if no load was
@@ -540,8 +550,11 @@ impl Sequencer {
                 });
                 let refused: Vec<(Hash, &str)> = refused.collect();
                 if self.forwarder.taken_over(batch, now, !refused.is_empty()) {
-                    if planted(Mutation::ForgetForwarded) {
-                        let taken = batch.txs.iter().filter_map(|tx| self.queue.remove(&tx.hash()));
+                    if self.is_witness || planted(Mutation::ForgetForwarded) {
+                        let taken = batch.txs.iter().map(|tx| tx.hash()).filter_map(|hash| {
+                            self.queue.order(&hash).filter(|order| *order < FIRST_SHARED)?;
+                            self.queue.remove(&hash)
+                        });
                         self.store.remove(&taken.collect::<Vec<u64>>());
                     }
                     let count =

@@ -123,6 +123,9 @@ impl Sequencer {
         if self.leaving.is_some() {
             return Err(stopping());
         }
+        if self.is_witness {
+            return Err(SubmitError::NotReady("this node is a witness".to_owned()));
+        }
         if let Some(trouble) = self.disk_trouble.as_ref().or(self.trouble.as_ref()) {
             return Err(SubmitError::NotReady(trouble.clone()));
         }

@@ -336,6 +336,39 @@ fn texts(sent: &[ForwardTxs]) -> Vec<Vec<String>> {
     sent.iter().map(|request| request.txs.iter().map(text).collect()).collect()
 }
 
+fn witness(stage: &Stage, forward: Option<actix::Recipient<ForwardTxs>>) -> Addr<Sequencer> {
+    let (links, metrics) = (sequencer::Links { forward, ..Default::default() }, Default::default());
+    Sequencer::new(small(), links, metrics, &world(), stage.reader(), stage.store.queue())
+        .on_witness(true)
+        .start()
+}
+
+#[test]
+fn a_witness_leaves_forwarded_transactions_with_their_member() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        let refused = forwarded(&witness(&stage, None), &["a=1"], 0).await;
+        assert!(matches!(refused, Err(ForwardError::NoLeader(_))), "{refused:?}");
+        assert_eq!(stage.store.queue().load(), Ok(vec![]));
+    });
+}
+
+#[test]
+fn a_witness_keeps_its_queue_only_until_a_leader_has_it() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        stage.store.queue().append(vec![tx("a=1")], Height(0)).await.expect("stored");
+        let mut refusal = Some(Err(ForwardError::Full));
+        let (forward, sent) =
+            probe(move |request: &ForwardTxs| refusal.take().unwrap_or_else(|| takes(request)));
+        let witness = witness(&stage, Some(forward));
+        led_by(&witness, 1, Some(LEADER));
+        pass(10_000).await;
+        assert_eq!(texts(&sent.take()), [["a=1"], ["a=1"]]);
+        assert_eq!(stage.store.queue().load(), Ok(vec![]));
+    });
+}
+
 #[test]
 fn a_repeat_from_before_the_replay_window_is_refused() {
     sim_run(1, || async {

@@ -356,6 +356,7 @@ impl Wiring {
         let (config, metrics) = (self.settings.sequencer.clone(), self.metrics.sequencer.clone());
         let store = &self.parts.store;
         Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
+            .on_witness(self.settings.supervisor.witness)
     }
 
     /// Returns the outgoing links of each actor that a test can replace.
