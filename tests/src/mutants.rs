@@ -1,7 +1,9 @@
 //! Mutation testing: shows that the simulation finds planted bugs.
 //!
-//! A *mutation* is one planted bug. For each mutation, the histories of a range of seeds are run until one
-//! history breaks a promise.
+//! A *mutation* is one planted bug. Each mutation has a short history that finds it (`directed`). A *hunt* runs the
+//! histories of a range of seeds instead, until one breaks a promise.
+
+mod directed;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -12,64 +14,35 @@ use std::sync::{Arc, Mutex, PoisonError};
 use baton_messages::mutation::{Mutation, plant};
 
 use crate::history::{Broken, Event, Form, History, Outcome};
+use crate::kind::Kind;
 use crate::story;
-use crate::threads::broken_order;
+use directed::Directed;
 
 /// Number of seeds within which every mutation must be found.
 pub const LIMIT: u64 = 200;
-/// Number of runs of the thread-order test (`broken_order`). Each run crashes a member while its storage
-/// thread is blocked.
-const ORDER_ATTEMPTS: u64 = 50;
 /// Maximum number of seeds listed per mutation.
 const MAX_LISTED_SEEDS: usize = 8;
-
-/// Short histories for bugs that random seeds rarely reach, by mutation name. They run before any seed.
-const SHORT_HISTORIES: [(&str, &str); 14] = [
-    ("accept before the quorum", include_str!("mutants/accept-before-the-quorum.json")),
-    ("executed at commit", include_str!("mutants/executed-at-commit.json")),
-    ("hand off before execution", include_str!("mutants/hand-off-before-execution.json")),
-    ("post before execution", include_str!("mutants/post-before-execution.json")),
-    ("queue without incoming", include_str!("mutants/queue-without-incoming.json")),
-    ("read from a deposed leader", include_str!("mutants/read-from-a-deposed-leader.json")),
-    ("leader commits without the record", include_str!("mutants/leader-commits-without-the-record.json")),
-    ("record ignores logs", include_str!("mutants/record-ignores-logs.json")),
-    ("record without compare-and-set", include_str!("mutants/record-without-compare-and-set.json")),
-    ("restored record votes", include_str!("mutants/restored-record-votes.json")),
-    ("snapshot lifts no pause", include_str!("mutants/snapshot-lifts-no-pause.json")),
-    ("snapshot without forced position", include_str!("mutants/snapshot-without-forced-position.json")),
-    ("tell before execution", include_str!("mutants/tell-before-execution.json")),
-    ("window not rebuilt", include_str!("mutants/window-not-rebuilt.json")),
-];
 
 /// The result of the search for one mutation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hunt {
     /// The planted bug.
     pub mutation: Mutation,
-    /// The first seed that broke a promise, and the violation. The seed is `None` if a short history or the
-    /// thread-order test found the bug.
+    /// The first seed that broke a promise, and the violation. The seed is `None` if a short history or a
+    /// test of the store found the bug.
     pub found: Option<(Option<u64>, Broken)>,
     /// The seeds whose runs the bug changed without breaking a promise.
     pub unnoticed: Vec<u64>,
 }
 
-/// Returns whether the bug is in the EVM app, and therefore needs histories that run this app.
-fn is_of_an_app(mutation: Mutation) -> bool {
-    mutation.place().starts_with("node/evm/")
-}
-
-/// Returns the form of the clusters in which the bug can take effect.
-fn form(mutation: Mutation) -> Form {
-    if mutation.place().contains("/record/") { Form::RECORD } else { Form::USUAL }
+/// Returns the kind of history in which the bug can take effect.
+fn kind(mutation: Mutation) -> Kind {
+    let form = if mutation.place().contains("/record/") { Form::RECORD } else { Form::USUAL };
+    Kind::new(form, mutation.place().starts_with("node/evm/"))
 }
 
 fn run(mutation: Mutation, seed: u64) -> Outcome {
-    let history = History::with(form(mutation), seed);
-    match is_of_an_app(mutation) {
-        #[cfg(feature = "evm")]
-        true => history.run_app(crate::evm::EvmChain),
-        _ => history.run(),
-    }
+    kind(mutation).run(&History::with(kind(mutation).form, seed))
 }
 
 /// Runs the history of `seed` with `mutation` planted.
@@ -81,7 +54,7 @@ fn with(mutation: Mutation, seed: u64) -> Outcome {
 }
 
 fn without(mutation: Mutation, seed: u64) -> Arc<Outcome> {
-    let is_cached = !is_of_an_app(mutation) && form(mutation) == Form::USUAL;
+    let is_cached = kind(mutation) == Kind::new(Form::USUAL, false);
     if is_cached { History::outcome_of(seed) } else { Arc::new(run(mutation, seed)) }
 }
 
@@ -99,30 +72,27 @@ pub fn found_before<'a>(document: &'a str) -> BTreeMap<&'a str, u64> {
     document.lines().filter_map(row).collect()
 }
 
-/// Runs the mutation's short history, if there is one. Returns the violation only if the history fails with
-/// the bug and passes without it.
-fn found_by_short(mutation: Mutation) -> Option<Broken> {
-    let (_, text) = SHORT_HISTORIES.iter().find(|(name, _)| *name == mutation.name())?;
-    let history: History = serde_json::from_str(text).expect("a history of this version");
-    plant(Some(mutation));
-    let changed = history.run();
-    plant(None);
-    changed.broken.filter(|_| history.run().broken.is_none())
-}
-
-/// Searches for a thread-ordering bug by blocking the storage thread in a sync. Returns the violation.
-fn found_by_order(mutation: Mutation) -> Option<Broken> {
-    if mutation != Mutation::SnapshotOvertakes {
-        return None;
+/// Runs the mutation's short history. Returns the violation only if the history fails with the bug and passes
+/// without it.
+#[must_use]
+pub fn found_by_short(mutation: Mutation) -> Option<Broken> {
+    match directed::of(mutation) {
+        Directed::Common(text) | Directed::Rare(text) => directed::timings(text)
+            .iter()
+            .find_map(|history| found_by(mutation, || kind(mutation).run(history).broken)),
+        Directed::Store(test) => found_by(mutation, test),
     }
-    plant(Some(mutation));
-    let broken = (0..ORDER_ATTEMPTS).find_map(broken_order);
-    plant(None);
-    broken
 }
 
-/// Searches for a run in which `mutation` breaks a promise. Tries the mutation's short history first, then
-/// the thread-order test (`broken_order`), then `seeds`.
+fn found_by(mutation: Mutation, test: impl Fn() -> Option<Broken>) -> Option<Broken> {
+    plant(Some(mutation));
+    let broken = test();
+    plant(None);
+    broken.filter(|_| test().is_none())
+}
+
+/// Searches for a run in which `mutation` breaks a promise. A bug that `seeds` rarely reach gets its short
+/// history first.
 ///
 /// Seeds that also fail without the mutation are ignored. If `compares` is set, every seed is also run
 /// without the mutation, which doubles the run time. The result then lists each seed whose run the mutation
@@ -130,7 +100,8 @@ fn found_by_order(mutation: Mutation) -> Option<Broken> {
 #[must_use]
 pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: bool) -> Hunt {
     let mut unnoticed = vec![];
-    if let Some(broken) = found_by_short(mutation).or_else(|| found_by_order(mutation)) {
+    let is_rare = !matches!(directed::of(mutation), Directed::Common(_));
+    if is_rare && let Some(broken) = found_by_short(mutation) {
         return Hunt { mutation, found: Some((None, broken)), unnoticed };
     }
     for seed in seeds {
@@ -198,7 +169,7 @@ pub fn hunt_all(
 /// Formats a Markdown table with the number of seeds needed to find each mutation, and the promise that it
 /// broke.
 ///
-/// The entry `short` means that a short history or the thread-order test found the mutation.
+/// The entry `short` means that a short history or a test of the store found the mutation.
 #[must_use]
 pub fn table(hunts: &[Hunt]) -> String {
     let mut text = String::from("| mutation | seeds | broken |\n|---|---|---|\n");
@@ -269,15 +240,6 @@ mod tests {
         let table = table(&hunts);
         assert!(table.contains("| equal time allowed | 1 | I6 |\n"), "{table}");
         assert!(table.contains("| no DA fence | not found |  |\n"), "{table}");
-    }
-    #[test]
-    fn each_short_history_finds_its_bug() {
-        for (name, _) in SHORT_HISTORIES {
-            let mutation = Mutation::named(name).expect("it is on the list");
-            let found = found_by_short(mutation);
-            assert!(found.is_some(), "{name}");
-            println!("{name}: {}", found.map(|broken| broken.text).unwrap_or_default());
-        }
     }
 
     #[test]

@@ -40,16 +40,8 @@ fn twenty_seeds_reproduce_their_histories_in_any_process() {
 
 #[cfg(feature = "mutations")]
 #[test]
-fn every_planted_bug_is_found_within_two_hundred_seeds() {
-    use baton_messages::mutation::Mutation;
-    use sim::mutants::{self, LIMIT};
-
-    // Start with the seeds that found each bug in an earlier run. The same seed usually finds the same bug
-    // again, which shortens the search.
-    let first = mutants::found_before(mutants::FOUND);
-    let hunts = mutants::hunt_all(Mutation::ALL, &first, &(0..LIMIT), 2, false, |_| {});
-    print!("{}", mutants::table(&hunts));
-    let lost = hunts.iter().filter(|hunt| hunt.found.is_none());
-    let lost: Vec<&str> = lost.map(|hunt| hunt.mutation.name()).collect();
+fn each_short_history_finds_its_bug() {
+    let all = baton_messages::mutation::Mutation::ALL.iter();
+    let lost: Vec<_> = all.filter(|mutation| sim::mutants::found_by_short(**mutation).is_none()).collect();
     assert!(lost.is_empty(), "planted and not found: {lost:?}");
 }

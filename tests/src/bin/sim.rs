@@ -110,6 +110,9 @@ struct Mutations {
     /// Do not list the runs that a bug changed without breaking a promise. Halves the run time.
     #[arg(long)]
     find_only: bool,
+    /// Run each bug's short history instead of a search.
+    #[arg(long)]
+    short: bool,
     /// Range of seeds to search.
     #[arg(long, default_value = "0..200", value_parser = range)]
     seeds: Range<u64>,
@@ -317,6 +320,16 @@ fn hunt(options: &Mutations) -> anyhow::Result<bool> {
         true => Mutation::ALL.to_vec(),
         false => options.names.iter().map(|name| mutation(name)).collect::<Result<_, _>>()?,
     };
+    if options.short {
+        let mut are_found = true;
+        for mutation in mutations {
+            let found = mutants::found_by_short(mutation);
+            are_found &= found.is_some();
+            let text = found.as_ref().and_then(|broken| broken.text.lines().next());
+            println!("{mutation}: {}", text.unwrap_or("not found"));
+        }
+        return Ok(are_found);
+    }
     let hunts = mutants::hunt_all(
         &mutations,
         &std::collections::BTreeMap::new(),

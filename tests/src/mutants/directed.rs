@@ -1,0 +1,120 @@
+//! The short history that finds each planted bug.
+//!
+//! A history named `trial-…` has no deeds: its seed selects the faults that follow the recovery (`history/trials.rs`).
+
+use baton_messages::mutation::Mutation as M;
+use futures::executor::block_on;
+
+use crate::history::{Broken, History};
+use crate::stage::Stage;
+use crate::threads::broken_order;
+
+/// Number of timings in which a history is tried.
+const TIMINGS: u64 = 4;
+/// Delay of the deeds from one timing to the next. The timings spread over one block time.
+const SHIFT_MS: u64 = 23;
+/// Number of runs of `broken_order`. Each run crashes a member while its storage thread is blocked.
+const ORDER_ATTEMPTS: u64 = 50;
+
+/// A way to find a bug without a search. A history is given as JSON.
+pub(super) enum Directed {
+    /// A history for a bug that random seeds must find too.
+    Common(&'static str),
+    /// A history for a bug that random seeds rarely reach.
+    Rare(&'static str),
+    /// A test of the store alone, for a bug that histories do not show.
+    Store(fn() -> Option<Broken>),
+}
+
+pub(super) fn of(mutation: M) -> Directed {
+    use Directed::{Common, Rare, Store};
+    match mutation {
+        M::ElectUnasked
+        | M::ExecuteBeforeCommit
+        | M::SignBeforeCommit
+        | M::Register
+        | M::ExitOnDemotion
+        | M::NoDaReceipt
+        | M::GuardWithoutSync
+        | M::AckBeforeSync
+        | M::VoteWithoutSync
+        | M::AcceptBeforeSync
+        | M::SnapshotMisnamed
+        | M::ReadBeforeCommitIsKnown => Common(include_str!("calm.json")),
+        M::IgnoreVerdict
+        | M::EqualTime
+        | M::FreeParent
+        | M::NoDaFence
+        | M::NoGuardFence
+        | M::NoTermFence
+        | M::NoGuard => Common(include_str!("stale-requests.json")),
+        M::CommitWithoutQuorum
+        | M::DrainEarly
+        | M::ForgetForwarded
+        | M::CutMatchingEntry
+        | M::LeadBeforeOwnEntry
+        | M::LocalForcedPosition => Common(include_str!("isolated-leaders.json")),
+        M::SpeakWhileDiskHangs | M::DeafToDenial => Common(include_str!("trial-of-a-hanging-disk.json")),
+        M::HangingEngineIsWell | M::LeadWithoutGuard => {
+            Common(include_str!("trial-of-a-hanging-engine.json"))
+        }
+        M::BooleanLeadership => Common(include_str!("trial-of-a-flap.json")),
+        M::LeadWithoutDa => Common(include_str!("trial-without-da.json")),
+        M::KeepIdentity => Common(include_str!("wiped-member.json")),
+        M::FormAlone => Common(include_str!("apart-at-the-start.json")),
+        M::GuardAfterSignature => Common(include_str!("crash-at-the-guard.json")),
+        M::OldKeyAfterRotation => Common(include_str!("rotation.json")),
+        M::RetryWithSibling => Common(include_str!("proposal-in-doubt.json")),
+        M::StrangerForEver => Common(include_str!("denied-newcomer.json")),
+        M::ActivateEarly => Common(include_str!("older-voter.json")),
+        M::UnsignedHeaders => Common(include_str!("forging-peer.json")),
+        M::CursorAhead => Common(include_str!("full-node-crashes.json")),
+        M::QueueLeftBehind => Common(include_str!("catch-up-by-snapshot.json")),
+        M::SkippedStands | M::PositionLater | M::ReceiptStays => Common(include_str!("ethereum.json")),
+        M::AcceptBeforeQuorum => Rare(include_str!("accept-before-the-quorum.json")),
+        M::ExecutedAtCommit => Rare(include_str!("executed-at-commit.json")),
+        M::HandOffUnexecuted => Rare(include_str!("hand-off-before-execution.json")),
+        M::PostBeforeExecution => Rare(include_str!("post-before-execution.json")),
+        M::QueueWithoutIncoming => Rare(include_str!("queue-without-incoming.json")),
+        M::ReadFromDeposedLeader => Rare(include_str!("read-from-a-deposed-leader.json")),
+        M::LeaderCommitsAlone => Rare(include_str!("leader-commits-without-the-record.json")),
+        M::RecordIgnoresLogs => Rare(include_str!("record-ignores-logs.json")),
+        M::RecordWithoutCas => Rare(include_str!("record-without-compare-and-set.json")),
+        M::RestoredRecordVotes => Rare(include_str!("restored-record-votes.json")),
+        M::PauseOutlivesSnapshot => Rare(include_str!("snapshot-lifts-no-pause.json")),
+        M::ForcedLeftBehind => Rare(include_str!("snapshot-without-forced-position.json")),
+        M::TellBeforeExecution => Rare(include_str!("tell-before-execution.json")),
+        M::WindowFromTip => Rare(include_str!("window-not-rebuilt.json")),
+        M::SnapshotOvertakes => Store(|| (0..ORDER_ATTEMPTS).find_map(broken_order)),
+        M::HeadWithoutSync => Store(unsynced_snapshot),
+    }
+}
+
+/// Returns a history, followed by variants with later deeds and a slower network. A code change that shifts one run
+/// past the bug then does not hide the bug.
+pub(super) fn timings(text: &str) -> Vec<History> {
+    let variant = |step: u64| {
+        let mut history: History = serde_json::from_str(text).expect("a history of this version");
+        history.shape.weather.max_ms += step;
+        for deed in history.deeds.iter_mut().filter(|deed| deed.at_ms > 0) {
+            deed.at_ms += step * SHIFT_MS;
+        }
+        history
+    };
+    (0..TIMINGS).map(variant).collect()
+}
+
+/// Checks that an installed snapshot is durable. In a cluster, the purge that follows usually syncs it too.
+fn unsynced_snapshot() -> Option<Broken> {
+    let (leader, member) = (Stage::new(), Stage::new());
+    let writer = |stage: &Stage| stage.store.writer(Box::new(|_| {}));
+    leader.grow(3);
+    let head = writer(&leader).build_head().expect("the store has no fault");
+    block_on(writer(&member).install_head(head)).expect("the store has no fault");
+    let text = "B13: an installed snapshot is not durable".to_owned();
+    (member.machine.disk.durable_tip() < leader.tip().height).then(|| Broken {
+        promise: "B13".to_owned(),
+        at_ms: 0,
+        text,
+    })
+}
