@@ -29,10 +29,11 @@ struct Values {
 impl Evm {
     /// Returns the proposer after block `number`, which must be the last one. `None` if the chain has named none.
     pub(super) fn named_proposer(&mut self, number: u64) -> Result<Option<Hash>, EngineError> {
-        if self.shared.chain.extensions().is_none_or(|all| active(&all.proposer_control, number).is_none()) {
+        let (head, extensions) = (self.at()?.head.number, self.shared.chain.extensions());
+        // The executor requests this before each block, so the error also keeps it from building on an older state.
+        if head >= number && extensions.is_none_or(|all| active(&all.proposer_control, number).is_none()) {
             return Ok(None);
         }
-        let head = self.at()?.head.number;
         let named = self.proposer_after(head).map_err(failed)?;
         // A reopened store may have lost the block.
         match head == number && self.backend.generation() == self.generation {
