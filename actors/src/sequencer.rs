@@ -33,7 +33,7 @@ use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::relay::{Acknowledge, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, Receipt};
-use baton_messages::types::{Hash, Height, Place};
+use baton_messages::types::{Hash, Height, Place, Term};
 use baton_storage::backend::StoreError;
 use baton_storage::{FIRST_SHARED, QueueStore, Reader};
 use rand::RngExt;
@@ -149,12 +149,13 @@ pub struct Sequencer {
     /// The number of transactions that the log has ever added to the shared queue, as far as it is mirrored.
     shared_added: u64,
     round: sharing::Round,
-    /// Number of times that the whole queue was loaded.
-    loads: u64,
+    /// Whether the scan has yet to reach the tip since the whole queue was loaded.
+    is_loading: bool,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
     /// Whether this node is the leader.
     leads: bool,
+    term: Term,
     is_witness: bool,
     /// The last value of `QueueChanged::Leads`.
     pool_admits: bool,
@@ -211,10 +212,11 @@ impl Sequencer {
             dropping: BTreeMap::new(),
             shared_added: 0,
             round: sharing::Round::default(),
-            loads: 0,
+            is_loading: false,
             refusals,
             idle: Vec::new(),
             leads: false,
+            term: Term::default(),
             is_witness: false,
             pool_admits: false,
             forwarder,
@@ -344,6 +346,7 @@ impl Sequencer {
             };
             bytes += block.tx_bytes();
             let (hashes, done) = self.queue.committed(block.txs());
+            let concerns_pool = !done.is_empty() || !self.dropping.is_empty();
             self.scanned_shared(&hashes, &done);
             if !self.waiters.is_empty() {
                 let (height, header_hash) = (block.height(), block.hash());
@@ -351,7 +354,7 @@ impl Sequencer {
                     self.waiters.committed(hash, Place { height, index, header_hash });
                 }
             }
-            if !done.is_empty() {
+            if concerns_pool {
                 self.notify_pool(|| QueueChanged::Scanned {
                     height: block.height(),
                     committed: hashes.clone(),
@@ -386,9 +389,14 @@ impl Sequencer {
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
-        let (loaded_generation, loads, scanned) = (self.generation, self.loads, self.scanned);
+        let (loaded_generation, scanned) = (self.generation, self.scanned);
         let caught_up = self.catch_up();
-        if (self.loads, self.scanned) != (loads, scanned) {
+        // A loaded queue lacks the transactions of all blocks up to the tip, so the pool sees false nonce gaps. The
+        // first report after a load gives it the height at which they close.
+        let is_due =
+            if self.is_loading { self.scanned >= self.reader.tip().height } else { self.scanned != scanned };
+        if is_due {
+            self.is_loading = false;
             self.notify_pool(|| QueueChanged::Scanned { height: self.scanned, committed: Vec::new() });
         }
         match caught_up {

@@ -126,7 +126,8 @@ impl Handler<LeadershipChanged> for Sequencer {
 
     fn handle(&mut self, message: LeadershipChanged, ctx: &mut Context<Self>) {
         let led = std::mem::replace(&mut self.leads, message.role == Role::Leader);
-        if self.leads != led {
+        let term = std::mem::replace(&mut self.term, message.term);
+        if (self.leads, self.term) != (led, term) {
             self.undo_drops(Duration::ZERO);
             self.review_admission();
             self.begin_append(ctx);

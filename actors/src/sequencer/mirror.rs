@@ -31,7 +31,7 @@ impl Sequencer {
         self.dropping.clear();
         self.shared_added = added;
         self.insert_shared(txs);
-        self.loads += 1;
+        self.is_loading = true;
         self.notify_pool(|| QueueChanged::Loaded(self.queue.all()));
     }
 
@@ -49,7 +49,8 @@ impl Sequencer {
                 SharedChange::Dropped(txs) => {
                     for (hash, reason) in &txs {
                         self.dropping.remove(hash);
-                        self.queue.remove(hash);
+                        // A client may have posted it to the local queue while the drop was unconfirmed.
+                        self.store.remove(self.queue.remove(hash).as_slice());
                         self.record_drop(*hash, reason);
                     }
                     self.notify_pool(|| QueueChanged::Removed(txs));

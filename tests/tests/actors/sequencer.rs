@@ -1,7 +1,8 @@
 //! Tests the sequencer's queue, replay window, forwarding and shutdown on an in-memory store.
 
 use baton_actors::sequencer::{self, Sequencer};
-use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach};
+use baton_messages::command::QueueEntry;
+use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach, QueueChanged};
 use baton_messages::supervisor::Shutdown;
 
 use super::*;
@@ -795,5 +796,83 @@ fn a_node_stopping_without_a_successor_replies_to_its_clients() {
         stop(&sequencer, 1_000).await.expect("no leader takes it");
         assert_eq!(waiting.await.expect("done").expect("alive"), Err(AwaitError::Stopping));
         assert_eq!(sequencer.send(wait).await.expect("alive"), Err(AwaitError::Stopping));
+    });
+}
+
+fn with_pool(stage: &Stage) -> (Addr<Sequencer>, Probe<QueueChanged>) {
+    let (pool, changes) = probe(|_: &QueueChanged| ());
+    (start_linked(stage, small(), sequencer::Links { pool: Some(pool), ..Default::default() }), changes)
+}
+
+fn change_shared(stage: &Stage, added: Vec<Tx>, dropped: Vec<(Hash, String)>) {
+    let entry = QueueEntry { after: stage.tip().hash, added_before: 0, dropped, added };
+    stage.apply(baton_messages::command::Command::Queue(entry));
+}
+
+/// Starts a follower whose drop of the shared transaction `a=1` is unconfirmed.
+async fn dropping(stage: &Stage) -> (Addr<Sequencer>, Probe<QueueChanged>) {
+    change_shared(stage, vec![tx("a=1")], vec![]);
+    let (sequencer, changes) = with_pool(stage);
+    led_by(&sequencer, 1, Some(LEADER));
+    sequencer.do_send(DropTxs { hashes: vec![tx("a=1").hash()], reason: "expired".to_owned() });
+    pass(10).await;
+    assert_eq!(changes.take()[0], QueueChanged::Loaded(vec![tx("a=1")]));
+    (sequencer, changes)
+}
+
+#[test]
+fn a_follower_undoes_its_drops_when_the_leader_changes() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        let (sequencer, changes) = dropping(&stage).await;
+        led_by(&sequencer, 2, Some(MemberId(8)));
+        pass(10).await;
+        assert_eq!(changes.take(), [QueueChanged::Added(vec![(tx("a=1").hash(), tx("a=1"))])]);
+    });
+}
+
+#[test]
+fn the_pool_learns_of_a_block_that_overtakes_a_drop() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        let (sequencer, changes) = dropping(&stage).await;
+        commit(&stage, &sequencer, &["a=1"]).await;
+        pass(10).await;
+        assert_eq!(
+            changes.take()[0],
+            QueueChanged::Scanned { height: Height(1), committed: vec![tx("a=1").hash()] }
+        );
+    });
+}
+
+#[test]
+fn a_confirmed_drop_leaves_no_local_copy_on_disk() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        let (sequencer, _changes) = dropping(&stage).await;
+        submit(&sequencer, &["a=1"]).await.expect("accepted");
+        change_shared(&stage, vec![], vec![(tx("a=1").hash(), "expired".to_owned())]);
+        pass(1_500).await;
+        assert_eq!(stage.store.queue().load(), Ok(vec![]));
+    });
+}
+
+#[test]
+fn the_first_report_after_a_snapshot_waits_for_the_bodies() {
+    sim_run(1, || async {
+        let (leader, stage) = (Stage::new(), Stage::new());
+        let writer = |stage: &Stage| stage.store.writer(Box::new(|_| {}));
+        leader.grow(3);
+        writer(&stage).install_head(writer(&leader).build_head().expect("built")).await.expect("installed");
+        let (_sequencer, changes) = with_pool(&stage);
+        pass(1_500).await;
+        assert_eq!(changes.take(), [QueueChanged::Loaded(vec![])]);
+        while let Some((height, _)) = stage.reader().missing().expect("readable") {
+            let block = leader.reader().block(height).expect("readable").expect("committed");
+            let body = baton_storage::Backfill { block, signature: None, da: None };
+            writer(&stage).backfill(&[body]).await.expect("stored");
+        }
+        pass(1_500).await;
+        assert_eq!(changes.take(), [QueueChanged::Scanned { height: Height(3), committed: vec![] }]);
     });
 }

@@ -258,7 +258,7 @@ impl Index {
     /// Returns whether the engine is too far behind to know which transactions wait. If so, none expires or is
     /// evicted for waiting.
     pub(super) const fn is_behind(&self) -> bool {
-        self.head.number < self.complete_at
+        self.is_loading || self.head.number < self.complete_at
     }
 
     /// Returns the senders of the committed transactions in blocks up to `height`.
@@ -324,16 +324,14 @@ impl Index {
         }
     }
 
-    /// Drops the transactions that arrived more than a lifetime ago and are not ready.
-    pub(super) fn expire(&mut self) {
+    /// Returns the queued transactions that arrived more than a lifetime ago and are not ready, highest nonce first.
+    pub(super) fn expired(&self) -> Vec<Hash> {
         let Some(cutoff) = Instant::now().checked_sub(self.config.lifetime).filter(|_| !self.is_behind())
         else {
-            return;
+            return Vec::new();
         };
         let waiting = self.senders.values().flat_map(|sender| sender.waiting(self.head.base_fee));
-        let old = waiting.filter(|entry| entry.since <= cutoff);
-        for id in old.map(|entry| entry.tx.id).collect::<Vec<_>>().iter().rev() {
-            self.remove(id, Stage::Stored, Some(Fate::Expired));
-        }
+        let old = waiting.filter(|entry| entry.since <= cutoff && entry.stage == Stage::Stored);
+        Vec::from_iter(old.map(|entry| entry.tx.id)).into_iter().rev().collect()
     }
 }

@@ -68,6 +68,8 @@ pub struct Mempool {
     pub(super) is_queue_down: Rc<Cell<bool>>,
     /// Whether this node is the leader.
     pub(super) leads: bool,
+    /// The transactions that this pool has requested the sequencer to drop as expired.
+    expiring: BTreeSet<Hash>,
     metrics: Metrics,
     /// Senders whose accounts must be read again.
     pub(super) stale: BTreeSet<Address>,
@@ -110,6 +112,7 @@ impl Mempool {
             queue,
             is_queue_down: Rc::default(),
             leads: false,
+            expiring: BTreeSet::new(),
             metrics,
             stale: BTreeSet::new(),
             reread_after: None,
@@ -200,6 +203,7 @@ impl Mempool {
     }
 
     fn loaded(&mut self, txs: Vec<Tx>) {
+        self.expiring.clear();
         let txs: Vec<(Hash, Tx)> = txs.into_iter().map(|tx| (tx.hash(), tx)).collect();
         let queued: BTreeSet<&Hash> = txs.iter().map(|(id, _)| id).collect();
         self.update(|index| {
@@ -276,11 +280,27 @@ impl Mempool {
         self.stale.extend(changed.into_iter().chain(index.committed_senders(number)).filter(is_stale));
     }
 
+    /// Drops expired transactions. A follower keeps them until its sequencer confirms the drop, because a shared one
+    /// can be mined until it expires on the leader.
+    fn expire(&mut self) {
+        let mut hashes = self.pool.index().expired();
+        let requested = std::mem::take(&mut self.expiring);
+        if self.leads || self.queue.is_none() {
+            self.update(|index| {
+                hashes.iter().for_each(|id| index.remove(id, Stage::Stored, Some(Fate::Expired)))
+            });
+            return;
+        }
+        self.expiring.extend(&hashes);
+        hashes.retain(|id| !requested.contains(id));
+        if !hashes.is_empty() {
+            self.drop_from_queue(DropTxs { hashes, reason: Fate::Expired.to_string() });
+        }
+    }
+
     fn tick(&mut self, ctx: &mut Context<Self>) {
-        self.update(|index| {
-            index.ranking.take_if(|ranking| ranking.is_outdated);
-            index.expire();
-        });
+        self.update(|index| index.ranking.take_if(|ranking| ranking.is_outdated));
+        self.expire();
         self.waiters.retain(|_, waiters| {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()
@@ -342,11 +362,13 @@ impl Handler<QueueChanged> for Mempool {
                 drop(index);
                 self.reply_if_scanned();
             }
-            QueueChanged::Dropped(txs) => self.update(|index| {
+            QueueChanged::Dropped(txs) => {
                 for (id, reason) in txs {
-                    index.remove(&id, Stage::Stored, Some(Fate::DroppedUpstream(reason)));
+                    let fate =
+                        if self.expiring.remove(&id) { Fate::Expired } else { Fate::DroppedUpstream(reason) };
+                    self.apply(|index| index.remove(&id, Stage::Stored, Some(fate)));
                 }
-            }),
+            }
             QueueChanged::Removed(txs) => drop(self.apply(|index| {
                 for (id, reason) in txs {
                     index.remove(&id, Stage::Stored, Some(Fate::decode(reason)));

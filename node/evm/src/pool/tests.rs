@@ -28,6 +28,8 @@ pub(crate) struct FakeQueue {
     writes: Vec<usize>,
     /// Whether writes fail.
     is_broken: bool,
+    /// Whether drops wait for the log.
+    is_shared: bool,
     /// A transaction that is refused for its size.
     too_large: Option<Tx>,
     pool: Option<Recipient<QueueChanged>>,
@@ -121,6 +123,9 @@ impl Handler<DropTxs> for FakeQueue {
     type Result = ();
 
     fn handle(&mut self, DropTxs { hashes, reason }: DropTxs, _: &mut Context<Self>) {
+        if self.is_shared {
+            return;
+        }
         self.txs.retain(|id| !hashes.contains(id));
         self.notify(QueueChanged::Dropped(hashes.into_iter().map(|id| (id, reason.clone())).collect()));
     }

@@ -287,6 +287,8 @@ async fn nothing_expires_until_a_restarted_engine_has_caught_up() {
         queue.notify(QueueChanged::Loaded(loaded));
     };
     FakeQueue::visit(&rig.queue, load).await;
+    // The scan waits for a block body.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     // Block 1 is committed, and the engine takes longer than a lifetime to execute it. The second report only lets
     // the rig build that block.
     for height in [1, 0] {
@@ -338,6 +340,17 @@ async fn only_waiting_txs_expire_counted_from_their_arrival() {
     assert_eq!(rig.queued().await, [ready.hash(), later.hash()]);
     rig.send(&gapped).await.unwrap();
     assert_eq!(rig.status(&gapped), Status::Waiting(Obstacle::NonceGap(0)));
+}
+
+#[actix::test]
+async fn a_shared_tx_expires_on_a_follower_only_through_the_log() {
+    let rig = Rig::new(Config { lifetime: Duration::from_secs(1), ..by_tip(100) }).await;
+    FakeQueue::visit(&rig.queue, |queue| queue.is_shared = true).await;
+    let tx = rig.accepted(0, transfer(1, 1)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(rig.status(&tx), Status::Waiting(Obstacle::NonceGap(0)));
+    rig.mempool.send(QueueChanged::Removed(vec![(tx.hash(), Fate::Expired.to_string())])).await.unwrap();
+    assert_eq!(rig.status(&tx), Status::Dropped(Fate::Expired));
 }
 
 #[actix::test]
