@@ -63,6 +63,10 @@ struct Attempt {
     accepted_by: BTreeSet<usize>,
     /// The nodes whose pools have dropped the transaction for a permitted reason.
     dropped_by: BTreeSet<usize>,
+    /// Whether a committed log entry has dropped the transaction from the shared queue.
+    is_drop_committed: bool,
+    /// The nodes on which the transaction is due to expire.
+    expires_on: BTreeSet<usize>,
     /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
     /// the submissions may be the committed one.
     repeated: bool,
@@ -91,6 +95,8 @@ impl Records {
             ack: Ack::Unknown,
             accepted_by: BTreeSet::new(),
             dropped_by: BTreeSet::new(),
+            is_drop_committed: false,
+            expires_on: BTreeSet::new(),
             repeated: false,
             also_forced: false,
         };
@@ -173,6 +179,38 @@ impl Oracle {
         if let Some(attempt) = self.lock().attempts.get_mut(hash) {
             attempt.dropped_by.extend([node, QUORUM]);
         }
+    }
+
+    /// Records that a committed log entry has dropped a transaction from the shared queue.
+    pub(crate) fn drop_committed(&self, hash: &Hash) {
+        if let Some(attempt) = self.lock().attempts.get_mut(hash) {
+            attempt.is_drop_committed = true;
+        }
+    }
+
+    /// Records whether a transaction in the pool of `node` is due to expire.
+    #[cfg(feature = "evm")]
+    pub(crate) fn set_expiring(&self, node: usize, hash: &Hash, is_due: bool) {
+        if let Some(attempt) = self.lock().attempts.get_mut(hash) {
+            attempt.expires_on.remove(&node);
+            attempt.expires_on.extend(is_due.then_some(node));
+        }
+    }
+
+    /// Returns whether a transaction has rightly left the queue of `node` without a fate, and then counts it as dropped.
+    ///
+    /// Either the member has skipped a justified and committed drop with a snapshot, or its sequencer has yet to
+    /// confirm an expiry to the pool.
+    pub(crate) fn excuse_absence(&self, node: usize, hash: &Hash) -> bool {
+        let mut records = self.lock();
+        let Some(attempt) = records.attempts.get_mut(hash) else { return false };
+        let is_dropped = (attempt.is_drop_committed && attempt.dropped_by.contains(&QUORUM))
+            || attempt.expires_on.contains(&node);
+        if is_dropped {
+            tracing::debug!(node, %hash, "dropped without a fate");
+            attempt.dropped_by.insert(node);
+        }
+        is_dropped
     }
 
     /// Records that `node` has queued a transaction, which cancels an earlier `dropped_by`.

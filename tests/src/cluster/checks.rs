@@ -129,6 +129,7 @@ const ROLLBACK_CHECK_INTERVAL_MS: u64 = 250;
 impl Checks {
     /// Checks every running host.
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
+        tracing::trace!(now_ms, "checking");
         self.notes.now_ms = now_ms;
         for host in hosts.iter().filter(|host| host.is_up()) {
             self.track_restart(host);
@@ -365,11 +366,14 @@ impl Checks {
         let Some(metrics) = host.metrics() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
         let (queued, limit) = (metrics.sequencer.txs.get(), host.queue_limit());
+        if tracked.queued != Some(queued) {
+            tracing::trace!(node = host.index(), queued, "the queue changed");
+        }
         let grows = tracked.queued.replace(queued).is_some_and(|before| queued > before);
         // A member copies the shared queue's additions at once, but removes a block's transactions only when it has the
         // body.
-        let lacks_bodies = host.acknowledges_by_quorum()
-            && host.node().is_some_and(|node| node.reader().bodies_missing() > 0);
+        let lacks_bodies =
+            host.may_share_queue() && host.node().is_some_and(|node| node.reader().bodies_missing() > 0);
         assert!(
             !grows || queued <= limit || lacks_bodies,
             "P9: n{} took a transaction into a queue of {limit}, which holds {queued} now",

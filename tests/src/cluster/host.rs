@@ -239,6 +239,11 @@ impl Host {
         self.open_waits.take();
     }
 
+    /// Returns whether the chain's app has a pool.
+    pub(super) fn has_pools(&self) -> bool {
+        self.plan.pools.is_some()
+    }
+
     /// Brings the oracle up to date with the transactions that the node's pool has dropped.
     pub(super) fn report_drops(&self) {
         if let Some(pools) = &self.plan.pools {
@@ -380,6 +385,11 @@ impl Host {
             _ => true,
         };
         i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX).saturating_mul(1 + i64::from(is_mixed))
+    }
+
+    /// Returns whether the cluster can have a shared queue, which every member copies.
+    pub(super) fn may_share_queue(&self) -> bool {
+        self.plan.tuning.quorum_nodes != 0
     }
 
     /// Returns whether the node has `sequencer.acknowledge: quorum`.

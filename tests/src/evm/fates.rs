@@ -15,6 +15,7 @@ use baton_messages::types::Hash;
 use baton_storage::{Backend, StoreError};
 use tokio::sync::broadcast;
 use tokio::time::Instant;
+use tracing::debug;
 
 use super::careless::is_careless;
 use super::pools::Boot;
@@ -38,6 +39,8 @@ struct Member {
     arrivals: BTreeMap<B256, Instant>,
     /// The latest offers and the ones before. A suspended node admits a transaction later than it was offered.
     offers: Vec<Offers>,
+    /// The member's time when its pool last read the chain, which it does at every tick.
+    now: Instant,
 }
 
 impl Member {
@@ -127,7 +130,15 @@ impl Fates {
     pub(super) fn started(&mut self, node: usize, boot: Boot, oracle: Oracle) {
         self.note_stored();
         let stored = boot.pool().subscribe();
-        self.members.insert(node, Member { boot, oracle, stored, arrivals: BTreeMap::new(), offers: vec![] });
+        self.members.insert(
+            node,
+            Member { boot, oracle, stored, arrivals: BTreeMap::new(), offers: vec![], now: Instant::now() },
+        );
+    }
+
+    /// Records a member's time. Must be called in its runtime.
+    pub(super) fn note_time(&mut self, node: usize) {
+        self.members.get_mut(&node).expect("it has started").now = Instant::now();
     }
 
     /// Records transactions that a pool is about to admit or refuse.
@@ -140,6 +151,7 @@ impl Fates {
                 member.offers.push(Offers { at: now, txs: BTreeMap::new(), overflow: false });
             }
             let tx = self.txs.entry(tx.hash).or_insert_with(|| Arc::new(tx.clone()));
+            debug!(node, hash = %tx.hash, id = %tx.id, sender = %tx.sender, nonce = tx.nonce, "offered");
             self.hashes.insert(tx.id, tx.hash);
             member.arrivals.entry(tx.hash).or_insert(now);
             let offers = member.offers.last_mut().expect("it was added above");
@@ -168,6 +180,7 @@ impl Fates {
             while let Ok(sent) = member.stored.try_recv() {
                 let tx = &self.txs[sent.tx_hash()];
                 self.stored.entry((tx.sender, tx.nonce)).or_default().insert(tx.hash);
+                debug!(node = *node, hash = %tx.hash, "stored");
                 member.oracle.queued_again(*node, &tx.id);
             }
         }
@@ -181,8 +194,18 @@ impl Fates {
         let pool = member.boot.pool().clone();
         for id in [node, QUORUM].map(|by| member.oracle.accepted_by(by)).concat() {
             let hash = self.hashes[&id];
-            if let Status::Dropped(fate) = pool.status(&hash) {
-                self.dropped(node, hash, &fate, None);
+            match pool.status(&hash) {
+                Status::Dropped(fate) => self.dropped(node, hash, &fate, None),
+                Status::Unknown => {}
+                status => {
+                    let member = &self.members[&node];
+                    let is_old =
+                        member.arrivals.get(&hash).is_some_and(|at| *at + self.config.lifetime <= member.now);
+                    let is_due = is_old
+                        && matches!(status, Status::Waiting(_))
+                        && self.protects(node, &self.txs[&hash], &Fate::Expired).is_none();
+                    member.oracle.set_expiring(node, &id, is_due);
+                }
             }
         }
     }
@@ -191,6 +214,7 @@ impl Fates {
     pub(super) fn dropped(&mut self, node: usize, hash: B256, fate: &Fate, now: Option<Instant>) {
         self.note_stored();
         let (member, tx) = (&self.members[&node], self.txs[&hash].as_ref());
+        debug!(node, %hash, sender = %tx.sender, nonce = tx.nonce, ?fate, "dropped");
         // A pool does not announce a replacement that it stores and drops in one step.
         if let Fate::Replaced(by) = fate
             && matches!(member.boot.pool().status(by), Status::Dropped(_))

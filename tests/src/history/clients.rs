@@ -14,6 +14,10 @@ use crate::cluster::{Accepting, Cluster};
 /// How long a client waits for a reply before it switches to another node.
 const REPLY_TIMEOUT_MS: u64 = 1_000;
 
+/// Number of sittings after which a client begins at most one per `REPLY_TIMEOUT_MS`. An app other than the key-value
+/// app may need a funded account for each sitting, and every refusal ends one.
+const BACKOFF_AFTER_SITTINGS: u64 = 600;
+
 /// Appends `bytes` dots to a transaction's text. All padded transactions of one kind write to the same key of
 /// the key-value app, so the app's state stays small.
 pub(super) fn padded(text: String, bytes: u64) -> String {
@@ -144,6 +148,9 @@ impl Clients {
                 *sittings += 1;
                 client.sitting = *sittings;
                 client.sent_there = 0;
+                if *sittings > BACKOFF_AFTER_SITTINGS && !cluster.machine(open[0]).app.is_key_value() {
+                    client.next_ms += REPLY_TIMEOUT_MS;
+                }
             }
             let Some(node) = client.node else { continue };
             if let Some((tx, since)) = client.before.clone().filter(|_| rng.percent(5)) {

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use baton_messages::types::MemberId;
+use baton_messages::command::Command;
+use baton_messages::types::{Hash, MemberId};
+use baton_storage::FIRST_SHARED;
 use baton_storage::raft_types::{Entry as RaftEntry, Payload};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -128,10 +130,30 @@ impl Logs {
                 None => {
                     self.durable(host, hosts, index, &entry);
                     self.decided.insert(index, entry);
+                    Self::note_drops(host, index);
                 }
             }
         }
         tracked.applied = applied;
+    }
+
+    /// Reports to the oracle the transactions that an applied entry has dropped from the shared queue.
+    fn note_drops(host: &Host, index: u64) {
+        let Some(node) = host.node().filter(|_| host.has_pools()) else { return };
+        let entries = node.store().log().try_get_log_entries(index..=index).now_or_never();
+        for entry in entries.and_then(Result::ok).unwrap_or_default() {
+            if let Payload::Normal(Command::Queue(entry)) = &entry.payload
+                && !entry.dropped.is_empty()
+                && let Ok(queued) = node.store().queue().load()
+            {
+                // The state machine may have refused the entry.
+                let shared = queued.iter().filter(|(number, _)| *number >= FIRST_SHARED);
+                let kept: BTreeSet<Hash> = shared.map(|(_, tx)| tx.hash()).collect();
+                for (hash, _) in entry.dropped.iter().filter(|(hash, _)| !kept.contains(hash)) {
+                    host.with_machine(|machine| machine.oracle.drop_committed(hash));
+                }
+            }
+        }
     }
 
     fn durable(&mut self, host: &Host, hosts: &[Rc<Host>], index: u64, entry: &Entry) {

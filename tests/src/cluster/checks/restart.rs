@@ -191,8 +191,12 @@ impl Restarted<'_> {
             .filter(|(number, _)| *number >= FIRST_SHARED);
         hashes.extend(shared.map(|(_, tx)| tx.hash()));
         self.host.report_drops();
-        for hash in self.host.with_machine(|machine| machine.oracle.accepted_by(self.host.index())) {
-            let is_safe = hashes.contains(&hash) || txs.heights.contains_key(&hash) || self.will_add(hash);
+        let oracle = self.host.with_machine(|machine| machine.oracle.clone());
+        for hash in oracle.accepted_by(self.host.index()) {
+            let is_safe = hashes.contains(&hash)
+                || txs.heights.contains_key(&hash)
+                || self.will_add(hash)
+                || oracle.excuse_absence(self.host.index(), &hash);
             self.require(is_safe, "P3", || format!("has lost {hash}, which it accepted"));
         }
         let local = |queued: Vec<(u64, Tx)>| {
