@@ -1,27 +1,59 @@
-//! Tests that an Ethereum chain under random faults and careless clients loses no coin and no transaction.
+//! Directed histories of an Ethereum chain. The random ones are in `histories.rs`.
 
-use std::cell::RefCell;
+use std::sync::Arc;
 
+use baton_messages::engine::{EngineError, InitChain};
+use baton_messages::types::{Height, Timestamp};
+use baton_storage::memory::Disk;
 use sim::evm::{self, EvmChain};
-use sim::history::{Coverage, History, Situation};
-use sim::{listed_seeds, story};
+use sim::history::{Deed, History, Left, Shape, What, Who};
+use sim::{SimApp, sim_run, story};
 
-#[test]
-fn no_coin_is_lost_under_random_faults() {
-    let (coverage, runs) = (RefCell::new(Coverage::default()), RefCell::new(0));
-    listed_seeds("evm", 6, |seed| {
-        let history = evm::history(seed);
+/// Runs the deeds with two seeds, which give the clients different transactions.
+fn holds(span_ms: u64, deeds: &[(u64, What)], adjust: impl Fn(&mut Shape)) {
+    for seed in [0, 4] {
+        let deeds = deeds.iter().cloned().map(|(at_ms, what)| Deed { at_ms, what }).collect();
+        let mut history = History { span_ms, deeds, ..History::calm(seed) };
+        adjust(&mut history.shape);
         let outcome = history.run_app(EvmChain);
         assert_eq!(outcome.broken, None, "{}", story::story(&history, &outcome));
-        coverage.borrow_mut().merge(&outcome.coverage);
-        *runs.borrow_mut() += 1;
-    });
-    // A single seed need not reach every fate.
-    if runs.into_inner() >= 6 {
-        for situation in Situation::OF_POOLS {
-            assert!(coverage.borrow().count(situation) > 0, "no history reached: {situation}");
-        }
     }
+}
+
+fn crash(node: Who, down_ms: u64) -> What {
+    What::Crash { node, left: Left::All, down_ms }
+}
+
+#[test]
+fn queues_drain_after_a_witness_has_led() {
+    let away = What::Partition { away: vec![Who::Follower(0)], for_ms: 1_000 };
+    holds(4_000, &[(1_000, away), (2_000, crash(Who::Leader, 1_500))], |shape| shape.witness = true);
+}
+
+#[test]
+fn a_committed_drop_that_a_snapshot_skips_is_no_loss() {
+    holds(15_000, &[(4_000, crash(Who::Node(1), 5_000)), (10_500, crash(Who::Node(2), 4_400))], |shape| {
+        (shape.tuning.quorum_nodes, shape.snapshot_after, shape.keep_entries) = (1, 20, 2);
+    });
+}
+
+#[test]
+fn refused_clients_do_not_run_out_of_accounts() {
+    holds(4_000, &[(1_000, What::Apart { for_ms: 3_000 })], |shape| {
+        (shape.clients, shape.client_ms, shape.limits.queue_txs) = (3, 5, 12);
+    });
+}
+
+/// The executor builds no block without this reply.
+#[test]
+fn an_engine_that_lacks_the_parent_names_no_proposer() {
+    sim_run(1, || async {
+        let mut engine = EvmChain.open(Arc::new(Disk::new().attach())).expect("it opens");
+        let init = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "test".to_owned() };
+        engine.init_chain(init).await.expect("a genesis");
+        assert_eq!(engine.next_proposer(Height(0)).await, Ok(None));
+        assert!(matches!(engine.next_proposer(Height(1)).await, Err(EngineError::Unavailable(_))));
+    });
 }
 
 #[test]

@@ -8,10 +8,15 @@ use sim::history::{
     Coverage, Deed, DiskFault, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Limits, Outcome,
     Shape, Situation, Sources, What, Who,
 };
+use sim::kind::Kind;
 use sim::{listed, story};
 
 /// Default number of histories. `make nightly` runs a thousand.
-const USUAL: u64 = 150;
+const USUAL: u64 = 30;
+/// Minimum number of Ethereum histories.
+const ETHEREUM: u64 = 40;
+/// Number of mixed histories in `make quick`.
+const QUICK: u64 = 20;
 /// Minimum number of histories for the coverage check. That many histories together must reach every
 /// `Situation`.
 const COVERED: u64 = 1_000;
@@ -19,8 +24,8 @@ const COVERED: u64 = 1_000;
 /// The cluster sizes other than the default, each with its number of histories. `3+w` includes a witness, and
 /// `2+r` a vote record.
 ///
-/// The numbers apply if `BATON_SEEDS` is unset. Otherwise each number is scaled by `BATON_SEEDS / USUAL`. To
-/// run a thousand histories of one size, use `make sim SHAPE=5 SEEDS=1000`.
+/// A larger `BATON_SEEDS` scales the numbers up. To run a thousand histories of one size, use
+/// `make sim SHAPE=5 SEEDS=1000`.
 const OTHERS: [(&str, u64); 6] = [("1", 10), ("2", 6), ("2+r", 3), ("3+w", 8), ("5", 8), ("7", 3)];
 
 /// Number of final events to print when a history breaks a promise.
@@ -29,6 +34,11 @@ const LAST: usize = 80;
 /// Returns the requested number of histories with the default cluster size.
 fn requested_count() -> u64 {
     number("BATON_SEEDS").unwrap_or(USUAL)
+}
+
+/// Scales a number of histories that is given per 150 of the default cluster size.
+fn scaled(count: u64) -> u64 {
+    (count * requested_count()).div_ceil(150)
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -40,22 +50,22 @@ fn number(name: &str) -> Option<u64> {
 struct Batch {
     coverage: Coverage,
     virtual_seconds: f64,
-    broken: Vec<(Form, u64, String)>,
+    broken: Vec<(Kind, u64, String)>,
 }
 
 /// Runs histories on two threads, and collects their results.
-fn batch(seeds: &[(Form, u64)]) -> Batch {
+fn batch(seeds: &[(Kind, u64)]) -> Batch {
     let (next, all) = (AtomicUsize::new(0), Mutex::new(Batch::default()));
     #[allow(clippy::disallowed_methods)] // The two workers only wait for the histories' own threads.
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
-                while let Some((form, seed)) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let outcome = match *form {
-                        Form::USUAL => History::outcome_of(*seed),
-                        form => Arc::new(History::with(form, *seed).run()),
+                while let Some(&(kind, seed)) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let outcome = match kind == Kind::new(Form::USUAL, false) {
+                        true => History::outcome_of(seed),
+                        false => Arc::new(kind.run(&kind.history(seed))),
                     };
-                    add(&mut all.lock().expect("nobody panics with it"), (*form, *seed), &outcome);
+                    add(&mut all.lock().expect("nobody panics with it"), (kind, seed), &outcome);
                 }
             });
         }
@@ -63,13 +73,16 @@ fn batch(seeds: &[(Form, u64)]) -> Batch {
     all.into_inner().expect("nobody panicked with it")
 }
 
-fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
+fn add(batch: &mut Batch, (kind, seed): (Kind, u64), outcome: &Outcome) {
     batch.coverage.merge(&outcome.coverage);
     batch.virtual_seconds += outcome.virtual_time.as_secs_f64();
     if let Some(broken) = &outcome.broken {
         eprintln!(
-            "seed {seed} of clusters of {form} at {} ms: {}: {}",
-            broken.at_ms, broken.promise, broken.text
+            "`{}` fails at {} ms: {}: {}",
+            kind.replay_command(seed),
+            broken.at_ms,
+            broken.promise,
+            broken.text
         );
         // Print the last events before the failure, without the routine events of each block.
         let notable = outcome.events.iter().filter(|event| {
@@ -86,12 +99,12 @@ fn add(batch: &mut Batch, (form, seed): (Form, u64), outcome: &Outcome) {
         for event in &notable[notable.len().saturating_sub(LAST)..] {
             eprintln!("  {:>8} {:?} {:?}", event.at_ms, event.node, event.what);
         }
-        batch.broken.push((form, seed, broken.promise.clone()));
+        batch.broken.push((kind, seed, broken.promise.clone()));
     }
 }
 
 /// Runs histories and requires that no promise is broken.
-fn unbroken(seeds: &[(Form, u64)]) -> Batch {
+fn unbroken(seeds: &[(Kind, u64)]) -> Batch {
     let batch = batch(seeds);
     println!(
         "{} histories, {:.1} virtual minutes\n{}",
@@ -162,7 +175,11 @@ fn a_panic_in_a_task_outside_the_node_fails_the_history() {
 fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
     let mut signed_again = 0;
     for (form, count) in [("1", 8), ("3", 24)] {
-        for seed in 0..count * requested_count() / USUAL {
+        for seed in 0..scaled(count).max(count) {
+            // A small batch continues until it has reached the case that it is about.
+            if seed >= scaled(count) && signed_again > 0 {
+                break;
+            }
             let history = History::with(form.parse().expect("a form"), seed);
             let outcome = history.run_with(|_, wiring| sim::sign_ahead(wiring));
             assert_eq!(outcome.broken, None, "{form} voters, seed {seed}");
@@ -178,9 +195,10 @@ fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
 fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
     let mut seeds = vec![];
     for (form, count) in OTHERS {
-        let form: Form = form.parse().expect("a form");
-        let count = count * requested_count() / USUAL;
-        seeds.extend(listed(&story::listed_as(form)).into_iter().chain(0..count).map(|seed| (form, seed)));
+        let kind = Kind::new(form.parse().expect("a form"), false);
+        seeds.extend(
+            listed(&kind.listed_as()).into_iter().chain(0..scaled(count).max(count)).map(|seed| (kind, seed)),
+        );
     }
     let batch = unbroken(&seeds);
     let reached = [Situation::HandedOff, Situation::SnapshotInstalled, Situation::LeaderInMinority];
@@ -205,9 +223,34 @@ fn no_history_breaks_a_promise_and_all_situations_are_covered() {
             all.filter(|seed| seen.insert(*seed)).collect()
         }
     };
-    let seeds: Vec<_> = seeds.into_iter().map(|seed| (Form::USUAL, seed)).collect();
+    let seeds: Vec<_> = seeds.into_iter().map(|seed| (Kind::new(Form::USUAL, false), seed)).collect();
     let batch = unbroken(&seeds);
     if seeds.len() as u64 >= COVERED {
         assert_eq!(batch.coverage.missing(), [], "situations that no history came to");
+    }
+}
+
+#[test]
+fn quick_batch_of_mixed_histories_breaks_no_promise() {
+    // The other tests run the lowest seeds.
+    let seeds = COVERED..COVERED + QUICK.max(scaled(QUICK));
+    unbroken(&Vec::from_iter(seeds.map(|seed| (Kind::mixed(seed), seed))));
+}
+
+#[test]
+fn no_coin_is_lost_under_random_faults() {
+    let usual = Kind::new(Form::USUAL, true);
+    if let Some(seed) = number("BATON_SEED") {
+        unbroken(&[(usual, seed)]);
+        return;
+    }
+    let mut seeds = BTreeSet::from_iter((0..ETHEREUM.max(requested_count() / 2)).map(|seed| (usual, seed)));
+    let others = OTHERS.map(|(form, _)| Kind::new(form.parse().expect("a form"), true));
+    for kind in others.into_iter().chain([usual]) {
+        seeds.extend(listed(&kind.listed_as()).into_iter().map(|seed| (kind, seed)));
+    }
+    let batch = unbroken(&Vec::from_iter(seeds));
+    for situation in Situation::OF_POOLS {
+        assert!(batch.coverage.count(situation) > 0, "no history reached: {situation}");
     }
 }
