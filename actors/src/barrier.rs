@@ -6,7 +6,6 @@
 //! otherwise shares the next one. Failed rounds are repeated until the read times out. The node is then not ready,
 //! and the barrier probes until the node has caught up.
 
-mod handle;
 mod waiters;
 
 use std::collections::BTreeSet;
@@ -22,6 +21,7 @@ use baton_messages::reads::{AwaitFresh, GetReadIndex, GetReadsView, ReadError, R
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::types::{Height, LogIndex};
+pub use baton_ports::barrier::{Gate, Reads};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -30,7 +30,6 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-pub use handle::{Gate, Reads};
 use waiters::{Progress, Waiters};
 
 /// Maximum number of concurrent rounds.

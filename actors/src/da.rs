@@ -11,10 +11,10 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, Context, Handler, ResponseActFuture, ResponseFuture, WrapFuture};
-use async_trait::async_trait;
-use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace, SubmitBlobs};
+use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::types::{DaHeight, Grant, Hash, Term};
+use baton_messages::types::{DaHeight, Grant, Term};
+pub use baton_ports::da::{DaLayer, Proof, credentials, json};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -29,67 +29,8 @@ use crate::da_pace::Pace;
 
 pub mod accounts;
 pub mod celestia;
-pub mod credentials;
-pub mod json;
 mod rpc;
 mod socket;
-
-/// The operations that a sequencer needs from a data availability layer. The node passes an implementation to
-/// `Da::new`.
-///
-/// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
-#[async_trait(?Send)]
-pub trait DaLayer {
-    /// Submits blobs atomically. Returns the height of the DA block that includes them.
-    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError>;
-
-    /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that
-    /// does not exist yet is an error.
-    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError>;
-
-    /// Returns the blob with this commitment, or `None` if it is not at that height.
-    async fn get(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Blob>, DaError>;
-
-    /// Returns a blob's inclusion proof, or `None` if the blob is not at that height.
-    async fn proof(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Proof>, DaError>;
-
-    /// Returns whether the DA node accepts an inclusion proof.
-    async fn included(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        commitment: Hash,
-    ) -> Result<bool, DaError>;
-
-    /// Returns the newest block of the DA network.
-    async fn head(&self) -> Result<DaHead, DaError>;
-
-    /// Returns the header of the DA block at `height`.
-    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError>;
-
-    /// Waits until the DA layer announces its next block. A block is announced even if it has no blobs in
-    /// `namespace`. A limited number of announcements is buffered between calls.
-    ///
-    /// Returns `DaError::Other` if the DA layer does not support announcements.
-    async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
-        Err(DaError::Other(format!("this DA layer does not announce blocks of {namespace}")))
-    }
-}
-
-/// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Proof(pub serde_json::Value);
 
 /// Limits of the DA actor.
 #[derive(Clone, Debug)]

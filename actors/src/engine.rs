@@ -16,19 +16,16 @@ use std::time::Duration;
 use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Recipient, ResponseFuture, WrapFuture, dev::SendError,
 };
-use async_trait::async_trait;
-use baton_messages::chain::Block;
 use baton_messages::engine::{
-    BlockExecuted, BuildBlock, Built, EngineError, EngineHealthChanged, EnginePosition, Executed,
-    ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs, TxResult,
+    BlockExecuted, EngineError, EngineHealthChanged, EnginePosition, Executed, TxResult,
 };
 use baton_messages::hint::ShareHint;
-use baton_messages::history::{EngineHistory, VerifiedHistory};
+use baton_messages::history::EngineHistory;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::sequencer::{Receipt, SubmitError};
-use baton_messages::types::{Hash, Height, StateRoot, Tx};
-use baton_storage::StateExport;
-use baton_storage::backend::Backend;
+use baton_messages::types::Height;
+pub use baton_ports::engine::{
+    Execution, ImportProgress, ImportStep, Importer, Metrics, Sharing, import_records, kv,
+};
 use futures::future::LocalBoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -41,8 +38,6 @@ mod health;
 mod hints;
 mod history;
 mod importing;
-pub mod kv;
-mod metrics;
 mod result_cache;
 #[cfg(test)]
 mod tests;
@@ -52,138 +47,11 @@ pub use health::HUNG_CALL_PREFIX;
 pub use health::HUNG_CALL_PREFIX as HANGS;
 use health::Health;
 use hints::Hints;
-pub use hints::Sharing;
 use importing::{IMPORT, Importing};
-pub use importing::{ImportProgress, ImportStep, Importer, import_records};
-pub use metrics::Metrics;
 use result_cache::ResultCache;
 
 pub use crate::snapshot_plan::SnapshotPlan;
 use crate::timer::Timer;
-
-/// Adapter for one kind of engine.
-///
-/// The actor calls one method at a time and waits for it to return. Every method must return eventually, so
-/// an adapter for another process needs a timeout on each request.
-///
-/// Return `EngineError::Poison` only for a failure that would always occur on every member (P10). Return
-/// `EngineError::Unavailable` for any failure that may be temporary.
-#[async_trait(?Send)]
-pub trait Execution: 'static {
-    /// Prepares the genesis state and returns its root. Idempotent: later calls return the same root, even
-    /// after blocks have been executed.
-    async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError>;
-
-    /// Lists the transactions in the engine's pool, except those that `request` reports as already in the
-    /// chain. Does not consume the listed transactions.
-    async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError>;
-
-    /// Classifies transactions for the next block. Returns one status per transaction.
-    async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError>;
-
-    /// Chooses the transactions of the next block, on the leader. The default calls `filter_txs`.
-    ///
-    /// An engine may execute the candidates in memory, and reuse the result if `execute_block` receives the
-    /// same transactions and time. It must not store or show that result before (P5).
-    async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
-        Ok(Built { statuses: self.filter_txs(request.candidates).await?, is_executed: false })
-    }
-
-    /// Continues the work on a block that `build_block` has executed, while the block is being committed. An
-    /// engine can compute the state root here. The default does nothing.
-    async fn finish_build(&mut self) {}
-
-    /// Executes the next block. If `block` is the last executed block, returns the same height, hash and root
-    /// as before; the transaction results may then be omitted.
-    async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError>;
-
-    /// Executes a block with a hint, which is the block as the leader's engine built it: see [`Sharing`].
-    ///
-    /// This method is for engines that verify a built block faster than they build one. The actor calls it
-    /// instead of `execute_block` if [`Config::hints`] is set.
-    async fn execute_shared(
-        &mut self,
-        block: Arc<Block>,
-        sharing: &mut Sharing,
-    ) -> Result<Executed, EngineError> {
-        let _ = sharing;
-        self.execute_block(block).await
-    }
-
-    /// Returns the address of the key that must sign the block after `height`, the last executed one. The
-    /// default, `None`, keeps the key that signed block `height`.
-    ///
-    /// The result must follow from the executed blocks alone, also after a restart, a rollback or a snapshot
-    /// import. An adapter for a process that can lose blocks must reply for exactly this height, or fail.
-    async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
-        let _ = height;
-        Ok(None)
-    }
-
-    /// Marks a height as final. Idempotent; a height below the current final height is ignored.
-    async fn set_final(&mut self, height: Height) -> Result<(), EngineError>;
-
-    /// Returns the engine's limits for a block.
-    async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError>;
-
-    /// Returns the engine's last executed block and its state root.
-    async fn position(&mut self) -> Result<EnginePosition, EngineError>;
-
-    /// Reverts the state to the end of block `height`.
-    async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError>;
-
-    /// Deletes the data that is only needed to roll back below `height`.
-    async fn prune(&mut self, height: Height) -> Result<(), EngineError>;
-
-    /// Adds transactions to the engine's in-memory pool, which does not survive a crash. The default
-    /// implementation refuses them, for engines without a pool.
-    async fn submit_txs(&mut self, txs: Vec<Tx>) -> Result<Vec<Receipt>, SubmitError> {
-        let _ = txs;
-        Err(SubmitError::NotReady("this engine has no pool: submit transactions to the sequencer".into()))
-    }
-
-    /// Selects the stored records that make up the state after the last executed block, for a snapshot.
-    ///
-    /// The default selects the whole column families `KvState`, `KvTree`, `KvUndo` and `KvMeta`. This is
-    /// correct for an engine that keeps all of its state there.
-    async fn export_state(&mut self) -> Result<StateExport, EngineError> {
-        Ok(StateExport::everything())
-    }
-
-    /// Performs one step of a snapshot import into `store`.
-    ///
-    /// `store` is a staging area with the same four column families as the engine's store, initially empty.
-    /// If the imported root is correct, the staged families replace the engine's, and the `generation` of the
-    /// engine's store changes.
-    ///
-    /// An adapter that computes the root during the import keeps its old state if the snapshot is bad. The
-    /// default implementation writes the records unchanged and computes no root. In that case the actor first
-    /// replaces the old state, and only then calls `position` to check the root.
-    ///
-    /// Return `Corrupt` if the snapshot is invalid.
-    async fn import_state(
-        &mut self,
-        store: &dyn Backend,
-        step: ImportStep,
-    ) -> Result<ImportProgress, EngineError> {
-        import_records(store, step)
-    }
-
-    /// Returns read access to the engine's records of old blocks, such as receipts. Called once.
-    ///
-    /// If the engine provides it, the node serves these records, and fetches those that a snapshot left out. The
-    /// default is `None`, for engines without such records.
-    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
-        None
-    }
-
-    /// Stores the output of [`EngineHistory::verify`], unless it no longer adjoins the engine's first record. The
-    /// default does nothing.
-    async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {
-        let _ = verified;
-        Ok(())
-    }
-}
 
 /// Name of the call that submits clients' transactions. Such calls have a lower priority than the node's own
 /// requests.

@@ -8,7 +8,6 @@
 //! on the resulting state root. No block is signed, and no result is stored, before the block is committed (P2,
 //! P5). The executor has no persistent state of its own, so a new one resumes from the store.
 
-pub mod build;
 mod building;
 mod lazy;
 mod links;
@@ -33,6 +32,7 @@ use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
 use baton_messages::supervisor::{CheckAgain, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
+pub use baton_ports::build;
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use tokio::sync::oneshot;

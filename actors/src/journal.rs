@@ -15,27 +15,25 @@ mod recent;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
 use baton_messages::chain::Data;
 use baton_messages::cluster::{CommandAudited, HandshakeRefused, MembersChanged};
-use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
 use baton_messages::raft::{Applied, BlocksApplied};
 use baton_messages::report::DaReported;
 use baton_messages::supervisor::LeadershipAudited;
-use baton_messages::types::{Hash, Height, LogIndex, MemberId, Term, Timestamp, Tip};
+use baton_messages::types::{Height, LogIndex, MemberId, Term, Tip};
+pub use baton_ports::journal::{
+    Event, GetRecent, Leadership, Line, Lists, Now, Posted, RecentView, Takeover,
+};
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
-use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
 use crate::record_file::{RecordFile, Rotation, numbered, tail};
-use crate::serde_formats::{hex_hash, rfc3339};
 
 use self::recent::Recent;
-pub use self::recent::{GetRecent, Leadership, Lists, Posted, RecentView, Takeover};
 
 /// Maximum number of consecutive missed blocks that are backfilled. A longer range gets one `Unrecorded`
 /// line.
@@ -43,94 +41,6 @@ const MAX_BACKFILL_BLOCKS: u64 = 1_000;
 
 /// Number of bytes read from the end of a journal file at startup.
 const TAIL_BYTES: u64 = 1 << 20;
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line {
-    /// Time at which the event was recorded, stored in RFC 3339 format.
-    #[serde(with = "rfc3339")]
-    pub time: Timestamp,
-    /// The recorded event.
-    #[serde(flatten)]
-    pub event: Event,
-}
-
-/// An audit event.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "event", rename_all = "snake_case")]
-pub enum Event {
-    /// A committed block was applied on this node.
-    Block {
-        height: Height,
-        /// The header hash.
-        #[serde(with = "hex_hash")]
-        hash: Hash,
-        /// Term of the block's log entry. Absent for backfilled blocks.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        term: Option<Term>,
-        /// Index of the block's log entry. Absent for backfilled blocks.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        index: Option<LogIndex>,
-    },
-    /// A range of committed blocks that have no individual lines.
-    Unrecorded {
-        /// First height of the range.
-        from: Height,
-        /// Last height of the range, inclusive.
-        to: Height,
-    },
-    /// This node learned of a new leader.
-    Leadership {
-        term: Term,
-        /// The leader's name, or its ID if the name is unknown.
-        leader: String,
-        /// Cause of the change: `start`, `hand-off`, `silent` or `lost`.
-        cause: String,
-    },
-    /// The membership changed.
-    Members {
-        /// The config version.
-        version: LogIndex,
-        /// Whether a membership change is in progress.
-        joint: bool,
-        /// Voters by name.
-        voters: Vec<String>,
-        /// Learners by name.
-        learners: Vec<String>,
-    },
-    /// An operator ran a command.
-    Command {
-        command: String,
-        /// The user or certificate that sent the command.
-        #[serde(flatten)]
-        principal: Principal,
-        /// The member that received the command and forwarded it.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        via: Option<String>,
-        /// The client's own description of the sender.
-        #[serde(default, skip_serializing_if = "String::is_empty")]
-        requester: String,
-        /// Result of the command.
-        outcome: String,
-    },
-    /// The cluster transport refused a connection.
-    HandshakeRefused {
-        /// The remote address.
-        address: String,
-        /// The name that the peer claimed.
-        name: String,
-        /// Short name of the cause.
-        cause: String,
-        /// Description of the cause.
-        reason: String,
-    },
-    /// A full or light node found that the proposer signed two conflicting chains.
-    Fork {
-        /// Height at which the chains diverge.
-        height: Height,
-        /// Description of the conflicting blocks and their sources.
-        reason: String,
-    },
-}
 
 crate::metrics! {
     /// Journal metrics.
@@ -142,9 +52,6 @@ crate::metrics! {
         }
     }
 }
-
-/// Wall clock for the timestamps of lines.
-pub type Now = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// The journal actor. It does blocking file I/O, so it needs its own thread.
 pub struct Journal {
@@ -436,6 +343,9 @@ pub fn read(path: &Path) -> std::io::Result<Vec<Line>> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use baton_messages::types::{Hash, Timestamp};
     use baton_messages::types::{Member, StateRoot, Tx};
     use baton_storage::memory::{Disk, options};
     use baton_storage::{Completion, Store};

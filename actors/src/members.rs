@@ -18,7 +18,8 @@ pub(crate) mod process_voter;
 pub(crate) mod record;
 pub mod removal;
 pub(crate) mod shared;
-pub mod transport;
 pub mod validate;
 pub(crate) mod voter;
 pub mod wire;
+
+pub use baton_ports::transport;

@@ -17,26 +17,24 @@ pub mod intake;
 pub mod judge;
 pub mod library;
 pub mod metrics;
-pub mod network;
 mod notify;
 pub mod peers;
 pub mod range;
 pub mod snapshots;
 
 use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, StreamHandler, WrapFuture,
 };
-use baton_messages::chain::Signer;
 use baton_messages::p2p::{
     ExchangePeerAddresses, Gossiped, Item, MAX_PENDING_GOSSIP, NetView, PeerChanged, PeerId, Verdict,
 };
 use baton_messages::types::Term;
 use baton_messages::wire::exchange::HeaderRequest;
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, Service};
+pub use baton_ports::p2p::{Config, Parts, network};
 use baton_storage::Reader;
 use bytes::Bytes;
 use futures::stream;
@@ -55,63 +53,6 @@ use network::{AskId, Command, Event, Network, Token};
 use notify::{Announcer, ENVELOPE};
 use peers::{Consequence, PeerBehaviour, Peers};
 
-/// Settings of the p2p actor.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// This node's peer id.
-    pub id: PeerId,
-    /// Peers to dial, each with one of its multiaddrs.
-    pub seeds: Vec<(PeerId, String)>,
-    /// Peers that are never allowed to connect.
-    pub blocked: BTreeSet<PeerId>,
-    /// The signer of this chain's headers. Its public key may be empty at first; the actor then takes the key
-    /// from a valid header.
-    pub signer: Signer,
-    /// Rate limits and ban settings.
-    pub peers: peers::Config,
-    /// Settings for range requests.
-    pub range: range::Config,
-    /// Maximum number of concurrent fetch requests from other actors.
-    pub max_fetches: usize,
-    /// Number of recent blocks that a new leader gossips again.
-    pub tail: u64,
-    /// Timeout for the verdict on a gossiped item.
-    pub judge_within: Duration,
-    /// Number of gossiped items remembered for duplicate detection.
-    pub remember: NonZeroUsize,
-    /// Target number of peers. Discovery runs while fewer are connected.
-    pub wanted_peers: usize,
-    /// Interval between peer discovery rounds.
-    pub discover_every: Duration,
-    /// Interval between lookups of the other cluster members' addresses.
-    pub meet_every: Duration,
-    /// Settings for serving and requesting snapshots.
-    pub snapshots: snapshots::Config,
-}
-
-impl Config {
-    /// Returns the default settings for this peer id and chain signer.
-    #[must_use]
-    pub fn new(id: PeerId, signer: Signer) -> Self {
-        Self {
-            id,
-            seeds: vec![],
-            blocked: BTreeSet::new(),
-            signer,
-            peers: peers::Config::default(),
-            range: range::Config::default(),
-            max_fetches: 16,
-            tail: 16,
-            judge_within: Duration::from_secs(5),
-            remember: NonZeroUsize::new(16_384).expect("not zero"),
-            wanted_peers: 16,
-            discover_every: Duration::from_secs(60),
-            meet_every: Duration::from_secs(5),
-            snapshots: snapshots::Config::default(),
-        }
-    }
-}
-
 /// Recipients of the actor's outgoing messages.
 #[derive(Clone, Debug, Default)]
 pub struct Links {
@@ -121,20 +62,6 @@ pub struct Links {
     pub peers: Vec<Recipient<PeerChanged>>,
     /// Provides the addresses of the other cluster members. `None` on full and light nodes.
     pub members: Option<Recipient<ExchangePeerAddresses>>,
-}
-
-/// The actor's connection to the network adapter.
-pub struct Parts {
-    /// The handle for sending commands.
-    pub network: Box<dyn Network>,
-    /// Events from the network. The adapter bounds this channel.
-    pub events: mpsc::Receiver<Event>,
-}
-
-impl std::fmt::Debug for Parts {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Parts").finish_non_exhaustive()
-    }
 }
 
 /// Maximum memory for gossiped block data that arrived before its header, in bytes.

@@ -9,18 +9,14 @@
 //! of them. The signer runs on its own thread, because a disk sync is a blocking call. It does not wait for
 //! an external key (`signing.rs`).
 
-pub mod access;
 pub mod audit;
 mod availability;
-pub mod files;
 pub mod guard;
-mod guard_file;
 mod guard_memory;
 mod held_key;
 pub mod key_file;
 mod metrics;
 mod signing;
-pub mod slot;
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,6 +26,7 @@ use baton_messages::chain::{Block, Header, SignedHeader};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignError, SignerView};
 use baton_messages::types::{Grant, Hash, Height, Timestamp};
+pub use baton_ports::signer::{FileGuard, access, files, slot};
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
@@ -37,7 +34,6 @@ use tracing::{error, info, warn};
 pub use crate::key;
 use audit::{Audit, Event, Line};
 use guard::{Decision, Guard, GuardIo, GuardStore, Progress, Refusal};
-pub use guard_file::FileGuard;
 pub use guard_memory::{Effects, MemoryGuard};
 use held_key::{HeldKey, Verifier};
 use key::Key;

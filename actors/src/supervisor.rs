@@ -38,6 +38,7 @@ use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, LeadershipAudited, StartProducing};
 use baton_messages::types::{Grant, Hash, Height, LogIndex, MemberId, Role, Term, Timestamp};
+pub use baton_ports::health::NOT_A_VOTER;
 use baton_storage::{Reader, Store};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -696,10 +697,6 @@ fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<T
         Err(error) => Some(Takeover::Unreadable(height, error.to_string())),
     }
 }
-
-/// Ineligibility reason for a node that has no vote. Either the other members do not count it as a voter, or
-/// its disk was rolled back.
-pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 
 #[doc(hidden)]
 pub use self::NOT_A_VOTER as NO_SAY;

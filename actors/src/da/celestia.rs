@@ -13,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace, blob_commitment};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
+pub use baton_ports::http::is_local;
 use baton_storage::Completion;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -316,13 +317,6 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     // fail.
     let builder = builder.pool_idle_timeout(Duration::from_secs(10));
     builder.connect_timeout(DIAL_WITHIN).build().map_err(ConfigError::Http)
-}
-
-/// Returns whether a URL points to this machine. Such URLs bypass the proxy.
-#[must_use]
-pub fn is_local(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// Maps an HTTP status to an error. Returns `Ok` for status 400 or 500 with a JSON body, because go-jsonrpc,

@@ -2,7 +2,9 @@
 
 use std::cell::{Cell, RefCell};
 
-use baton_messages::types::Timestamp;
+use async_trait::async_trait;
+use baton_messages::da::Namespace;
+use baton_messages::types::{Hash, Timestamp};
 use bytes::Bytes;
 use tokio::sync::Notify;
 use tokio::task::LocalSet;

@@ -8,11 +8,11 @@ use baton_messages::engine::{EngineError, ExecuteBlock, Executed};
 use baton_messages::hint::HintShared;
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::types::Role;
+use baton_ports::engine::{HintOutcome, Sharing};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::hints::{HintOutcome, Sharing};
 use super::result_cache::BlockId;
 use super::{Answer, Engine, Execution};
 

@@ -7,13 +7,12 @@
 //! reports that it has no hint for the block, or a timeout expires.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use actix::Recipient;
 use baton_messages::hint::{BuildHint, ShareHint};
 use baton_messages::types::{Height, MemberId};
-use bytes::Bytes;
+use baton_ports::engine::Sharing;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -106,96 +105,10 @@ impl Hints {
     }
 }
 
-/// How a hint was used in the execution of a block.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum HintOutcome {
-    /// This node is the leader and receives no hints.
-    #[default]
-    Leads,
-    /// There was no hint.
-    Missing,
-    /// The engine refused the hint and built the block.
-    Refused,
-    /// The engine verified the hint instead of building the block.
-    Used,
-}
-
-/// The hint exchange for one block. On the leader, the adapter shares the block that it built. On a follower,
-/// the adapter receives that block as a hint.
-#[derive(Default)]
-pub struct Sharing {
-    hint: Option<Bytes>,
-    share: Option<Share>,
-    end: HintOutcome,
-}
-
-/// Sends the built block to the other members. `None` notifies them that no hint will follow.
-type Share = Box<dyn FnOnce(Option<Bytes>)>;
-
-impl fmt::Debug for Sharing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sharing").field("end", &self.end).finish_non_exhaustive()
-    }
-}
-
-impl Sharing {
-    /// Creates the leader's side. `share` is called once, with the built block or with `None`.
-    pub fn leading(share: impl FnOnce(Option<Bytes>) + 'static) -> Self {
-        Self { share: Some(Box::new(share)), ..Self::default() }
-    }
-
-    /// Creates a follower's side, with the leader's hint if it has arrived.
-    #[must_use]
-    pub fn following(hint: Option<Bytes>) -> Self {
-        Self { hint, share: None, end: HintOutcome::Missing }
-    }
-
-    /// Takes the hint: the bytes that the leader passed to [`share`](Self::share). The caller must verify
-    /// them.
-    pub fn hint(&mut self) -> Option<Bytes> {
-        let hint = self.hint.take();
-        if hint.is_some() {
-            self.end = HintOutcome::Refused;
-        }
-        hint
-    }
-
-    /// Records that the hint was valid and that the block was executed with it.
-    pub const fn used(&mut self) {
-        self.end = HintOutcome::Used;
-    }
-
-    /// Returns whether the block was executed with the hint.
-    #[must_use]
-    pub const fn is_used(&self) -> bool {
-        matches!(self.end, HintOutcome::Used)
-    }
-
-    /// Returns whether the adapter should share the block that it builds.
-    #[must_use]
-    pub const fn is_wanted(&self) -> bool {
-        self.share.is_some()
-    }
-
-    /// Sends the built block to the other members. Call this before executing the block, so that all members
-    /// execute it in parallel.
-    pub fn share(&mut self, built: Bytes) {
-        if let Some(share) = self.share.take() {
-            share(Some(built));
-        }
-    }
-
-    /// Ends the exchange. If the leader shared nothing, notifies the other members so that they stop waiting.
-    pub(super) fn end(self) -> HintOutcome {
-        if let Some(share) = self.share {
-            share(None);
-        }
-        self.end
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     const LEADER: Option<MemberId> = Some(MemberId(1));

@@ -3,15 +3,17 @@
 use std::cell::Cell;
 
 use actix::{Addr, Handler};
-use baton_messages::chain::{Data, Header};
+use async_trait::async_trait;
+use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{
-    ExecuteBlock, GetExecutionInfo, GetPosition, PendingTxs, Prune, Rollback, SetFinal,
+    ExecuteBlock, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo, GetPosition, InitChain,
+    PendingTxs, Prune, Rollback, SetFinal,
 };
 use baton_messages::hint::{BuildHint, HintShared};
 use baton_messages::raft::LeadershipChanged;
-use baton_messages::sequencer::SubmitTxs;
+use baton_messages::sequencer::{SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{Hash, MemberId, Role, Term};
+use baton_messages::types::{Hash, MemberId, Role, StateRoot, Term, Tx};
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use tokio::sync::Notify;

@@ -6,84 +6,17 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use actix::Message;
 use baton_messages::report::{DaReport, Outcome, Submission};
 use baton_messages::types::{Height, Term, Timestamp};
 use baton_storage::Reader;
 
-use super::{Event, Line, TAIL_BYTES};
+use super::{Event, Leadership, Line, Lists, Posted, RecentView, TAIL_BYTES, Takeover};
 use crate::record_file::{numbered, tail};
 
 /// Maximum number of events kept.
 const MAX_EVENTS: usize = 50;
 /// Maximum number of submissions kept, as in ev-node.
 const MAX_SUBMISSIONS: usize = 100;
-
-/// Returns recent events and submissions. Sent by the `/status` handler to the journal.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "RecentView")]
-pub struct GetRecent {
-    /// The version that the caller already has. The reply omits the lists if this version is current.
-    pub seen: Option<u64>,
-}
-
-/// A snapshot of recent activity.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecentView {
-    /// Version of the lists. It rises with every change, even across restarts.
-    pub version: u64,
-    /// The last known leader.
-    pub leadership: Option<Leadership>,
-    /// The lists, or `None` if the caller already has the current version.
-    pub lists: Option<Lists>,
-}
-
-/// Events and submissions, newest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lists {
-    /// All journal events except blocks.
-    pub events: Vec<Line>,
-    /// DA submissions reported by members.
-    pub submissions: Vec<Posted>,
-}
-
-/// A DA submission, or a run of consecutive submissions that failed for the same reason.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Posted {
-    /// Name of the submitting member.
-    pub by: String,
-    /// The latest submission of the run.
-    pub submission: Submission,
-    /// Number of submissions in the run.
-    pub attempts: u64,
-}
-
-/// The current leader and details of its election.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    pub term: Term,
-    /// The leader's name.
-    pub leader: String,
-    /// Time at which its leadership began, as observed by this node.
-    pub since: Timestamp,
-    /// The previous leader's name.
-    pub before: Option<String>,
-    /// Cause of the change: `start`, `hand-off`, `silent` or `lost`.
-    pub cause: String,
-    /// The first block of the term, once there is one.
-    pub takeover: Option<Takeover>,
-}
-
-/// The first block of a term, and the time since the previous block. All members compute the same values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Takeover {
-    pub term: Term,
-    /// Height of the first block.
-    pub height: Height,
-    pub time: Timestamp,
-    /// Milliseconds between the previous block's timestamp and this block's.
-    pub gap_ms: u64,
-}
 
 /// The journal's in-memory record of recent activity.
 #[derive(Debug, Default)]

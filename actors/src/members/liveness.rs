@@ -6,11 +6,9 @@
 use std::time::Duration;
 
 use baton_messages::types::MemberId;
+pub use baton_ports::health::MIN_SILENCE;
 
 use super::shared::{ClusterState, View};
-
-/// Lower bound for the time without a message after which a member is silent.
-pub const MIN_SILENCE: Duration = Duration::from_secs(1);
 
 /// The voters, as seen from this node.
 #[derive(Clone, Debug, PartialEq, Eq)]

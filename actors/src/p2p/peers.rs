@@ -9,55 +9,13 @@ use std::time::Duration;
 
 use baton_messages::p2p::{PeerId, PeerView, Verdict};
 use baton_messages::wire::p2p::Service;
+pub use baton_ports::p2p::PeerLimits as Config;
 use tokio::time::Instant;
 
 /// The minimum score, at which a peer is banned.
 pub const WORST: i32 = -100;
 /// The maximum score.
 pub const BEST: i32 = 100;
-
-/// Rate limits and ban settings.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// Duration of the first ban. It doubles with each further ban, up to `longest_ban`.
-    pub ban_for: Duration,
-    pub longest_ban: Duration,
-    /// Maximum number of remembered bans. The ban that expires first is evicted first.
-    pub max_bans: usize,
-    /// Gossip messages allowed per peer and second.
-    pub messages_per_second: u32,
-    /// Gossip messages allowed per peer in a burst.
-    pub burst: u32,
-    /// Forged messages that a peer may forward per second. A message is forged if it fails a check that
-    /// ev-node peers skip, such as signature verification. Above this rate, all of the peer's gossip is
-    /// ignored.
-    pub forged_per_second: u32,
-    /// Forged messages that a peer may forward in a burst.
-    pub forged_burst: u32,
-    /// Maximum number of requests in flight to one peer.
-    pub asks_per_peer: usize,
-    /// Requests served per peer and second.
-    pub questions_per_second: u32,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Self {
-            ban_for: Duration::from_secs(600),
-            longest_ban: Duration::from_secs(6 * 3600),
-            max_bans: 1024,
-            // Each block needs two messages, and the block time can be as short as one millisecond.
-            messages_per_second: 2000,
-            burst: 4000,
-            // Keep this limit low, because each forged message costs two signature checks. ev-node peers
-            // forward forged messages without any limit.
-            forged_per_second: 20,
-            forged_burst: 200,
-            asks_per_peer: 4,
-            questions_per_second: 100,
-        }
-    }
-}
 
 /// A peer behaviour that affects its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

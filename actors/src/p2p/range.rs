@@ -10,49 +10,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use baton_messages::p2p::{FetchError, FromPeer, PeerId};
 use baton_messages::types::Height;
+pub use baton_ports::p2p::RangeLimits as Config;
 use tokio::time::Instant;
 
 use super::network::AskId;
 
 /// The failure reason for a request that timed out.
 const LATE: &str = "no response in time";
-
-/// Settings for range requests.
-#[derive(Clone, Copy, Debug)]
-pub struct Config {
-    /// Maximum number of items per request.
-    pub piece: u64,
-    /// Maximum number of requests in flight per range.
-    pub window: usize,
-    /// Time after which a piece is also requested from another peer.
-    pub slow_after: Duration,
-    /// Timeout for one request.
-    pub answer_within: Duration,
-    /// Maximum number of peers tried for one piece.
-    pub tries: usize,
-    /// Timeout for the whole range. When it expires, the items received so far are returned.
-    pub end_after: Duration,
-    /// Maximum in-memory size of the whole result, in bytes.
-    pub max_bytes: usize,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Self {
-            piece: baton_messages::wire::exchange::MAX_AMOUNT,
-            window: 8,
-            slow_after: Duration::from_secs(2),
-            answer_within: Duration::from_secs(8),
-            tries: 4,
-            end_after: Duration::from_secs(40),
-            max_bytes: baton_messages::p2p::MAX_FETCHED_BYTES,
-        }
-    }
-}
 
 /// A request to send to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -318,6 +285,8 @@ impl<T> Range<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn peers(names: &[&str], room: usize) -> Vec<(PeerId, usize)> {

@@ -25,6 +25,7 @@ use baton_messages::snapshot::{
     SnapshotRequest,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
+pub use baton_ports::p2p::SnapshotLimits as Config;
 use baton_storage::{Reader, Snapshots};
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -41,41 +42,6 @@ use crate::rules;
 pub use crate::snapshot_plan::ServedSnapshots;
 #[doc(hidden)]
 pub use crate::snapshot_plan::ServedSnapshots as Shelf;
-
-/// Settings for serving and requesting snapshots.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Config {
-    /// Maximum bytes served per second, across all peers. One large chunk may exceed the limit briefly.
-    pub bytes_per_second: u32,
-    /// Maximum number of concurrent disk reads.
-    pub reads: usize,
-    /// Maximum number of concurrent disk reads per peer.
-    pub reads_of_one: usize,
-    /// Timeout for a request to a peer.
-    pub answer_within: Duration,
-    /// Maximum time spent retrying a chunk while all peers are busy.
-    pub search_for: Duration,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Self {
-            bytes_per_second: 64 << 20,
-            reads: 4,
-            reads_of_one: 2,
-            answer_within: Duration::from_secs(20),
-            search_for: Duration::from_secs(30),
-        }
-    }
-}
-
-impl Config {
-    /// Returns lower limits for a cluster member, which may have to produce blocks.
-    #[must_use]
-    pub fn of_member() -> Self {
-        Self { bytes_per_second: 16 << 20, reads: 2, reads_of_one: 1, ..Self::default() }
-    }
-}
 
 /// Maximum number of snapshots in one reply.
 const MAX_OFFERS: usize = 2;

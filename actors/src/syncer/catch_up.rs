@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use baton_messages::follow::{CatchUpView, DaRead};
 use baton_messages::types::Height;
+pub use baton_ports::health::CAUGHT_UP_DA_LAG;
 
 /// Maximum number of missing blocks at which the node counts as caught up.
 const CAUGHT_UP_LAG: u64 = 3;
 /// Number of missing blocks that starts a catch-up immediately, without waiting for the periodic update.
 const FAR_BEHIND_LAG: u64 = 100;
-/// Maximum number of unread DA blocks at which the node counts as caught up.
-pub const CAUGHT_UP_DA_LAG: u64 = 3;
 
 #[doc(hidden)]
 pub use self::CAUGHT_UP_DA_LAG as DA_LEVEL;

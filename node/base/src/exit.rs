@@ -4,8 +4,8 @@ use std::fmt;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use baton_actors::engine::kv;
 use baton_messages::engine::EngineError;
+use baton_ports::engine::kv;
 use baton_storage::{OpenError, StoreError};
 
 /// The exit codes. `contrib/baton.service` acts on them.

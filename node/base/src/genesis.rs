@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
 use baton_messages::genesis::{Genesis, GenesisError};
 use baton_messages::types::Hash;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use zeroize::Zeroizing;
 
 use crate::exit::ExitError;

@@ -17,7 +17,6 @@ use std::sync::Arc;
 use alloy_primitives::B256;
 use alloy_trie::EMPTY_ROOT_HASH;
 use async_trait::async_trait;
-use baton_actors::engine::{Execution, ImportProgress, ImportStep};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
@@ -26,6 +25,7 @@ use baton_messages::engine::{
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
+use baton_ports::engine::{Execution, ImportProgress, ImportStep};
 use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
 use tokio::time::Instant;

@@ -72,7 +72,7 @@ mod wire;
 
 use std::sync::Arc;
 
-use baton_actors::barrier::Reads;
+use baton_ports::barrier::Reads;
 use baton_storage::{Backend, Reader};
 use serde::Serialize;
 use serde_json::Value;

@@ -14,9 +14,9 @@ use std::ops::Bound;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_trie::{EMPTY_ROOT_HASH, KECCAK_EMPTY};
-use baton_actors::engine::{ImportProgress, ImportStep};
 use baton_messages::engine::{EngineError, EnginePosition};
 use baton_messages::types::{Hash, Height};
+use baton_ports::engine::{ImportProgress, ImportStep};
 use baton_storage::{Backend, Batch, Direction, Family, KeyRange, Record, StateExport, StoreError};
 use bytes::Bytes;
 

@@ -1,7 +1,7 @@
 //! The interface that each provider implements.
 
 use async_trait::async_trait;
-use baton_actors::signer::key::Urgency;
+use baton_ports::key::Urgency;
 use bytes::Bytes;
 
 use crate::{Error, Provider, PublicKey, Settings, grpc, pkcs11, vault};

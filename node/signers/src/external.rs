@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, Once, mpsc};
 
-use baton_actors::signer::key::{Key, KeyFailure, Signing, Urgency};
+use baton_ports::key::{Key, KeyFailure, Signing, Urgency};
 use bytes::Bytes;
 use futures::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime};

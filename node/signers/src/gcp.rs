@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use baton_actors::signer::key::Urgency;
+use baton_ports::key::Urgency;
 use bytes::Bytes;
 use crc::{CRC_32_ISCSI, Crc};
 use http::{Method, Request, StatusCode};

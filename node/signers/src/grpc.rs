@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::signer::key::Urgency;
 use baton_messages::wire::keys::{self, KeyType};
+use baton_ports::key::Urgency;
 use bytes::Bytes;
 use tokio::sync::Mutex;
 
@@ -83,8 +83,8 @@ fn parse_public_key(bytes: &[u8]) -> Option<PublicKey> {
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::signer::key::{FileKey, Key};
     use baton_messages::chain::Signer;
+    use baton_ports::key::{FileKey, Key};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use baton_actors::signer::files::{self, FileError};
+use baton_ports::signer::files::{self, FileError};
 use zeroize::Zeroizing;
 
 use crate::Error;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use baton_actors::signer::key::Urgency;
+use baton_ports::key::Urgency;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::debug;

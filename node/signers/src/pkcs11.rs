@@ -8,7 +8,7 @@ mod module;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use baton_actors::signer::key::Urgency;
+use baton_ports::key::Urgency;
 use bytes::Bytes;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::eddsa::{EddsaParams, EddsaSignatureScheme};

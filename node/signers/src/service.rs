@@ -17,8 +17,8 @@ mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use baton_actors::signer::key::{Key, KeyFailure, Signing, Urgency};
 use baton_messages::chain::Signer;
+use baton_ports::key::{Key, KeyFailure, Signing, Urgency};
 use bytes::Bytes;
 
 use self::classify::{Kind, Unsignable, classify};

@@ -9,7 +9,7 @@ mod vault;
 use std::fmt::Debug;
 use std::process::Command;
 
-use baton_actors::signer::key::{Key, Urgency};
+use baton_ports::key::{Key, Urgency};
 use bytes::Bytes;
 use ed25519_dalek::{Signature, VerifyingKey};
 use futures::executor::block_on;

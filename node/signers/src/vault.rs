@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use baton_actors::da::celestia::is_local;
-use baton_actors::da::credentials::AuthToken;
-use baton_actors::signer::key::Urgency;
 use baton_messages::types::Hash;
+use baton_ports::da::credentials::AuthToken;
+use baton_ports::http::is_local;
+use baton_ports::key::Urgency;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use reqwest::Certificate;

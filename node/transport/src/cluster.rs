@@ -45,9 +45,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
-use baton_actors::world::World;
 use baton_messages::types::{Hash, Member};
+use baton_ports::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_ports::world::World;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;

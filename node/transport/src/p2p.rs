@@ -5,7 +5,7 @@
 //! for peers that lack GossipSub. Since v1.1.1, ev-node needs this fallback.
 //!
 //! All chain logic is in the p2p actor, which uses this adapter through
-//! [`baton_actors::p2p::network::Network`].
+//! [`baton_ports::p2p::network::Network`].
 
 mod behaviour;
 mod codec;
@@ -22,11 +22,11 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use baton_actors::p2p::{self, Parts};
-use baton_actors::signer::key::FileKey;
 use baton_messages::chain::Signer;
 use baton_messages::p2p::PeerId as Peer;
 use baton_messages::wire::p2p::Service;
+use baton_ports::key::FileKey;
+use baton_ports::p2p::{self, Parts};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::NetworkBehaviour;

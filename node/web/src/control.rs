@@ -21,9 +21,9 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::middleware::{self, Next};
 use axum::response::Response;
-use baton_actors::journal::Now;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::control::{AccessRole, ClientCertificate, Options, Principal};
+use baton_ports::journal::Now;
 use connectrpc::{ConnectError, ConnectRpcService};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -64,7 +64,7 @@ pub fn limits() -> Limits {
     Limits { connections: 128, first_request: Duration::from_secs(5), ..Limits::default() }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the control API.
     pub struct Metrics {
         prefix "control" {

@@ -26,12 +26,12 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::any;
-use baton_actors::barrier::Reads;
-use baton_actors::engine::kv::View;
 use baton_messages::cluster::{GetCluster, LeaderHint};
 use baton_messages::reads::Stage;
 use baton_messages::sequencer::{AwaitError, AwaitTx, Level, Outcome, PostTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Tx};
+use baton_ports::barrier::Reads;
+use baton_ports::engine::kv::View;
 use baton_storage::StoreError;
 use bytes::Bytes;
 use prometheus_client::metrics::counter::Counter;
@@ -129,7 +129,7 @@ impl Config {
     }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the API.
     pub struct Metrics {
         prefix "kv_http" {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::engine;
+use baton_ports::engine;
 use tokio::task::AbortHandle;
 use tracing::info;
 

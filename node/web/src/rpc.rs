@@ -34,8 +34,8 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use baton_actors::barrier::Reads;
 use baton_messages::p2p::GetNetInfo;
+use baton_ports::barrier::Reads;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
 use http_body_util::{BodyExt, Full};
 use serde::Deserialize;
@@ -56,7 +56,7 @@ use crate::metrics;
 /// requests it.
 const COMPRESS_FROM: usize = 1024;
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the HTTP server.
     pub struct Metrics {
         prefix "rpc" {

@@ -98,7 +98,7 @@ fn amount(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// The figures as metrics.
     pub struct Metrics {
         prefix "spending" {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use baton_actors::da::json::SubmitOptions;
 use baton_messages::types::Hash;
+use baton_ports::da::json::SubmitOptions;
 use serde_json::json;
 
 use super::frame::StoredBlob;

@@ -3,8 +3,8 @@
 
 use std::io;
 
-use baton_actors::da::json::{BlobJson, CommitmentJson, NamespaceJson, SubmitOptions};
 use baton_messages::da::{Namespace, blob_commitment};
+use baton_ports::da::json::{BlobJson, CommitmentJson, NamespaceJson, SubmitOptions};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::warn;

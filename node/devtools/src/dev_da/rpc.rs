@@ -1,7 +1,7 @@
 //! JSON-RPC request parsing and response encoding, independent of the transport. Error codes and HTTP
 //! statuses match go-jsonrpc, the library that Celestia uses.
 
-use baton_actors::da::json::{NamespaceJson, is_object};
+use baton_ports::da::json::{NamespaceJson, is_object};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

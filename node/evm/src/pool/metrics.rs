@@ -21,7 +21,7 @@ pub struct Cause {
     pub cause: &'static str,
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the pool.
     pub struct Metrics {
         prefix "eth_pool" {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::{B256, Bytes as Raw};
-use baton_actors::engine::Sharing;
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
+use baton_ports::engine::Sharing;
 use tracing::{info, warn};
 
 use super::client::CallError;

@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use baton_actors::engine::{Execution, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
     InitChain, PendingTxs, TxResult,
 };
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
+use baton_ports::engine::{Execution, Sharing};
 use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
 use tokio::sync::watch;

@@ -34,9 +34,9 @@ impl Api {
 mod tests {
     use std::sync::Arc;
 
-    use baton_actors::engine::Execution;
     use baton_messages::engine::InitChain;
     use baton_messages::types::{Height, Timestamp};
+    use baton_ports::engine::Execution;
     use baton_storage::Store;
     use baton_storage::memory::{Disk, options};
     use uuid::Uuid;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use actix::Recipient;
 use alloy_primitives::U64;
-use baton_actors::syncer::catch_up::CAUGHT_UP_DA_LAG;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
+use baton_ports::health::CAUGHT_UP_DA_LAG;
 use serde::{Serialize, Serializer};
 
 use super::Api;

@@ -24,11 +24,11 @@ mod sockets;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
-use baton_actors::engine::Execution;
 use baton_messages::chain::{Block, Data, Header, Metadata};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, Verdict};
 use baton_messages::engine::InitChain;
 use baton_messages::types::{Height, Term, Timestamp, Tip, Tx};
+use baton_ports::engine::Execution;
 use baton_storage::Store;
 use baton_storage::memory::{Disk, options};
 use baton_storage::raft_types::{Entry, Payload, log_id};

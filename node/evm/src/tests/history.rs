@@ -2,9 +2,9 @@
 
 use alloy_consensus::proofs::calculate_receipt_root;
 use alloy_consensus::{Receipt, ReceiptEnvelope, TxType};
-use baton_actors::engine::ImportStep;
 use baton_messages::history::{HistoryError, OldBlock};
 use baton_messages::types::StateRoot;
+use baton_ports::engine::ImportStep;
 use baton_storage::{Backend, Direction, Family, Record};
 
 use super::*;

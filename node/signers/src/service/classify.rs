@@ -14,9 +14,9 @@
 //! A CometBFT vote, which ABCI chains sign instead of the header, begins with its length. Every accepted
 //! protobuf message begins with the byte 10, and a vote is longer than that.
 
-use baton_actors::signer::key::{PROBE, read_chain_probe};
 use baton_messages::chain::{Data, Header, SignedHeader, Signer};
 use baton_messages::types::{Hash, Height};
+use baton_ports::key::{PROBE, read_chain_probe};
 use prost::encoding::{decode_varint, encoded_len_varint};
 
 use super::guard::HeaderId;

@@ -12,10 +12,10 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
 
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::files::{self, FileError, Overwrite};
-use baton_actors::signer::guard::GuardIo;
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::files::{self, FileError, Overwrite};
+use baton_ports::signer::guard::GuardIo;
 
 pub use self::format::Defect;
 use self::format::{Content, SLOT_BYTES, offset};

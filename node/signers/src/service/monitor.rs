@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::routing::get;
-use baton_actors::signer::key::PROBE;
+use baton_ports::key::PROBE;
 use baton_web::metrics::{Builder, CONTENT_TYPE};
 use baton_web::rpc::serve;
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use super::guard::History;
 /// Pause between readiness checks. Requests read the last result, so they cannot cause load on the key.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the signer service.
     pub struct Metrics {
         prefix "signer_service" {

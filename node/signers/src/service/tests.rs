@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use baton_actors::signer::files::{Overwrite, write_private};
-use baton_actors::signer::key::{FileKey, PROBE, chain_probe};
 use baton_messages::chain::{Data, Header, Metadata, SignedHeader};
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::types::{Height, Timestamp, Tx};
+use baton_ports::key::{FileKey, PROBE, chain_probe};
+use baton_ports::signer::files::{Overwrite, write_private};
 use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use baton_transport::cluster::tls::Files;
 use tempfile::TempDir;

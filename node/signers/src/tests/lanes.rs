@@ -1,7 +1,7 @@
 use std::cell::RefCell;
 use std::future::{pending, ready};
 
-use baton_actors::signer::key::Urgency::{self, Background, Header};
+use baton_ports::key::Urgency::{self, Background, Header};
 use futures::FutureExt;
 use tokio::task::unconstrained;
 use tokio::time::Instant;

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::raft::transport::{CallError, Caller, Class};
 use baton_messages::types::Member;
+use baton_ports::transport::{CallError, Caller, Class};
 use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, timeout};

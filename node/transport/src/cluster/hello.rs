@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use baton_actors::raft::transport::{Caller, Class};
 use baton_messages::codec;
 use baton_messages::types::{Hash, MemberId};
+use baton_ports::transport::{Caller, Class};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -13,8 +13,8 @@
 use std::io;
 use std::time::Duration;
 
-use baton_actors::world::World;
 use baton_messages::types::Hash;
+use baton_ports::world::World;
 use bytes::Bytes;
 use futures::StreamExt;
 use tokio::io::split;

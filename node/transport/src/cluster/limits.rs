@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use baton_actors::raft::transport::Class;
 use baton_messages::codec::MAX_ENCODED;
+use baton_ports::transport::Class;
 
 /// Limits of one class of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::raft::transport::{CallError, Class};
+use baton_ports::transport::{CallError, Class};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -72,7 +72,7 @@ impl By {
     }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// The metrics of the cluster transport.
     pub struct Metrics {
         prefix "cluster" {

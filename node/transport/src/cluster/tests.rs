@@ -9,8 +9,8 @@ mod wires;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use baton_actors::world::Clock;
 use baton_messages::types::{MemberId, Timestamp};
+use baton_ports::world::Clock;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use baton_actors::signer::files::FileError;
-use baton_actors::world::World;
+use baton_ports::signer::files::FileError;
+use baton_ports::world::World;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::ServerName;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_actors::p2p::network::Token;
 use baton_messages::p2p::Verdict;
 use baton_messages::wire::p2p::{KAD_PROTOCOL, MAX_PUBSUB_RPC, Service};
+use baton_ports::p2p::network::Token;
 use libp2p::gossipsub::{
     self, IdentTopic, IdentityTransform, MessageAcceptance, MessageAuthenticity, MessageId, ValidationMode,
     WhitelistSubscriptionFilter,

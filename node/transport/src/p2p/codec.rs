@@ -4,10 +4,10 @@
 
 use std::io;
 
-use baton_actors::p2p::network::MAX_ANSWER;
 use baton_messages::wire::exchange::{
     HeaderRequest, HeaderResponse, MAX_AMOUNT, MAX_MESSAGE, Status, split_frame,
 };
+use baton_ports::p2p::network::MAX_ANSWER;
 use bytes::BytesMut;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::time::Duration;
 
-use baton_actors::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
 use baton_messages::history::HistoryItem;
 use baton_messages::p2p::{PeerId as Peer, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::wire::exchange::HeaderResponse;
 use baton_messages::wire::p2p::{KAD_PROTOCOL, Service, rendezvous_key};
+use baton_ports::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
 use futures::StreamExt;
 use libp2p::gossipsub::{self, MessageId, PublishError, TopicHash};
 use libp2p::kad::store::RecordStore;
@@ -47,7 +47,7 @@ const MAX_ADDRESSES: usize = 16;
 /// Maximum length of a peer's agent string, in characters.
 const MAX_AGENT: usize = 64;
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// The metrics of the network adapter.
     pub struct Metrics {
         prefix "p2p" {

@@ -5,12 +5,12 @@ mod mesh;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use baton_actors::p2p::network::{AskFailure, AskId, Command, Event, Network};
-use baton_actors::signer::key::FileKey;
 use baton_messages::p2p::{PeerId, Verdict};
 use baton_messages::types::Height;
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::{KAD_PROTOCOL, MAX_PUBSUB_RPC, Service};
+use baton_ports::key::FileKey;
+use baton_ports::p2p::network::{AskFailure, AskId, Command, Event, Network};
 use bytes::Bytes;
 use futures::StreamExt;
 use libp2p::swarm::SwarmEvent;

@@ -47,7 +47,7 @@ impl Config {
     }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the admin socket.
     pub struct Metrics {
         prefix "admin" {

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use baton_actors::members::liveness::MIN_SILENCE;
-use baton_actors::supervisor::plan::is_advisory;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
 use baton_messages::relay::Acknowledging;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
+use baton_ports::health::MIN_SILENCE;
+use baton_ports::health::is_advisory;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{FileError, read_public, utf8};
 use baton_messages::control::{AccessRole, ClientCertificate};
+use baton_ports::signer::files::{FileError, read_public, utf8};
 
 /// Maximum size of the file, in bytes.
 const MAX_FILE_BYTES: u64 = 256 << 10;

@@ -1,7 +1,7 @@
 //! The key-value app's explorer extension, which adds a sheet (view) for each key.
 
-use baton_actors::engine::kv::View;
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::kv::View;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;

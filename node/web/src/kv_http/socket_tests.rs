@@ -82,7 +82,7 @@ impl Port {
             cluster: None,
             view: None,
             admit: None,
-            reads: baton_actors::barrier::Reads::default(),
+            reads: baton_ports::barrier::Reads::default(),
             config,
             metrics: Metrics::default(),
         };

@@ -7,13 +7,13 @@ use actix::{Actor, Context, Handler, ResponseFuture};
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{self, Kv};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::cluster::ClusterView;
 use baton_messages::engine::{InitChain, TxResult};
 use baton_messages::sequencer::Outcome;
 use baton_messages::types::{MemberId, Place, Term, Timestamp};
+use baton_ports::engine::Execution;
+use baton_ports::engine::kv::{self, Kv};
 use baton_storage::memory::Disk;
 use serde_json::{Value, json};
 use tokio::task::LocalSet;
@@ -137,7 +137,7 @@ impl Fixture {
         let api = KvHttp {
             gather: None,
             admit: None,
-            reads: baton_actors::barrier::Reads::default(),
+            reads: baton_ports::barrier::Reads::default(),
             post: sequencer.clone().recipient(),
             await_tx: sequencer.clone().recipient(),
             pooled: None,

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::journal::{GetRecent, Leadership, Line, Lists, Posted, RecentView};
 use baton_messages::da::GetBlobs;
 use baton_messages::report::{Outcome, Submission};
 use baton_messages::status::NodeStatus;
 use baton_messages::types::Timestamp;
+use baton_ports::journal::{GetRecent, Leadership, Line, Lists, Posted, RecentView};
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
@@ -130,7 +130,7 @@ fn event(line: &Line) -> Value {
     if let Some(fields) = event.as_object_mut() {
         let private = ["uid", "pid", "address", "certificate", "fingerprint", "role", "requester"];
         private.iter().for_each(|private| drop(fields.remove(*private)));
-        if matches!(&line.event, baton_actors::journal::Event::HandshakeRefused { cause, .. } if cause == crate::control::DENIAL_CAUSE)
+        if matches!(&line.event, baton_ports::journal::Event::HandshakeRefused { cause, .. } if cause == crate::control::DENIAL_CAUSE)
         {
             fields.insert("name".to_owned(), json!(""));
         }
@@ -163,7 +163,7 @@ fn posted(posted: &Posted) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::journal::Event;
+    use baton_ports::journal::Event;
 
     use baton_messages::control::{AccessRole, Principal};
 

@@ -74,7 +74,7 @@ pub(super) fn stage_of(path: &str) -> Option<Stage> {
     }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of RPC calls.
     pub struct Metrics {
         prefix "" {

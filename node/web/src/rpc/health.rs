@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::supervisor::plan::{Part, is_advisory};
 use baton_messages::cluster::LeaderHint;
 use baton_messages::raft::RaftView;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Member, MemberId, Role, Timestamp};
+use baton_ports::health::{Part, is_advisory};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::debug;

@@ -131,7 +131,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const FULL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\
     content-length: 21\r\n\r\ntoo many connections\n";
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Connection metrics of a listener.
     pub struct Metrics {
         prefix "" {

@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Message, Recipient};
-use baton_actors::barrier::Reads;
 use baton_messages::chain::{Signer, State};
 use baton_messages::da::Namespace;
 use baton_messages::engine::{EngineError, EnginePosition, GetNextProposer, GetPosition};
@@ -30,6 +29,7 @@ use baton_messages::wire::rpc::{
     GetP2pStoreInfoResponse, GetPeerInfoResponse, GetSignerInfoResponse, GetStateResponse, HealthStatus,
     Identifier, NetInfo, P2pStoreEntry, P2pStoreSnapshot, PeerInfo,
 };
+use baton_ports::barrier::Reads;
 use baton_storage::Store;
 use connectrpc::ConnectError;
 use prost::bytes::Bytes;

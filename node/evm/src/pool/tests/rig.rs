@@ -6,13 +6,13 @@ use std::time::Duration;
 use actix::Addr;
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, TxKind, U256, keccak256};
-use baton_actors::engine::Execution;
-use baton_actors::executor::build;
 use baton_messages::chain::{Block, Data, Header, Metadata};
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
 use baton_messages::engine::{BlockExecuted, BuildBlock, FilterTxs, InitChain, TxResult};
 use baton_messages::sequencer::{DropTxs, HoldTxs, NextBatch, QueueChanged, Receipt};
 use baton_messages::types::{Hash, Height, MemberId, Timestamp, Tx};
+use baton_ports::build;
+use baton_ports::engine::Execution;
 use baton_storage::memory::Disk;
 use serde_json::Value;
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 use actix::Addr;
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Bytes as Raw, Signature, TxKind, U256};
-use baton_actors::engine::Execution;
 use baton_messages::engine::FilterStatus::{self, At, Hold, Remove};
 use baton_messages::engine::FilterTxs;
 use baton_messages::sequencer::{HoldTxs, NextBatch, PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::Execution;
 
 use super::fake::{CHAIN_ID, GAS_LIMIT};
 use super::tests::{Node, listed, unsigned, with_blob, without_sender};

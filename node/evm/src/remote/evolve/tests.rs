@@ -6,10 +6,10 @@ use std::time::Duration;
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEip4844, TxEnvelope};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, Signature, TxKind};
-use baton_actors::engine::{Execution, Sharing};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{BuildBlock, Executed, FilterStatus, FilterTxs, InitChain, TxResult};
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::engine::{Execution, Sharing};
 use baton_storage::memory::Disk;
 
 use super::fake::{CHAIN_ID, EvReth};

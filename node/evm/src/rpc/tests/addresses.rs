@@ -3,9 +3,9 @@
 use std::ops::Bound;
 
 use alloy_primitives::{Address, U64, U256};
-use baton_actors::engine::{Execution, ImportStep};
 use baton_messages::history::OldBlock;
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::{Execution, ImportStep};
 use baton_storage::{Batch, Direction, Family, Record};
 use bytes::Bytes;
 use serde_json::{Value, json};

@@ -2,8 +2,8 @@
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, U64, U256, hex, keccak256};
-use baton_actors::engine::Execution;
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::Execution;
 use serde_json::{Value, json};
 
 use super::Node;

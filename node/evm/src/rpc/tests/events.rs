@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, TxKind, U64, U256};
-use baton_actors::engine::Execution;
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::Execution;
 use futures::FutureExt;
 use serde_json::{Value, json};
 

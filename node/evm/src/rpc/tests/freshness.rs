@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use alloy_primitives::Address;
-use baton_actors::barrier::Reads;
 use baton_messages::reads::{AwaitFresh, ReadError};
+use baton_ports::barrier::Reads;
 use serde_json::json;
 use tokio::task::LocalSet;
 

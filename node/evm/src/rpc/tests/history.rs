@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use actix::{Actor, Context, Handler, MessageResult};
 use alloy_primitives::{Address, B256, U64, U256, keccak256};
-use baton_actors::engine::Execution;
 use baton_messages::follow::{FollowView, SyncView};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::types::{Height, Tx};
+use baton_ports::engine::Execution;
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
 use futures::FutureExt;

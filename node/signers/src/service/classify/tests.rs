@@ -1,5 +1,5 @@
-use baton_actors::signer::key::{FileKey, Key};
 use baton_messages::types::Height;
+use baton_ports::key::{FileKey, Key};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use baton_actors::signer::files::FileError;
+use baton_ports::signer::files::FileError;
 
 use super::*;
 use crate::cluster::metrics::{By, ReloadLabels};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton_actors::syncer::catch_up::CAUGHT_UP_DA_LAG;
 use baton_messages::follow::FollowView;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::Timestamp;
+use baton_ports::health::CAUGHT_UP_DA_LAG;
 use serde_json::{Value, json};
 
 use super::reason::Unready;

@@ -213,7 +213,7 @@ impl Setup {
                     data_namespace: Namespace([2; 29]),
                     next_proposer: Some(actors.clone().recipient()),
                     engine_position: Some(actors.recipient()),
-                    reads: baton_actors::barrier::Reads::default(),
+                    reads: baton_ports::barrier::Reads::default(),
                 };
                 let parts = Parts {
                     node: "n1".to_owned(),

@@ -22,7 +22,7 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 /// use prometheus_client::metrics::counter::Counter;
 /// use prometheus_client::metrics::histogram::Histogram;
 ///
-/// baton_actors::metrics! {
+/// baton_ports::metrics! {
 ///     /// Cache metrics.
 ///     pub struct Metrics {
 ///         prefix "cache" {

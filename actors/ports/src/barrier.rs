@@ -46,31 +46,37 @@ impl Gate {
         }
     }
 
-    pub(super) const fn reader(&self) -> &Reader {
+    #[doc(hidden)]
+    pub const fn reader(&self) -> &Reader {
         &self.reader
     }
 
-    pub(super) fn generation(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn generation(&self) -> u64 {
         self.backend.generation()
     }
 
     /// A node that has not applied its own addition yet knows an outdated version, and has an outdated state.
-    pub(super) fn mode(&self) -> ReadMode {
+    #[doc(hidden)]
+    pub fn mode(&self) -> ReadMode {
         match self.reader.command_version() >= SHARED_VERSION || self.reader.has_belonged() == Ok(false) {
             true => ReadMode::Consistent,
             false => ReadMode::AwaitingVersion,
         }
     }
 
-    pub(super) fn open(&self, generation: u64) {
+    #[doc(hidden)]
+    pub fn open(&self, generation: u64) {
         self.open_in.store(generation, Ordering::Release);
     }
 
-    pub(super) fn note_executed(&self, height: Height) {
+    #[doc(hidden)]
+    pub fn note_executed(&self, height: Height) {
         self.executed.store(height.0, Ordering::Release);
     }
 
-    pub(super) fn close(&self) {
+    #[doc(hidden)]
+    pub fn close(&self) {
         self.open_in.store(CLOSED, Ordering::Release);
     }
 

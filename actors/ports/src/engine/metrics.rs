@@ -4,7 +4,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use super::hints::HintOutcome;
+use super::HintOutcome;
 
 crate::metrics! {
     /// Metrics of the engine actor.
@@ -41,7 +41,8 @@ fn one() -> Gauge {
 }
 
 impl Metrics {
-    pub(super) fn count(&self, end: HintOutcome) {
+    #[doc(hidden)]
+    pub fn count(&self, end: HintOutcome) {
         match end {
             HintOutcome::Leads => return,
             HintOutcome::Missing => &self.hints_missing,

@@ -86,7 +86,8 @@ pub enum CallError {
 ///
 /// Callers add this time to their timeouts, so that a large block can arrive in time. A block that times out
 /// on every attempt prevents the commit of all later entries.
-pub(crate) fn transfer_time(bytes: usize) -> Duration {
+#[must_use]
+pub fn transfer_time(bytes: usize) -> Duration {
     let units = u64::try_from(bytes >> 16).unwrap_or(u64::MAX);
     Duration::from_millis(units.saturating_mul(16))
 }

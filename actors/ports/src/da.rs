@@ -1,0 +1,65 @@
+//! The interface of a data availability layer, and the JSON formats and credentials of Celestia's API.
+
+pub mod credentials;
+pub mod json;
+
+use async_trait::async_trait;
+use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::types::{DaHeight, Hash};
+
+/// The operations that a sequencer needs from a data availability layer. The node passes an implementation to
+/// `Da::new`.
+///
+/// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
+#[async_trait(?Send)]
+pub trait DaLayer {
+    /// Submits blobs atomically. Returns the height of the DA block that includes them.
+    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError>;
+
+    /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that
+    /// does not exist yet is an error.
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError>;
+
+    /// Returns the blob with this commitment, or `None` if it is not at that height.
+    async fn get(
+        &self,
+        height: DaHeight,
+        namespace: Namespace,
+        commitment: Hash,
+    ) -> Result<Option<Blob>, DaError>;
+
+    /// Returns a blob's inclusion proof, or `None` if the blob is not at that height.
+    async fn proof(
+        &self,
+        height: DaHeight,
+        namespace: Namespace,
+        commitment: Hash,
+    ) -> Result<Option<Proof>, DaError>;
+
+    /// Returns whether the DA node accepts an inclusion proof.
+    async fn included(
+        &self,
+        height: DaHeight,
+        namespace: Namespace,
+        proof: &Proof,
+        commitment: Hash,
+    ) -> Result<bool, DaError>;
+
+    /// Returns the newest block of the DA network.
+    async fn head(&self) -> Result<DaHead, DaError>;
+
+    /// Returns the header of the DA block at `height`.
+    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError>;
+
+    /// Waits until the DA layer announces its next block. A block is announced even if it has no blobs in
+    /// `namespace`. A limited number of announcements is buffered between calls.
+    ///
+    /// Returns `DaError::Other` if the DA layer does not support announcements.
+    async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
+        Err(DaError::Other(format!("this DA layer does not announce blocks of {namespace}")))
+    }
+}
+
+/// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Proof(pub serde_json::Value);

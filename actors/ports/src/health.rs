@@ -1,0 +1,106 @@
+//! The terms and limits of health that the actors and the servers share.
+
+use std::time::Duration;
+
+/// Lower bound for the time without a message after which a member is silent.
+pub const MIN_SILENCE: Duration = Duration::from_secs(1);
+
+/// Maximum number of unread DA blocks at which the node counts as caught up.
+pub const CAUGHT_UP_DA_LAG: u64 = 3;
+
+/// Ineligibility reason for a node that has no vote. Either the other members do not count it as a voter, or
+/// its disk was rolled back.
+pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
+
+/// A component or precondition whose failure makes this node ineligible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    /// Raft and its store.
+    Raft,
+    /// The execution engine.
+    Engine,
+    /// Execution of committed blocks up to the tip.
+    Execution,
+    Disk,
+    /// The storage thread.
+    Storage,
+    /// The bodies of old blocks.
+    Bodies,
+    /// The last block of the imported chain that this cluster continues.
+    Takeover,
+    /// A failure of the key or the guard that requires manual intervention.
+    Signer,
+    /// A refusal by the guard that may clear by itself while the node produces blocks.
+    Guard,
+    /// A key that the chain needs is missing, or its external signer is unavailable.
+    Key,
+    /// Timely production of blocks that are due.
+    Progress,
+    /// Settings that must be equal on all members.
+    Settings,
+    /// The settings that determine the next block's results.
+    Rules,
+    Witness,
+    /// This node's status as a voter.
+    Vote,
+}
+
+impl Part {
+    /// All variants.
+    pub const ALL: [Self; 15] = [
+        Self::Raft,
+        Self::Engine,
+        Self::Execution,
+        Self::Disk,
+        Self::Storage,
+        Self::Bodies,
+        Self::Takeover,
+        Self::Signer,
+        Self::Guard,
+        Self::Key,
+        Self::Progress,
+        Self::Settings,
+        Self::Rules,
+        Self::Witness,
+        Self::Vote,
+    ];
+
+    /// Returns the label used in logs, metrics and status output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Raft => "raft",
+            Self::Engine => "engine",
+            Self::Execution => "execution",
+            Self::Disk => "disk",
+            Self::Storage => "storage",
+            Self::Bodies => "bodies",
+            Self::Takeover => "takeover",
+            Self::Signer => "signer",
+            Self::Guard => "guard",
+            Self::Key => "key",
+            Self::Progress => "progress",
+            Self::Settings => "settings",
+            Self::Rules => "rules",
+            Self::Witness => "witness",
+            Self::Vote => "vote",
+        }
+    }
+
+    /// Returns whether a problem with this component ends a grant.
+    ///
+    /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
+    #[must_use]
+    pub const fn ends_grant(self) -> bool {
+        !matches!(self, Self::Guard | Self::Key | Self::Progress | Self::Settings | Self::Vote)
+    }
+}
+
+/// Returns whether an ineligibility reason is only advisory.
+///
+/// Differing settings are advisory, because they are normal during a rolling settings change. A member with
+/// differing settings is not preferred as leader, but can still take over (hazard D11).
+#[must_use]
+pub fn is_advisory(reason: &str) -> bool {
+    reason.split(':').next() == Some(Part::Settings.name())
+}

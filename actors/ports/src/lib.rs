@@ -1,0 +1,22 @@
+//! The interfaces between Baton's actors and the outside world.
+//!
+//! Engines, transports, signers and servers depend on this crate, never on the actors, so a change in an actor does
+//! not rebuild them. `baton-actors` re-exports these items beside the actors that use them.
+
+pub mod barrier;
+pub mod build;
+pub mod da;
+pub mod da_cost;
+pub mod engine;
+pub mod health;
+pub mod http;
+pub mod journal;
+pub mod key;
+pub mod metrics;
+pub mod p2p;
+#[doc(hidden)]
+pub mod serde_formats;
+pub mod signer;
+pub mod transport;
+pub mod vote_store;
+pub mod world;
