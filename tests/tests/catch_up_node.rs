@@ -50,7 +50,7 @@ async fn a_sequencer_that_lost_store_and_guard_never_signs_twice() {
     assert_eq!((&status["follow"]["mode"], &status["raft"]), (&json!("catch-up"), &json!(null)), "{status}");
     assert!(status["tip"]["height"].as_u64().is_some_and(|height| height < last), "DA lacks the last ones");
     let late = ["node.catchup_timeout", "waits="];
-    assert!(is_logged(&site.log(), "ERROR", "baton_core::catch_up", &late), "{}", site.tail());
+    assert!(is_logged(&site.log(), "ERROR", "baton_wiring::catch_up", &late), "{}", site.tail());
     let (code, why) = site.post("c=3", "executed").await;
     assert_eq!(code, 503, "{why}");
     node.kill().await;

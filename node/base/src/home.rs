@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use baton_messages::genesis::Genesis;
+use baton_storage::{Completion, OpenOptions};
+
 /// A node's home directory.
 ///
 /// ```text
@@ -198,6 +201,17 @@ impl Home {
     #[must_use]
     pub fn restored_mark(&self) -> PathBuf {
         self.data.join("restored")
+    }
+}
+
+/// Returns the options for opening the store of a home.
+#[must_use]
+pub fn open_options(files: &Home, genesis: &Genesis) -> OpenOptions {
+    OpenOptions {
+        path: files.store(),
+        chain_id: genesis.chain_id.clone(),
+        genesis: genesis.clone(),
+        completion: Completion::Thread,
     }
 }
 

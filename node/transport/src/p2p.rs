@@ -12,6 +12,7 @@ mod codec;
 mod gossip_budget;
 mod host;
 pub mod inquiry;
+pub mod node_key;
 #[cfg(test)]
 mod recorder;
 mod reply_budget;

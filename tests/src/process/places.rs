@@ -19,7 +19,7 @@ const MARKS: [&str; 2] = ["fail_point!(\"", "failpoints::pass(\""];
 pub fn fail_points() -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests are inside the workspace");
     let mut found = BTreeSet::new();
-    for part in ["storage", "actors", "actors/ports", "node", "node/core"] {
+    for part in ["storage", "actors", "actors/ports", "node", "node/runtime", "node/tools", "node/wiring"] {
         read(&root.join(part).join("src"), &mut found);
     }
     // `disk.free` is not a place to kill the process. It only injects a fake measurement of free space.

@@ -1,0 +1,284 @@
+//! Reads `evnode.yaml`, including files written by older ev-node releases or edited on another operating
+//! system.
+
+use std::fmt;
+use std::path::Path;
+
+use baton_actors::signer::files;
+use serde_yaml_ng::Value as Yaml;
+use zeroize::Zeroizing;
+
+use crate::config::key::Key;
+use crate::config::old::{self, Now, Old};
+use crate::config::settings::{Settings, Source, redacted};
+use crate::config::table::{find, is_section};
+use crate::config::value::{Kind, Rule};
+use crate::config::{ConfigError, SettingOrigin, Warning, text};
+
+/// The reason why a YAML entry cannot be used as the value of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum YamlValueError {
+    /// A section was expected, but a value was found.
+    #[error("must hold keys and values")]
+    NoSection,
+    /// The key appears twice.
+    #[error("is set twice in the file")]
+    Twice,
+    /// A single value was expected, but a list or a section was found.
+    #[error("must be a single value")]
+    Several,
+    /// YAML parsed the value as a floating-point number, which may have lost digits.
+    #[error("must be in quotes, or a whole number")]
+    Unquoted,
+    /// A list item contains a comma.
+    #[error("must be a list of texts without commas")]
+    Comma,
+}
+
+/// Maximum size of the configuration file, in bytes.
+const LONGEST_FILE: u64 = 1 << 20;
+
+/// Reads a YAML file, and returns its text and its contents.
+pub fn read_yaml(path: &Path) -> Result<(String, Yaml), ConfigError> {
+    let text = read_file(path)?;
+    let yaml = serde_yaml_ng::from_str(&text).map_err(|error| ConfigError::Syntax {
+        path: path.to_owned(),
+        line: error.location().map(|at| at.line()),
+        reason: format!("{error}{}", suspect(&text)),
+    })?;
+    Ok((text, yaml))
+}
+
+impl Settings {
+    /// Reads the file at `path` and applies its values.
+    pub(super) fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
+        let (text, yaml) = read_yaml(path)?;
+        if yaml.is_null() {
+            self.empty_file = Some(path.to_owned());
+        }
+        self.add_part(&File { path, text: &text, prefix: "" }, &yaml)
+    }
+
+    /// Applies the values in `yaml`, which is the whole `file` or the part at its prefix.
+    pub fn add_part(&mut self, file: &File<'_>, yaml: &Yaml) -> Result<(), ConfigError> {
+        let mut renamed = vec![];
+        self.add_yaml(file, "", yaml, &mut renamed)?;
+        for (old, key, value) in renamed {
+            if !matches!(self.get(key.name).source, Source::File { .. }) {
+                self.add_yaml_value(file, old.name, key, value)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_yaml<'a>(
+        &mut self,
+        file: &File<'_>,
+        at: &str,
+        yaml: &'a Yaml,
+        renamed: &mut Vec<(&'static Old, &'static Key, &'a Yaml)>,
+    ) -> Result<(), ConfigError> {
+        let entries = match yaml {
+            Yaml::Null => return Ok(()),
+            Yaml::Mapping(entries) => entries,
+            _ => return Err(file.bad(at, &shown_yaml(yaml), &YamlValueError::NoSection)),
+        };
+        for (name, value) in entries {
+            let Yaml::String(name) = name else {
+                return Err(file.unknown(at, &shown_yaml(name)));
+            };
+            let written = if at.is_empty() { name.clone() } else { format!("{at}.{name}") };
+            // Keys are case-insensitive, as in ev-node.
+            let path = written.to_lowercase();
+            match (find(&path), old::find(&path)) {
+                (Some(key), _) if matches!(self.get(key.name).source, Source::File { .. }) => {
+                    return Err(file.bad(&path, &redacted(key, &shown_yaml(value)), &YamlValueError::Twice));
+                }
+                (Some(key), _) => self.add_yaml_value(file, key.name, key, value)?,
+                (None, Some(old)) => match old.now {
+                    Now::Called(name) => renamed.push((old, find(name).expect("a test finds it"), value)),
+                    Now::Gone(why) => self.warn_of(file, old, value, why),
+                },
+                (None, None) if is_section(&path) => self.add_yaml(file, &path, value, renamed)?,
+                (None, None) => return Err(file.unknown("", &written)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the value of `key`. `called` is the key's name in the file, which may be an older name.
+    fn add_yaml_value(
+        &mut self,
+        file: &File<'_>,
+        called: &str,
+        key: &'static Key,
+        value: &Yaml,
+    ) -> Result<(), ConfigError> {
+        // A key with nothing after the colon counts as unset.
+        if value.is_null() {
+            return Ok(());
+        }
+        let refused = |rule: &dyn fmt::Display| file.bad(called, &redacted(key, &shown_yaml(value)), rule);
+        let text = scalar(key, value).map_err(|misfit| refused(&misfit))?;
+        let source = file.source(called);
+        if let Some(letter) = text::hidden(&text).filter(|_| key.rule == Rule::Name && !file.escapes(&source))
+        {
+            return Err(refused(&format!(
+                "has the invisible character {}: remove it, or write it as \\u{:04x} in double quotes if the chain has always \
+                 had it",
+                text::name(letter),
+                u32::from(letter)
+            )));
+        }
+        self.set(key, &text, source)
+    }
+
+    fn warn_of(&mut self, file: &File<'_>, old: &'static Old, value: &Yaml, why: &str) {
+        let value = match value {
+            Yaml::Null => return,
+            Yaml::String(text) => text.clone(),
+            other => shown_yaml(other),
+        };
+        let is_number = |text: &str| text.parse::<f64>().ok();
+        let is_default =
+            value == old.default || is_number(&value).is_some_and(|it| Some(it) == is_number(old.default));
+        if !value.is_empty() && !is_default {
+            let said = SettingOrigin { key: old.name, value, source: file.source(old.name) };
+            self.warnings.push(Warning { said, text: why.to_owned() });
+        }
+    }
+}
+
+/// The file being read.
+#[derive(Clone, Copy)]
+pub struct File<'a> {
+    pub path: &'a Path,
+    pub text: &'a str,
+    /// The keys above the settings, each followed by a dot. Empty if the settings are at the top level.
+    pub prefix: &'a str,
+}
+
+impl File<'_> {
+    /// Returns the position of `key`, which is below the prefix.
+    pub fn source(&self, key: &str) -> Source {
+        Source::File {
+            path: self.path.to_owned(),
+            line: line_of(self.text, &format!("{}{key}", self.prefix)),
+        }
+    }
+
+    /// Returns whether the value's line contains a backslash escape. The caller then assumes that any
+    /// invisible character in the value was written deliberately.
+    fn escapes(&self, source: &Source) -> bool {
+        let Source::File { line: Some(line), .. } = source else { return false };
+        self.text.lines().nth(line - 1).is_some_and(|line| line.contains('\\'))
+    }
+
+    fn bad(&self, key: &str, value: &str, rule: &dyn fmt::Display) -> ConfigError {
+        let shown = if key.is_empty() { "the file" } else { key };
+        ConfigError::BadValue {
+            key: shown.to_owned(),
+            value: value.to_owned(),
+            rule: rule.to_string(),
+            from: self.source(key),
+        }
+    }
+
+    fn unknown(&self, at: &str, name: &str) -> ConfigError {
+        let key = if at.is_empty() { name.to_owned() } else { format!("{at}.{name}") };
+        ConfigError::UnknownKey { from: self.source(&key), key }
+    }
+}
+
+fn read_file(path: &Path) -> Result<String, ConfigError> {
+    let unreadable =
+        |reason: String| ConfigError::Unreadable { path: path.to_owned(), what: "the configuration", reason };
+    let metadata = match std::fs::metadata(path) {
+        Ok(metadata) => metadata,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            let others = ["evnode.yml", "rollkit.yaml"].map(|name| path.with_file_name(name));
+            return Err(match others.into_iter().find(|other| other.exists()) {
+                Some(found) => ConfigError::OtherName { path: path.to_owned(), found },
+                None => ConfigError::Missing { path: path.to_owned(), what: "configuration" },
+            });
+        }
+        Err(error) => return Err(unreadable(error.to_string())),
+    };
+    if !metadata.is_file() || metadata.len() > LONGEST_FILE {
+        return Err(unreadable(format!("not a file of at most {LONGEST_FILE} bytes")));
+    }
+    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
+    let text = String::from_utf8(files::utf8(Zeroizing::new(bytes)).to_vec());
+    text.map_err(|_| unreadable("not UTF-8 text".to_owned()))
+}
+
+/// Returns a hint to append to a YAML syntax error. The hint names the first invisible character in `text`,
+/// such as a tab, and is empty if there is none.
+fn suspect(text: &str) -> String {
+    let mut lines = text.lines().enumerate();
+    let found = lines.find_map(|(index, line)| Some((index + 1, text::hidden(line)?)));
+    found.map_or_else(String::new, |(line, letter)| {
+        format!("; line {line} has the invisible character {}", text::name(letter))
+    })
+}
+
+/// Converts a YAML value to the string that the equivalent flag would take.
+fn scalar(key: &Key, value: &Yaml) -> Result<String, YamlValueError> {
+    match value {
+        Yaml::Bool(value) => Ok(value.to_string()),
+        // YAML has parsed the value as a float, which may have lost digits. Refuse it, so that the operator
+        // puts it in quotes.
+        Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(YamlValueError::Unquoted),
+        Yaml::Number(value) => Ok(value.to_string()),
+        Yaml::String(text) => Ok(text.clone()),
+        Yaml::Sequence(items) if key.kind == Kind::List => {
+            let items: Result<Vec<_>, _> = items.iter().map(|item| scalar(key, item)).collect();
+            let items = items?;
+            if items.iter().any(|item| item.contains(',')) {
+                return Err(YamlValueError::Comma);
+            }
+            Ok(items.join(","))
+        }
+        Yaml::Null | Yaml::Sequence(_) | Yaml::Mapping(_) | Yaml::Tagged(_) => Err(YamlValueError::Several),
+    }
+}
+
+fn shown_yaml(yaml: &Yaml) -> String {
+    let text = serde_yaml_ng::to_string(yaml).unwrap_or_default();
+    text.trim().chars().take(80).collect::<String>().replace('\n', " ")
+}
+
+/// Returns the 1-based line number of a key in block-style YAML.
+fn line_of(text: &str, key: &str) -> Option<usize> {
+    let mut open: Vec<(usize, &str)> = vec![];
+    for (number, line) in text.lines().enumerate() {
+        let content = line.trim_start();
+        let Some((name, _)) = content.split_once(':') else { continue };
+        if content.starts_with(['#', '-']) {
+            continue;
+        }
+        let indent = line.len() - content.len();
+        open.retain(|(outer, _)| *outer < indent);
+        open.push((indent, name.trim().trim_matches(['"', '\''])));
+        let path: Vec<_> = open.iter().map(|(_, name)| *name).collect();
+        if path.join(".").eq_ignore_ascii_case(key) {
+            return Some(number + 1);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_found_on_its_line() {
+        let text = "# log:\n#   level: x\nlog:\n  # how much\n  level: info\nnode:\n  level: 3\n";
+        assert_eq!(line_of(text, "log.level"), Some(5));
+        assert_eq!(line_of(text, "node.level"), Some(7));
+        assert_eq!(line_of(text, "level"), None);
+        assert_eq!(line_of("Log:\n  LEVEL: info\n", "log.level"), Some(2));
+        assert_eq!(line_of("log.level: info\n", "log.level"), Some(1));
+    }
+}

@@ -1,0 +1,376 @@
+//! Merges settings from their sources. In order of precedence, these are flags, the environment, the file and
+//! the defaults.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use baton_actors::da::credentials;
+
+use crate::config::key::{Key, TypedKey};
+use crate::config::table::{self, KEYS, find, is_section};
+use crate::config::value::{FromValue, Rule, Value};
+use crate::config::{ConfigError, Log, SettingOrigin, Warning, text};
+use crate::home::Home;
+
+/// Values from command-line flags, by key name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags(pub BTreeMap<&'static str, String>);
+
+/// The environment variables that may hold settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Env(pub BTreeMap<String, String>);
+
+impl Env {
+    /// Collects this process's variables that start with `BATON_`.
+    ///
+    /// Invalid UTF-8 is converted to replacement characters. Validation later rejects these characters in any
+    /// setting where they matter.
+    #[must_use]
+    pub fn of_process() -> Self {
+        let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+        let all = std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value)));
+        Self(all.filter(|(name, _)| name.starts_with("BATON_")).collect())
+    }
+}
+
+/// The source of a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    Default,
+    /// The configuration file.
+    File {
+        path: PathBuf,
+        /// The line number, if it could be determined.
+        line: Option<usize>,
+    },
+    /// An environment variable.
+    Env(String),
+    Flag(String),
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Default => f.write_str("default"),
+            Self::File { path, line: Some(line) } => write!(f, "{}:{line}", path.display()),
+            Self::File { path, line: None } => write!(f, "{}", path.display()),
+            Self::Env(name) => write!(f, "environment variable {name}"),
+            Self::Flag(name) => write!(f, "flag --{name}"),
+        }
+    }
+}
+
+/// The value of one key and its source.
+#[derive(Clone)]
+pub struct Setting {
+    pub key: &'static Key,
+    pub value: Value,
+    pub source: Source,
+}
+
+impl Setting {
+    /// Returns the value with secrets redacted.
+    #[must_use]
+    pub fn shown(&self) -> String {
+        redacted(self.key, &self.value.to_string())
+    }
+
+    /// Returns the key, the redacted value and the source, for use in messages.
+    #[must_use]
+    pub fn said(&self) -> SettingOrigin {
+        SettingOrigin { key: self.key.name, value: self.shown(), source: self.source.clone() }
+    }
+
+    /// Returns whether a flag, the environment or the file sets this key.
+    #[must_use]
+    pub fn is_set(&self) -> bool {
+        self.source != Source::Default
+    }
+
+    /// Returns the error for a value that violates `rule`.
+    #[doc(hidden)]
+    pub fn bad_value(&self, rule: &str) -> ConfigError {
+        ConfigError::BadValue {
+            key: self.key.name.to_owned(),
+            value: self.shown(),
+            rule: rule.to_owned(),
+            from: self.source.clone(),
+        }
+    }
+
+    /// Returns the value, and panics if it is not a `T`.
+    fn typed<T: FromValue>(&self) -> T {
+        let Key { name, kind, .. } = self.key;
+        T::from_value(self.value.clone()).unwrap_or_else(|| panic!("{name} has the type {}", kind.unit()))
+    }
+}
+
+impl fmt::Debug for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} = {:?} ({})", self.key.name, self.shown(), self.source)
+    }
+}
+
+/// The values of all keys.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    values: BTreeMap<&'static str, Setting>,
+    pub(super) warnings: Vec<Warning>,
+    pub(super) empty_file: Option<PathBuf>,
+}
+
+impl Settings {
+    /// Reads and merges all sources. Every value is validated, even if another source overrides it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read, a key is unknown or a value is invalid.
+    pub fn gather(file: Option<&Path>, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
+        let mut settings = Self::defaults();
+        if let Some(path) = file {
+            settings.add_file(path)?;
+        }
+        settings.add_env(env)?;
+        for (name, text) in &flags.0 {
+            let key = find(name).expect("flags are made from the table");
+            settings.set(key, text, Source::Flag((*name).to_owned()))?;
+        }
+        Ok(settings)
+    }
+
+    #[doc(hidden)]
+    pub fn defaults() -> Self {
+        let default =
+            |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
+        let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
+        Self { values, warnings: vec![], empty_file: None }
+    }
+
+    /// Replaces the value and the source of one key.
+    #[doc(hidden)]
+    pub fn put(&mut self, setting: Setting) {
+        self.values.insert(setting.key.name, setting);
+    }
+
+    #[doc(hidden)]
+    pub fn set(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), ConfigError> {
+        let cleaned = self.clean_name(key, text, &source);
+        let value = cleaned.and_then(|text| key.read(text)).map_err(|rule| ConfigError::BadValue {
+            key: key.name.to_owned(),
+            value: redacted(key, text),
+            rule,
+            from: source.clone(),
+        })?;
+        self.values.insert(key.name, Setting { key, value, source });
+        Ok(())
+    }
+
+    /// Cleans up the value of a key with `Rule::Name`.
+    ///
+    /// A value from the file is used verbatim. So is a value that equals the key's current value. Any other
+    /// value is stripped of surrounding quotes and white space.
+    fn clean_name<'a>(&self, key: &Key, written: &'a str, source: &Source) -> Result<&'a str, String> {
+        let is_from_file = matches!(source, Source::File { .. });
+        if key.rule != Rule::Name || is_from_file || self.get(key.name).typed::<String>() == written {
+            return Ok(written);
+        }
+        let tidy = text::tidy(written);
+        match text::hidden(tidy) {
+            Some(letter) => Err(format!("has the invisible character {}: remove it", text::name(letter))),
+            None => Ok(tidy),
+        }
+    }
+
+    fn add_env(&mut self, env: &Env) -> Result<(), ConfigError> {
+        for (name, text) in &env.0 {
+            match KEYS.iter().find(|key| key.env() == *name) {
+                Some(key) => self.set(key, text, Source::Env(name.clone()))?,
+                None if looks_like_a_key(name) => {
+                    return Err(ConfigError::UnknownKey {
+                        key: name.clone(),
+                        from: Source::Env(name.clone()),
+                    });
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Iterates over all settings, in table order.
+    pub fn iter(&self) -> impl Iterator<Item = &Setting> {
+        KEYS.iter().map(|key| self.get(key.name))
+    }
+
+    /// Returns the value of a setting.
+    #[must_use]
+    pub fn value<T: FromValue>(&self, key: TypedKey<T>) -> T {
+        self.setting(key).typed()
+    }
+
+    /// Returns the value of a text setting, or `None` if it is empty.
+    #[must_use]
+    pub fn non_empty(&self, key: TypedKey<String>) -> Option<String> {
+        Some(self.value(key)).filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn size(&self, key: TypedKey<u64>) -> usize {
+        usize::try_from(self.value(key)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns a setting with its source.
+    #[must_use]
+    pub fn setting<T>(&self, key: TypedKey<T>) -> &Setting {
+        self.get(key.name)
+    }
+
+    /// Returns the warnings about legacy ev-node keys in the file that no longer have an effect.
+    #[must_use]
+    pub fn warnings(&self) -> &[Warning] {
+        &self.warnings
+    }
+
+    /// Returns the path of the configuration file if that file is empty.
+    #[must_use]
+    pub fn empty_file(&self) -> Option<&Path> {
+        self.empty_file.as_deref()
+    }
+
+    /// Returns the logging settings. They can be used before the other settings are validated.
+    #[must_use]
+    pub fn log(&self) -> Log {
+        Log {
+            level: self.value(table::LOG_LEVEL),
+            json: self.value(table::LOG_FORMAT) == "json",
+            filter: self.value(table::LOG_FILTER),
+        }
+    }
+
+    /// Returns the paths of the files in `home`.
+    #[must_use]
+    pub fn files(&self, home: &Path) -> Home {
+        let user = std::env::home_dir();
+        let path = |key: TypedKey<String>| text::path_in(home, &self.value(key), user.as_deref());
+        Home::new(home)
+            .with_signer_path(path(table::SIGNER_SIGNER_PATH))
+            .with_db_path(path(table::DB_PATH))
+            .with_audit_path(path(table::AUDIT_PATH))
+            .with_events_path(path(table::AUDIT_EVENTS_PATH))
+    }
+
+    /// Returns the node's name in the cluster.
+    #[must_use]
+    pub fn node_id(&self) -> String {
+        self.non_empty(table::RAFT_NODE_ID).unwrap_or_else(|| "baton".to_owned())
+    }
+
+    /// Returns the path of the passphrase file, if it is set.
+    #[must_use]
+    pub fn passphrase_file(&self) -> Option<PathBuf> {
+        let configured = text::path(&self.value(table::SIGNER_PASSPHRASE_FILE));
+        Some(configured).filter(|path| !path.as_os_str().is_empty())
+    }
+}
+
+/// Lookups by a name that is known only at run time.
+///
+/// They panic on an unknown name, so check user input with [`find`] first. [`Settings::value`] and
+/// [`Settings::setting`] are checked at compile time.
+impl Settings {
+    /// Returns the setting with this name.
+    #[must_use]
+    pub fn get(&self, name: &str) -> &Setting {
+        self.values.get(name).unwrap_or_else(|| panic!("{name} is not in the table of settings"))
+    }
+
+    /// Returns whether a flag, the environment or the file sets this key.
+    #[must_use]
+    pub fn is_said(&self, name: &str) -> bool {
+        self.get(name).is_set()
+    }
+
+    /// Returns whether the setting has the boolean value `true`.
+    #[must_use]
+    pub fn bool(&self, name: &str) -> bool {
+        matches!(self.get(name).value, Value::Bool(true))
+    }
+
+    /// Returns the value of a numeric setting, and panics for any other type.
+    #[must_use]
+    pub fn number(&self, name: &str) -> u64 {
+        self.get(name).typed()
+    }
+
+    /// Returns the value of a text setting, and panics for any other type.
+    #[must_use]
+    pub fn text(&self, name: &str) -> String {
+        self.get(name).typed()
+    }
+
+    /// Returns the value of a list setting, and panics for any other type.
+    #[must_use]
+    pub fn list(&self, name: &str) -> Vec<String> {
+        self.get(name).typed()
+    }
+}
+
+/// Redacts secrets and URL credentials from a value, for errors, warnings and listings.
+pub(super) fn redacted(key: &Key, text: &str) -> String {
+    match key.rule {
+        _ if key.secret && !text.is_empty() => "(secret)".to_owned(),
+        Rule::Url | Rule::HttpUrl => credentials::shown(text),
+        // A valid location has no credentials, and its path is the name of the record.
+        _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
+        // A URL may carry credentials even in a setting that expects no URL.
+        _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
+        _ => text.to_owned(),
+    }
+}
+
+/// Returns whether an unknown environment variable is probably a misspelt key.
+///
+/// Orchestrators such as Kubernetes set their own `BATON_` variables for a service named `baton…`. Those
+/// variables do not count as misspelt keys.
+fn looks_like_a_key(name: &str) -> bool {
+    let Some(rest) = name.strip_prefix("BATON_") else { return false };
+    let foreign = rest.contains("_SERVICE_") || rest.ends_with("_PORT") || rest.contains("_PORT_");
+    let section = rest.split_once('_').map(|(section, _)| section.to_lowercase());
+    !foreign && section.is_some_and(|section| is_section(&section))
+}
+
+/// Returns the error for two values whose combination violates `rule`.
+pub(super) fn contradiction<A, B>(
+    settings: &Settings,
+    one: TypedKey<A>,
+    other: TypedKey<B>,
+    rule: &str,
+) -> ConfigError {
+    let (one, other) = (settings.setting(one).said(), settings.setting(other).said());
+    ConfigError::Contradiction { one: Box::new(one), other: Box::new(other), rule: rule.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn typed_keys_and_names_return_the_same_values() {
+        let flags = Flags([("p2p.peers", "a,b".to_owned())].into());
+        let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
+        assert_eq!(settings.value(table::P2P_PEERS), ["a", "b"]);
+        assert_eq!(settings.value(table::NODE_BLOCK_TIME).as_secs(), 1);
+        assert_eq!(settings.get("db_path").value, Value::Text(settings.value(table::DB_PATH)));
+        assert!(settings.setting(table::P2P_PEERS).is_set() && !settings.setting(table::DB_PATH).is_set());
+    }
+
+    #[test]
+    fn orchestrator_variables_are_not_treated_as_misspelt_keys() {
+        for name in
+            ["BATON_DA_SERVICE_HOST", "BATON_DA_PORT", "BATON_DA_PORT_80_TCP", "BATON_HOME", "BATON_X_Y"]
+        {
+            assert!(!looks_like_a_key(name), "{name}");
+        }
+        assert!(looks_like_a_key("BATON_NODE_BLOCKTIME"));
+    }
+}

@@ -1,0 +1,142 @@
+//! Cleans up typed or pasted input, which may contain stray spaces, quotes and invisible characters.
+
+use std::path::{Path, PathBuf};
+
+/// Maximum length of another program's text in a message, in characters.
+const MAX_QUOTED: usize = 300;
+
+/// Strips surrounding white space, invisible characters and quotes from a value.
+///
+/// For example, `docker run --env-file` keeps the quotes of `NAME="value"`, and a file from Windows adds a
+/// carriage return.
+#[must_use]
+pub fn tidy(text: &str) -> &str {
+    let bare = text.trim_matches(|letter: char| letter.is_whitespace() || is_hidden(letter));
+    let inside = |quote| bare.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
+    match inside('"').or_else(|| inside('\'')) {
+        Some(inside) => tidy(inside),
+        None => bare,
+    }
+}
+
+/// Returns the first character that is invisible, or that could be mistaken for an ordinary space.
+#[must_use]
+pub fn hidden(text: &str) -> Option<char> {
+    text.chars().find(|letter| is_hidden(*letter))
+}
+
+/// Returns whether `letter` is invisible or could be mistaken for an ordinary space. Joiners (U+200C, U+200D)
+/// do not count, because some writing systems and emoji need them.
+fn is_hidden(letter: char) -> bool {
+    letter.is_control()
+        || matches!(
+            letter,
+            '\u{a0}'
+                | '\u{ad}'
+                | '\u{2000}'..='\u{200b}'
+                | '\u{200e}'..='\u{200f}'
+                | '\u{2028}'..='\u{202f}'
+                | '\u{205f}'..='\u{206f}'
+                | '\u{3000}'
+                | '\u{feff}'
+        )
+}
+
+/// Shortens a text that another program may have chosen, and replaces its invisible characters by spaces.
+#[must_use]
+pub fn quoted(text: &impl std::fmt::Display) -> String {
+    text.to_string()
+        .chars()
+        .map(|letter| if is_hidden(letter) { ' ' } else { letter })
+        .take(MAX_QUOTED)
+        .collect()
+}
+
+/// Describes a character for an error message, such as `U+200B (zero-width space)`.
+#[must_use]
+pub fn name(letter: char) -> String {
+    let words = match letter {
+        '\r' => " (carriage return)",
+        '\n' => " (line feed)",
+        '\t' => " (tab)",
+        '\u{a0}' | '\u{202f}' => " (no-break space)",
+        '\u{200b}' => " (zero-width space)",
+        '\u{feff}' => " (byte-order mark)",
+        _ => "",
+    };
+    format!("U+{:04X}{words}", u32::from(letter))
+}
+
+/// Resolves a user-supplied path.
+///
+/// A path that exists is used literally. Otherwise quotes are stripped and `~` expands to the user's home
+/// directory. The expansion is needed because a shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
+#[must_use]
+pub fn path(written: &str) -> PathBuf {
+    path_in(Path::new(""), written, std::env::home_dir().as_deref())
+}
+
+/// Resolves a path like `path` does, but looks for the literal path below `directory`. The result does not
+/// include `directory`.
+pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> PathBuf {
+    // An empty path is kept as it is.
+    if written.is_empty() || directory.join(written).exists() {
+        return written.into();
+    }
+    let tidy = tidy(written);
+    let below_home = match tidy.strip_prefix('~') {
+        Some("") => Some(""),
+        Some(rest) => rest.strip_prefix('/'),
+        None => None,
+    };
+    match (below_home, home) {
+        (Some(rest), Some(home)) => home.join(rest),
+        _ => tidy.into(),
+    }
+}
+
+/// Expands Go's shorthand for all interfaces, such as `:7331`, to `0.0.0.0:7331`.
+#[doc(hidden)]
+pub fn bindable(address: String) -> String {
+    if address.starts_with(':') { format!("0.0.0.0{address}") } else { address }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tidy_strips_surrounding_space_quotes_and_invisible_characters() {
+        for text in ["t", " t ", "t\r", "\"t\"", "'t'", "\u{feff}t", "\u{a0}t\u{200b}", "\" t\"\r\n"] {
+            assert_eq!(tidy(text), "t", "{text:?}");
+        }
+        for text in ["my chain", "a\"b", "\"", "it's", "👩\u{200d}🚀"] {
+            assert_eq!(tidy(text), text);
+        }
+        assert_eq!(tidy("\"\""), "");
+    }
+
+    #[test]
+    fn hidden_characters_have_names() {
+        assert_eq!(hidden("a\u{200b}b").map(name).as_deref(), Some("U+200B (zero-width space)"));
+        assert_eq!(hidden("a\rb").map(name).as_deref(), Some("U+000D (carriage return)"));
+        assert_eq!(hidden("my chain, naïve 👩\u{200d}🚀 می\u{200c}خواهم"), None);
+    }
+
+    #[test]
+    fn a_configured_path_is_expanded_unless_the_literal_one_exists() {
+        let directory = tempfile::tempdir().unwrap();
+        let (here, user) = (directory.path(), Path::new("/users/me"));
+        let meant = |written| path_in(here, written, Some(user));
+        assert_eq!(meant("~/x"), Path::new("/users/me/x"));
+        assert_eq!(meant("~"), user);
+        assert_eq!(meant("\"/run/p\"\r"), Path::new("/run/p"));
+        assert_eq!(meant("data"), Path::new("data"));
+        assert_eq!(meant("~you/x"), Path::new("~you/x"));
+        // An earlier version of Baton may have put the node's data in a directory literally named `~`. If
+        // that directory exists, the path must not be expanded.
+        std::fs::create_dir_all(here.join("~/x")).unwrap();
+        assert_eq!(meant("~/x"), Path::new("~/x"));
+        assert_eq!(path_in(here, "~/y", None), Path::new("~/y"));
+    }
+}

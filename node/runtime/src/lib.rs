@@ -1,0 +1,42 @@
+//! A running node: its settings, keys and apps, and its start and stop.
+
+pub mod app;
+#[doc(hidden)]
+pub mod backup;
+#[doc(hidden)]
+pub mod clock;
+pub mod config;
+#[doc(hidden)]
+pub mod engines;
+#[doc(hidden)]
+pub mod import;
+pub mod init;
+pub mod keys;
+pub mod namespaces;
+pub mod place;
+pub mod profile;
+pub mod record;
+pub mod run;
+pub mod start;
+
+use baton_base::{exit, failpoints, genesis, home, logging};
+use baton_transport::{cluster, p2p};
+use baton_web::{admin, explorer, kv_http, metrics, reports, rpc, status};
+use baton_wiring::{catch_up, disk, following, wiring};
+use exit::ExitError;
+
+/// Returns the version of this release.
+#[must_use]
+pub fn version() -> String {
+    env!("CARGO_PKG_VERSION").to_owned()
+}
+
+/// Builds a single-threaded runtime, for commands that only make a few network requests.
+///
+/// # Errors
+///
+/// Returns an error if the operating system cannot provide the runtime's resources.
+pub fn this_thread() -> Result<tokio::runtime::Runtime, ExitError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| ExitError::other(format!("cannot start a runtime: {error}")))
+}

@@ -1,0 +1,186 @@
+//! A chain's profile: the genesis, settings and engine file that a new node takes from a running one.
+//!
+//! ```text
+//! running node: publish ──inquiry──▶ fetch ─▶ judge ─▶ `baton init` adopts it; a first start compares with it
+//! ```
+//!
+//! The profile is a JSON text, and its SHA-256 is the hash that an operator can pin. Readers ignore unknown fields,
+//! so later versions may add some.
+
+#[doc(hidden)]
+pub mod fetch;
+#[doc(hidden)]
+pub mod judge;
+#[doc(hidden)]
+pub mod keys;
+pub(crate) mod publish;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use baton_messages::types::Hash;
+use serde::{Deserialize, Serialize};
+
+use crate::app;
+use crate::config::{Config, Settings, table};
+use crate::home::Home;
+
+/// Maximum size of an engine's file, in bytes.
+#[doc(hidden)]
+pub const MAX_FILE_BYTES: u64 = 1 << 30;
+
+/// A file that every node with this engine needs, such as the Ethereum genesis.
+pub trait ChainFile: Send + Sync {
+    /// Returns the file's name in messages, such as `the Ethereum genesis`.
+    fn name(&self) -> &'static str;
+
+    /// Returns the file's path in a home.
+    fn path(&self, files: &Home, settings: &Settings) -> PathBuf;
+
+    /// Returns whether the file contains a secret. Such a file is never sent to another node.
+    fn has_secret(&self, bytes: &[u8]) -> bool;
+
+    /// Checks a received file before it is written to a new home.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why a new node cannot use the file.
+    fn check(&self, bytes: &[u8]) -> Result<(), String>;
+
+    /// Describes why a node with the file `own` cannot execute the blocks that were made with the file `chain`.
+    /// Returns `None` if it can.
+    fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String>;
+}
+
+/// Returns the file of the configured engine, or `None` if the node needs none.
+#[doc(hidden)]
+pub fn chain_file(config: &Config) -> Option<&'static dyn ChainFile> {
+    let app = app::find(&config.settings.value(table::ENGINE_KIND));
+    app.filter(|_| Role::of(config).has_engine())?.chain_file()
+}
+
+/// The kind of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Role {
+    /// A member with an engine, or a single sequencer.
+    Member,
+    Witness,
+    Full,
+    Light,
+}
+
+impl Role {
+    #[doc(hidden)]
+    pub const fn of(config: &Config) -> Self {
+        match (config.node.aggregator, config.raft.witness, config.node.light) {
+            (true, true, _) => Self::Witness,
+            (true, false, _) => Self::Member,
+            (false, _, true) => Self::Light,
+            (false, _, false) => Self::Full,
+        }
+    }
+
+    #[doc(hidden)]
+    pub const fn has_engine(self) -> bool {
+        matches!(self, Self::Member | Self::Full)
+    }
+}
+
+/// The contents of a profile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Profile {
+    /// The text of `genesis.json`.
+    pub genesis: String,
+    /// Settings by name, in the syntax of flags.
+    pub settings: BTreeMap<String, String>,
+    /// The engine's [`ChainFile`], if it has one.
+    pub file: Option<FileDigest>,
+}
+
+/// The size and hash of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileDigest {
+    pub bytes: u64,
+    /// The SHA-256, in hex.
+    pub sha256: String,
+}
+
+impl FileDigest {
+    #[must_use]
+    pub fn of(bytes: &[u8]) -> Self {
+        Self { bytes: bytes.len() as u64, sha256: Hash::of(bytes).to_string() }
+    }
+}
+
+/// A request in an inquiry, sent as JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Request {
+    /// Requests a [`Reply`].
+    Profile,
+    /// Requests as much of the engine's file as fits into a reply.
+    File { offset: u64 },
+}
+
+/// The reply to [`Request::Profile`], sent as JSON. The hash covers only `profile`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reply {
+    /// The JSON text of a [`Profile`].
+    pub profile: String,
+    pub standing: Standing,
+    pub history: History,
+    /// The address of the last block's proposer in hex, if it is not that of the genesis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposer: Option<String>,
+}
+
+/// A node's authority on the settings of its chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Standing {
+    /// The node has not joined its cluster or executed blocks yet, so its settings may be wrong.
+    New,
+    /// The chain was created in this node's home, and its cluster has not formed yet.
+    Founder,
+    /// The node belongs to a cluster, or follows the chain.
+    Established,
+}
+
+/// The blocks that a node can serve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    pub tip: u64,
+    /// The highest block whose body is permanently unavailable on the node, or zero.
+    pub pruned: u64,
+    /// The height of the newest complete state snapshot.
+    pub snapshot: Option<u64>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_keep_their_encoding() {
+        assert_eq!(serde_json::to_string(&Request::Profile).unwrap(), r#""profile""#);
+        assert_eq!(serde_json::to_string(&Request::File { offset: 7 }).unwrap(), r#"{"file":{"offset":7}}"#);
+        let file = Some(FileDigest { bytes: 2, sha256: "ab".to_owned() });
+        let profile = Profile { genesis: "g".to_owned(), settings: [("k".into(), "v".into())].into(), file };
+        assert_eq!(
+            serde_json::to_string(&profile).unwrap(),
+            r#"{"genesis":"g","settings":{"k":"v"},"file":{"bytes":2,"sha256":"ab"}}"#
+        );
+        let history = History { tip: 9, pruned: 3, snapshot: Some(5) };
+        assert_eq!(
+            serde_json::to_string(&Reply {
+                profile: "p".to_owned(),
+                standing: Standing::Founder,
+                history,
+                proposer: None
+            })
+            .unwrap(),
+            r#"{"profile":"p","standing":"founder","history":{"tip":9,"pruned":3,"snapshot":5}}"#
+        );
+    }
+}

@@ -1,0 +1,188 @@
+//! Fetches a profile from another node. Nothing in a reply is trusted to be small or well-formed.
+
+use std::fmt;
+use std::sync::Arc;
+
+use baton_actors::world::World;
+use baton_messages::genesis::Genesis;
+use baton_messages::types::Hash;
+use baton_transport::inquiry::{InquiryError, MAX_REPLY_BYTES};
+use bytes::Bytes;
+
+use super::keys::{KEYS, Values};
+use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing};
+use crate::clock::SystemClock;
+use crate::cluster::inquiry::Inquirer;
+use crate::config::text::quoted;
+use crate::config::{BootstrapMode, Config, table, text};
+use crate::exit::ExitError;
+use crate::{cluster, failpoints, p2p};
+
+/// Maximum length of a setting's value, in bytes.
+const MAX_VALUE_BYTES: usize = 1024;
+
+/// The reason why a profile or its file could not be fetched.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("{}", quoted(.0))]
+    Inquiry(#[from] InquiryError),
+    #[error("invalid reply: {}", quoted(.0))]
+    Invalid(String),
+}
+
+fn invalid(reason: impl fmt::Display) -> Error {
+    Error::Invalid(reason.to_string())
+}
+
+/// A node that can be asked for its profile.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Source {
+    /// The member's name, or empty if the settings have only its address.
+    pub name: String,
+    pub address: String,
+}
+
+/// The way in which a node reaches its sources.
+#[derive(Clone, Debug)]
+pub enum Route {
+    /// The cluster port, with this node's certificate.
+    Members(Inquirer),
+    /// The peer-to-peer port.
+    Peers,
+}
+
+impl Route {
+    /// Returns the route and sources in the settings: `raft.join` or `raft.peers` for a member, otherwise
+    /// `p2p.peers`.
+    pub fn of(config: &Config) -> Result<(Self, Vec<Source>), ExitError> {
+        let unnamed = |address: &String| Source { name: String::new(), address: address.clone() };
+        let Some(cluster) = &config.raft.cluster else {
+            let follows = !config.node.aggregator || config.node.catch_up.is_some();
+            return Ok((Self::Peers, config.p2p.peers.iter().filter(|_| follows).map(unnamed).collect()));
+        };
+        let sources = match &cluster.first {
+            BootstrapMode::Alone => vec![],
+            BootstrapMode::Join(addresses) => addresses.iter().map(unnamed).collect(),
+            BootstrapMode::Peers(peers) => {
+                let others = peers.iter().filter(|peer| peer.name != config.raft.node_id);
+                let source = |peer: &crate::config::Peer| Source {
+                    name: peer.name.clone(),
+                    address: cluster.dial.get(&peer.name).unwrap_or(&peer.address).clone(),
+                };
+                others.map(source).collect()
+            }
+        };
+        let world = World::new(Arc::new(SystemClock(failpoints::clock_offset())), 0);
+        let security = config.raft.tls.choose(cluster.addresses())?;
+        Ok((Self::Members(Inquirer::new(&security, &config.raft.node_id, &world)?), sources))
+    }
+
+    /// Connects to `address` and fetches its profile.
+    pub async fn fetch(&self, address: &str) -> Result<(Fetched, Session), Error> {
+        let mut session = self.connect(address).await?;
+        Ok((session.profile().await?, session))
+    }
+
+    pub async fn connect(&self, address: &str) -> Result<Session, InquiryError> {
+        Ok(match self {
+            Self::Members(inquirer) => Session::Member(Box::new(inquirer.connect(address).await?)),
+            Self::Peers => Session::Peer(Box::new(p2p::inquiry::Session::connect(address).await?)),
+        })
+    }
+}
+
+/// A connection to a source.
+#[derive(Debug)]
+pub enum Session {
+    Member(Box<cluster::inquiry::Session>),
+    Peer(Box<p2p::inquiry::Session>),
+}
+
+impl Session {
+    async fn request(&mut self, request: Request) -> Result<Bytes, InquiryError> {
+        let request = serde_json::to_vec(&request).expect("a request is valid JSON").into();
+        match self {
+            Self::Member(session) => session.request(request).await,
+            Self::Peer(session) => session.request(request).await,
+        }
+    }
+
+    pub async fn profile(&mut self) -> Result<Fetched, Error> {
+        Fetched::read(&self.request(Request::Profile).await?)
+    }
+
+    /// Downloads the engine's file, and checks it against its digest.
+    pub async fn file(&mut self, digest: &FileDigest) -> Result<Vec<u8>, Error> {
+        let mut file = vec![];
+        while let Some(left) = digest.bytes.checked_sub(file.len() as u64).filter(|left| *left > 0) {
+            let part = self.request(Request::File { offset: file.len() as u64 }).await?;
+            // Parts of a fixed size bound the number of requests, and so the time of the download.
+            if part.len() as u64 != left.min(MAX_REPLY_BYTES as u64) {
+                return Err(invalid("a part of the file has the wrong size"));
+            }
+            file.extend_from_slice(&part);
+        }
+        if FileDigest::of(&file) == *digest {
+            Ok(file)
+        } else {
+            Err(invalid("the file does not have its hash"))
+        }
+    }
+}
+
+/// A validated reply.
+#[derive(Clone, Debug)]
+pub struct Fetched {
+    /// The profile's hash.
+    pub hash: Hash,
+    pub genesis: Genesis,
+    /// The settings that are in `KEYS`.
+    pub settings: Values,
+    /// The names of the other settings, which a later version may have sent.
+    pub ignored: Vec<String>,
+    pub file: Option<FileDigest>,
+    pub standing: Standing,
+    pub history: History,
+    /// The current proposer, if it is not that of the genesis.
+    pub proposer: Option<Hash>,
+}
+
+impl Fetched {
+    fn read(reply: &[u8]) -> Result<Self, Error> {
+        let Reply { profile, standing, history, proposer } =
+            serde_json::from_slice(reply).map_err(invalid)?;
+        let proposer = proposer.as_deref().map(crate::keys::parse_address).transpose();
+        let proposer = proposer.map_err(|_| invalid("the proposer is not an address"))?;
+        let hash = Hash::of(profile.as_bytes());
+        let Profile { genesis, settings, file } = serde_json::from_str(&profile).map_err(invalid)?;
+        let genesis = Genesis::from_json(&genesis).map_err(invalid)?;
+        if genesis.chain_id.chars().any(char::is_control) {
+            return Err(invalid("the chain id has a control character"));
+        }
+        if file.as_ref().is_some_and(|file| file.bytes > MAX_FILE_BYTES) {
+            return Err(invalid(format!("the file has more than {MAX_FILE_BYTES} bytes")));
+        }
+        let (settings, ignored): (Values, Values) =
+            settings.into_iter().partition(|(name, _)| KEYS.iter().any(|key| key.name == name));
+        for (name, value) in &settings {
+            if value.len() > MAX_VALUE_BYTES || text::hidden(value).is_some() {
+                return Err(invalid(format!("{name} is too long, or has an invisible character")));
+            }
+            let key = table::find(name).expect("the keys of a profile come from the table");
+            key.read(value).map_err(|rule| invalid(format!("{name}: {rule}")))?;
+        }
+        if !settings.contains_key(table::ENGINE_KIND.name) {
+            return Err(invalid("engine.kind is missing"));
+        }
+        Ok(Self {
+            hash,
+            genesis,
+            settings,
+            ignored: ignored.into_keys().collect(),
+            file,
+            standing,
+            history,
+            proposer,
+        })
+    }
+}

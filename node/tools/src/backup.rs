@@ -1,0 +1,100 @@
+//! `baton backup`: copies everything that is needed to rebuild a chain, checks such a copy, and makes a home from it.
+//!
+//! ```text
+//! manifest.json    format version, summary, and the size and checksum of every other file
+//! config/          genesis files, settings, guard and, on request, the keys
+//! store/           a checkpoint of the store
+//! ```
+//!
+//! A restored home never continues as the member that was backed up: see `docs/adr/0033-restoring-a-backup.md`.
+
+mod create;
+mod manifest;
+mod restore;
+mod transfer;
+mod verify;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::exit::ExitError;
+use crate::place::NodeArgs;
+
+/// Arguments of `backup`.
+#[derive(Clone, Debug, Args)]
+pub struct BackupArgs {
+    /// The subcommand.
+    #[command(subcommand)]
+    pub command: BackupCommand,
+}
+
+/// Subcommands of `backup`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Copy genesis files, settings, guard and store of a running or stopped node into a new directory.
+    Create(Box<CreateArgs>),
+    /// Check every file of a backup, and the chain in its store. Changes nothing.
+    Verify {
+        /// The backup.
+        #[arg(value_name = "DIR")]
+        backup: PathBuf,
+    },
+    /// Make a new home from a backup, after every member is lost. The node catches up before it produces.
+    Restore(Box<RestoreArgs>),
+}
+
+/// Arguments of `backup create`.
+#[derive(Clone, Debug, Args)]
+pub struct CreateArgs {
+    /// The directory to create.
+    #[arg(value_name = "DIR")]
+    pub backup: PathBuf,
+
+    /// Include the encrypted key files and the peer-to-peer key. The passphrase is never included.
+    #[arg(long)]
+    pub with_key: bool,
+
+    /// The node's home directory and settings.
+    #[command(flatten)]
+    pub node: NodeArgs,
+}
+
+/// Arguments of `backup restore`.
+#[derive(Clone, Debug, Args)]
+pub struct RestoreArgs {
+    /// The backup.
+    #[arg(value_name = "DIR")]
+    pub backup: PathBuf,
+
+    /// The directory with the key files, if the backup has none. A newer guard beside it is used too.
+    #[arg(long, value_name = "DIR")]
+    pub signer_from: Option<PathBuf>,
+
+    /// Confirm that no other node with the sequencer's key will ever run again.
+    #[arg(long)]
+    pub others_are_gone: bool,
+
+    /// The new home, and settings that replace those in the backup.
+    #[command(flatten)]
+    pub node: NodeArgs,
+}
+
+/// Runs `baton backup`. `home` is the `--home` flag before the subcommand.
+///
+/// # Errors
+///
+/// Returns an error with exit code 70 if a backup is damaged. Other errors name the file or setting at fault.
+pub fn run(command: BackupCommand, home: Option<PathBuf>) -> Result<(), ExitError> {
+    match command {
+        BackupCommand::Create(mut args) => {
+            args.node.home = args.node.home.or(home);
+            create::run(&args)
+        }
+        BackupCommand::Verify { backup } => verify::run(&backup),
+        BackupCommand::Restore(mut args) => {
+            args.node.home = args.node.home.or(home);
+            restore::run(&args)
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! `baton import --finish`: takes over the chain at the old sequencer's last block. The node stops following
+//! and becomes a single-voter cluster.
+//!
+//! The steps are, in order:
+//!
+//! 1. Write the import record.
+//! 2. Set the guard, so that the key never signs lower heights.
+//! 3. Convert the store, in one batch.
+//! 4. Update the peer-to-peer key and the configuration.
+//!
+//! Every step is idempotent. To complete an interrupted takeover, run the command again with the same height.
+
+use std::path::{Path, PathBuf};
+
+use baton_actors::da::celestia::Celestia;
+use baton_actors::signer::files::{self, Overwrite};
+use baton_messages::genesis::Genesis;
+use baton_messages::types::{Height, Member};
+use baton_runtime::import::{check_guard, guard};
+use baton_storage::{Reader, Store};
+use uuid::Uuid;
+
+use super::facts::{self, Old};
+use super::judge::{Facts, Refusal, Seen, Waived, judge};
+use super::proposers::Proposers;
+use super::record::{Finished, Record, parse_hash_flag};
+use crate::config::celestia::celestia_config;
+use crate::config::cluster::is_loopback;
+use crate::config::template::template;
+use crate::config::value::reachable;
+use crate::config::{Config, Env, Flags, Settings, config_file};
+use crate::exit::ExitError;
+use crate::genesis;
+use crate::home::Home;
+use crate::import::ImportArgs;
+use crate::keys::{self, KeysError};
+use crate::logging::{note, print};
+use crate::place::open_options;
+use crate::this_thread;
+
+/// Takes over the chain at height `at`.
+pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitError> {
+    let hash = parse_hash_flag(args.hash.as_deref())?;
+    let (config, _) = Config::load(root, &args.node.flags, &Env::of_process())?;
+    let files = &config.files;
+    let genesis = genesis::load(&files.genesis())?;
+    let mut record = match Record::read(files)? {
+        Some(record) => record,
+        // A restored sequencer is a sequencer that has lost its store and fetches the chain again. It has no
+        // import record, so build one. With this command, an operator can then make that node stop waiting
+        // and take over the chain.
+        None if config.node.catch_up.is_some() => Record {
+            from: root.to_owned(),
+            chain_id: genesis.chain_id.clone(),
+            genesis: genesis.hash().to_string(),
+            old_rpc: String::new(),
+            old_data: vec![],
+            old_key: PathBuf::new(),
+            finished: None,
+        },
+        None => {
+            return Err(ExitError::config(format!(
+                "{} was not created by `baton import --from`: there is nothing to finish",
+                root.display()
+            )));
+        }
+    };
+    if let Some(address) = &args.old_rpc {
+        record.old_rpc = reachable(address);
+    }
+    let store = Store::open(open_options(files, &genesis))?;
+    let done = take_over(&config, &genesis, &store, &mut record, Height(at), hash, args);
+    store.close();
+    let finished = done?;
+    produce_from_now_on(root, files)?;
+    print(&format!(
+        "took over the chain at height {} with block {}: start the node with `baton start --home {}`. Never start the old \
+         sequencer again\n",
+        finished.height,
+        finished.hash,
+        root.display()
+    ))
+}
+
+/// Maximum number of blocks that this node may have in its store without having found them on DA. Above this
+/// number, the operator must confirm the takeover. Some lag is normal, because the old sequencer posts its
+/// blocks a few seconds late.
+const MAX_BLOCKS_AHEAD_OF_DA: u64 = 1_000;
+
+/// Runs all checks and then takes over the chain, which cannot be undone. Also completes an interrupted
+/// takeover.
+fn take_over(
+    config: &Config,
+    genesis: &Genesis,
+    store: &Store,
+    record: &mut Record,
+    height: Height,
+    hash: Option<baton_messages::types::Hash>,
+    args: &ImportArgs,
+) -> Result<Finished, ExitError> {
+    let (files, reader) = (&config.files, store.reader());
+    if reader.follow().is_none() {
+        return verify_earlier_takeover(record, &reader, height);
+    }
+    let tip = reader.tip();
+    let proposers = Proposers::read(config, store, (tip.height, tip.hash))?;
+    let runtime = this_thread()?;
+    let facts = runtime.block_on(async {
+        let on_da = scan_da(config, genesis, &reader, &proposers).await?;
+        let mut others: Vec<_> = on_da.into_iter().map(|seen| ("DA", seen)).collect();
+        if let Some(why) = facts::hidden(record.old_data.iter().chain([&record.old_key])) {
+            others.push(("the old home", Seen::Silent(why)));
+        }
+        let progress = reader.da_progress();
+        if !config.da.address.is_empty() && tip.height.0 > progress.included.0.saturating_add(MAX_BLOCKS_AHEAD_OF_DA) {
+            others.push(("DA", Seen::Silent(format!(
+                "this node is at block {}, but found blocks only up to {} in DA's namespace {}: da.namespace may be wrong, or \
+                 da.start_height too high",
+                tip.height, progress.included, config.da.namespace
+            ))));
+        }
+        let old = facts::old_sequencer(&record.old_rpc).await;
+        // The old home may have been copied from another machine. A loopback address in its configuration
+        // then refers to the original machine, but the connection attempt went to the local machine. So a
+        // refused connection does not prove that the old sequencer has stopped.
+        let old = match old {
+            Old::Stopped if record.old_data.is_empty() && is_loopback(&record.old_rpc) => Old::Unknown(format!(
+                "nothing listens at {} on this machine, but the old sequencer may run on another one: set --old-rpc to its \
+                 address",
+                record.old_rpc
+            )),
+            old => old,
+        };
+        let answers = (old == Old::Answers).then(|| record.old_rpc.clone());
+        if let Old::Unknown(why) = old {
+            others.push(("the old sequencer", Seen::Silent(why)));
+        }
+        Ok::<_, ExitError>(Facts {
+            height,
+            hash,
+            tip: (tip.height, tip.hash),
+            in_use: facts::in_use(&record.old_data),
+            answers,
+            key: Some(record.old_key.clone()).filter(|path| path.exists()),
+            others,
+        })
+    })?;
+    let waived = Waived { key_stays: args.old_key_stays, silence: args.unreachable_ok };
+    let notes = judge(&facts, waived).map_err(ExitError::config)?;
+    if let Some(address) = proposers.missing_key() {
+        return Err(ExitError::config(Refusal::MissingKey(hex::encode(address))));
+    }
+    // The record of a restored sequencer names no old key.
+    let has_old_sequencer = !record.old_key.as_os_str().is_empty();
+    if has_old_sequencer && keys::is_external(&config.settings) && !args.old_key_stays {
+        return Err(ExitError::config(Refusal::SharedKey));
+    }
+    notes.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    let finished = Finished { height: tip.height, hash: tip.hash };
+    check_guard(files, genesis, &reader, finished)?;
+    record.finished = Some(finished);
+    record.write(files, Overwrite::Replace)?;
+    let seen = guard(files, genesis, &reader, finished)?;
+    let member =
+        Member { name: config.raft.node_id.clone(), storage: store.identity().storage, ..Member::default() };
+    let writer = store.writer(Box::new(|_| {}));
+    let taken = writer.take_over(finished.height, finished.hash, member, Uuid::new_v4(), seen);
+    runtime.block_on(taken).map_err(ExitError::config)?;
+    Ok(finished)
+}
+
+async fn scan_da(
+    config: &Config,
+    genesis: &Genesis,
+    reader: &Reader,
+    proposers: &Proposers,
+) -> Result<Vec<Seen>, ExitError> {
+    if config.da.address.is_empty() {
+        return Ok(vec![Seen::Nobody("da.address is not set".to_owned())]);
+    }
+    let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
+    Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, proposers).await)
+}
+
+/// Handles a store that an earlier run of this command has already converted. Checks that the earlier run
+/// took over at the same block. That run either finished, or was interrupted after it converted the store.
+fn verify_earlier_takeover(record: &Record, reader: &Reader, height: Height) -> Result<Finished, ExitError> {
+    let Some(finished) = record.finished else {
+        return Err(ExitError::config(
+            "the import of this home is not finished, but its store follows no chain: it belongs to another home",
+        ));
+    };
+    if finished.height != height {
+        return Err(ExitError::config(format!(
+            "this home already took over the chain, at height {}, not {height}",
+            finished.height
+        )));
+    }
+    if reader.hash(finished.height)? != Some(finished.hash) {
+        return Err(ExitError::integrity(format!(
+            "the chain was taken over at height {} with block {}, but this store has another block there",
+            finished.height, finished.hash
+        )));
+    }
+    Ok(finished)
+}
+
+/// Installs the old node's peer-to-peer key and enables production in the configuration. Called after the
+/// store is converted.
+fn produce_from_now_on(root: &Path, files: &Home) -> Result<(), ExitError> {
+    let old = files.old_node_key();
+    if old.exists() {
+        let bytes = files::read_private(&old, 64 << 10).map_err(KeysError::from)?;
+        files::write_private(&files.node_key(), &bytes, Overwrite::Replace).map_err(KeysError::from)?;
+    }
+    let path = config_file(root);
+    let flags = Flags([("node.aggregator", "true".to_owned())].into());
+    let settings = Settings::gather(Some(&path), &flags, &Env::default())?;
+    files::write_private(&path, template(&settings).as_bytes(), Overwrite::Replace)
+        .map_err(KeysError::from)?;
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! Connects the Ethereum transaction pool.
+
+use baton_evm::pool::{self, Ledger, Mempool, Queue};
+
+use crate::wiring::{Pool, PoolLinks};
+
+/// Describes the actor that owns `pool`, for a node's wiring.
+pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
+    pool.expect_actor();
+    Pool::new(move |links| {
+        let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs, find, relay }| Queue {
+            post_each,
+            forwarded,
+            drop_txs,
+            find,
+            relay,
+        });
+        Mempool::new(pool, ledger, queue, metrics)
+    })
+}
