@@ -235,7 +235,8 @@ mod tests {
     #[test]
     fn test_code_never_queries_the_active_mutation() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
-        let mut directories = vec![root.join("tests/src"), root.join("tests/tests")];
+        let mut directories =
+            vec![root.join("tests/src"), root.join("tests/tests"), root.join("tests/processes")];
         let mut read = 0;
         while let Some(directory) = directories.pop() {
             for found in std::fs::read_dir(directory).expect("readable") {

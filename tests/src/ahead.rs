@@ -2,8 +2,8 @@
 //! Real leaders do this at block times of one or two milliseconds.
 
 use actix::{Actor, Context, Handler, Recipient, ResponseFuture};
-use baton::wiring::{Between, RaftPorts, Wiring};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
+use baton_wiring::wiring::{Between, RaftPorts, Wiring};
 
 /// Enables `signs_ahead`, and removes the signature from every fifth proposal.
 ///

@@ -4,12 +4,12 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use baton::wiring;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
+use baton_wiring::wiring;
 use bytes::Bytes;
 
 use crate::cluster::Cluster;

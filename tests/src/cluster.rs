@@ -38,7 +38,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::wiring::Metrics;
 use baton_actors::raft::{Bootstrap, Peer};
 use baton_actors::signer::audit::MemoryAudit;
 use baton_messages::cluster::{
@@ -53,6 +52,7 @@ use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, Term, Tx}
 use baton_storage::Reader;
 use baton_storage::memory::Keep;
 use baton_storage::runtime::{keep_to_task_sets, seed_rng};
+use baton_wiring::wiring::Metrics;
 use bytes::Bytes;
 
 use crate::app::{ChainApp, SimPools};
@@ -98,7 +98,7 @@ pub fn cluster_run<T: Send + 'static>(seed: u64, check: impl FnOnce(u64) -> T + 
 }
 
 /// A function that changes a node's wiring before the node starts.
-pub type AdjustNode = Rc<dyn Fn(usize, &mut baton::wiring::Wiring)>;
+pub type AdjustNode = Rc<dyn Fn(usize, &mut baton_wiring::wiring::Wiring)>;
 
 /// The transport between members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -253,7 +253,7 @@ impl Cluster {
     pub fn swapped(
         count: usize,
         seed: u64,
-        adjust: impl Fn(usize, &mut baton::wiring::Wiring) + 'static,
+        adjust: impl Fn(usize, &mut baton_wiring::wiring::Wiring) + 'static,
     ) -> Self {
         let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
         Self::start_with(count, seed, plan)

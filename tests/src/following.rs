@@ -7,8 +7,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
-use baton::following::{Following, FullNode, Metrics, Parts, PeerPorts, Settings};
-use baton::wiring::{Make, Threads};
 use baton_actors::da::DaLayer;
 use baton_actors::syncer::candidates::Limits;
 use baton_actors::syncer::{self, follow, forced};
@@ -21,6 +19,8 @@ use baton_messages::p2p::PeerId;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::{Height, Timestamp, Tip};
 use baton_storage::{Reader, Snapshots, Store};
+use baton_wiring::following::{Following, FullNode, Metrics, Parts, PeerPorts, Settings};
+use baton_wiring::wiring::{Make, Threads};
 
 use crate::P2pNet;
 use crate::da::FakeDa;

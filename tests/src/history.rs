@@ -39,9 +39,9 @@ mod triggers;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::following::Following;
-use baton::wiring::Wiring;
 use baton_messages::types::Hash;
+use baton_wiring::following::Following;
+use baton_wiring::wiring::Wiring;
 use serde::{Deserialize, Serialize};
 
 use crate::app::{ChainApp, SimApp};

@@ -21,7 +21,7 @@
 //!
 //! ```
 //! use actix::{Actor, Context};
-//! use baton::wiring::producer;
+//! use sim::prelude::producer;
 //! use sim::{Node, Plan, sim_run};
 //!
 //! struct Idle;
@@ -95,13 +95,3 @@ pub use run::{SimClock, listed, listed_seeds, seeds, sim_run};
 pub use skip::skip;
 pub use stage::{GRANT, Stage, root_of, tx};
 pub use vote_store::{FakeVoteStore, RECORD_ADDRESS, RecordFault};
-
-/// Runs the code examples of the README as doctests.
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-mod readme {}
-
-/// Runs the code examples of `docs/testing.md` as doctests.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/testing.md")]
-mod page {}

@@ -7,13 +7,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
-use baton::following::PeerPorts;
 use baton_messages::chain::{P2pData, P2pSignedHeader, Signer};
 use baton_messages::p2p::{
     FetchData, FetchError, FetchHead, FetchHeaders, Fetched, FromPeer, PeerId, ReportPeer,
 };
 use baton_messages::types::{Height, Tx};
 use baton_storage::Reader;
+use baton_wiring::following::PeerPorts;
 use bytes::Bytes;
 
 /// An actor that plays the honest and the malicious peer.

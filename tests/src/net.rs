@@ -4,7 +4,7 @@
 //! drops its messages, or held, which queues them.
 //!
 //! The network implements the same `Transport` trait as the real transport, and applies the same admission
-//! rules (`baton::cluster`). A request runs in a task of the receiving member, so it ends when that member
+//! rules (`baton_transport::cluster`). A request runs in a task of the receiving member, so it ends when that member
 //! crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,11 +12,11 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baton::cluster::boots::{Boot, BootRecords, judge};
-use baton::cluster::hello::{Cause, Expected, Hello, Refusal};
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
 use baton_actors::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
+use baton_transport::cluster::boots::{Boot, BootRecords, judge};
+use baton_transport::cluster::hello::{Cause, Expected, Hello, Refusal};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;

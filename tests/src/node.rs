@@ -9,7 +9,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
-use baton::wiring::{self, Parts, Settings, Threads, Wiring};
 use baton_actors::da::DaLayer;
 use baton_actors::engine::Execution;
 use baton_actors::raft::transport::{NoTransport, Transport};
@@ -32,6 +31,7 @@ use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::Vote;
 use baton_storage::snapshots::MemoryFiles;
 use baton_storage::{Completion, OpenError, OpenOptions, Reader, Snapshots, Stats, Store};
+use baton_wiring::wiring::{self, Parts, Settings, Threads, Wiring};
 use bytes::Bytes;
 
 use crate::app::ChainApp;

@@ -3,10 +3,6 @@
 pub use std::time::Duration;
 
 pub use actix::{Actor, Context, Handler, Recipient};
-pub use baton::wiring::{
-    Between, DaPorts, EnginePorts, P2pPorts, RaftPorts, SequencerEvents, SequencerPorts, SignerPorts,
-    SupervisorPorts, SyncerPorts, Wiring, finishing_producer, producer,
-};
 pub use baton_messages::cluster::{ForwardError, ForwardedTxs};
 pub use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
 pub use baton_messages::engine::{
@@ -31,6 +27,10 @@ pub use baton_messages::signer::{
 };
 pub use baton_messages::supervisor::DiskHealthChanged;
 pub use baton_messages::types::{DaHeight, Height, StateRoot};
+pub use baton_wiring::wiring::{
+    Between, DaPorts, EnginePorts, P2pPorts, RaftPorts, SequencerEvents, SequencerPorts, SignerPorts,
+    SupervisorPorts, SyncerPorts, Wiring, finishing_producer, producer,
+};
 pub use bytes::Bytes;
 
 pub use crate::{Cluster, ClusterPlan, Machine, Node, Plan, Power, cluster_run, probe, sim_run, tx};

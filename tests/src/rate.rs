@@ -10,12 +10,12 @@
 
 use std::time::Duration;
 
-use baton::wiring::Settings;
 use baton_actors::da_submitter::batching::Batching;
 use baton_actors::sequencer::forward;
 use baton_actors::supervisor::peers::Times;
 use baton_actors::syncer::backfill;
 use baton_actors::{da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, supervisor, syncer};
+use baton_wiring::wiring::Settings;
 
 const MILLION: i128 = 1_000_000;
 

@@ -6,8 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::catch_up::plan::{Plan as Rules, Wait};
-use baton::catch_up::{CatchUp, Links};
 use baton_actors::signer::MemoryGuard;
 use baton_actors::signer::audit::Event;
 use baton_actors::signer::guard::{Guard, GuardStore};
@@ -15,6 +13,8 @@ use baton_actors::signer::slot::ChainId;
 use baton_actors::world::World;
 use baton_messages::follow::{Candidate, Offer, Origin, Piece};
 use baton_messages::types::{Hash, Height, Member, Term};
+use baton_wiring::catch_up::plan::{Plan as Rules, Wait};
+use baton_wiring::catch_up::{CatchUp, Links};
 use sim::{
     FollowPlan, FollowingNode, Machine, Neighbours, Node, Plan, Power, SimClock, check_chain, sim_run,
 };

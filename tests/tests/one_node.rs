@@ -4,13 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton::wiring::Wiring;
 use baton_actors::signer::audit::Event;
 use baton_actors::timekeeper;
 use baton_actors::world::Clock;
 use baton_messages::sequencer::Level;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
+use baton_wiring::wiring::Wiring;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use sim::{Cut, MAX_CLOCK_DRIFT, Machine, Node, Plan, Power, check_chain, listed_seeds, sign_ahead, sim_run};

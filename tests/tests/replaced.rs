@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use actix::{AsyncContext, ResponseFuture};
-use baton::wiring::{Links, Make, checking_producer};
 use baton_actors::da::Da;
 use baton_actors::da_submitter::DaSubmitter;
 use baton_actors::engine::kv::{self, Kv};
@@ -24,6 +23,7 @@ use baton_actors::syncer::Syncer;
 use baton_messages::engine::TxResult;
 use baton_messages::sequencer::{Outcome, Posted, Receipt};
 use baton_storage::memory::Disk;
+use baton_wiring::wiring::{Links, Make, checking_producer};
 use sim::history::{History, Limits, What};
 use sim::prelude::*;
 

@@ -5,7 +5,6 @@
 mod actors;
 mod catch_up;
 mod cluster;
-mod da_cost;
 mod engine_faults;
 mod evm;
 mod following;

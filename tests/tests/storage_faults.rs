@@ -138,7 +138,7 @@ fn a_tx_whose_queue_removal_was_lost_does_not_run_twice() {
     let first = machine.clone();
     sim_run(48, move || async move {
         let power = Power::default();
-        let window = Box::new(|wiring: &mut baton::wiring::Wiring| {
+        let window = Box::new(|wiring: &mut baton_wiring::wiring::Wiring| {
             wiring.settings.sequencer.replay_window = 10;
         });
         let node = Node::start(&Plan { adjust: Some(window), ..Plan::on(first.clone(), power.clone()) });

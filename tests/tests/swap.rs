@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use actix::{Actor, Context};
-use baton::wiring::{DaPorts, EnginePorts, RaftPorts, SequencerPorts, SignerPorts, Wiring, producer};
 use baton_actors::signer::audit::Event;
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
 use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
@@ -21,6 +20,7 @@ use baton_messages::signer::{
     SignerView,
 };
 use baton_messages::types::{Height, StateRoot, Term};
+use baton_wiring::wiring::{DaPorts, EnginePorts, RaftPorts, SequencerPorts, SignerPorts, Wiring, producer};
 use bytes::Bytes;
 use sim::{Machine, Node, Plan, Power, check_chain, probe, sim_run, tx};
 

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use baton::following::Following;
 use baton_actors::signer::key::Key;
 use baton_messages::types::{Hash, Height, Tip};
 use baton_storage::LeftOut;
 use baton_storage::memory::Keep;
+use baton_wiring::following::Following;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;

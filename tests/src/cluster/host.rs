@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::Addr;
-use baton::wiring::{Metrics, Wiring};
 use baton_actors::raft::Bootstrap;
 use baton_actors::signer::slot::Slots;
 use baton_actors::world::World;
@@ -17,6 +16,7 @@ use baton_messages::types::{Member, MemberId, Tip};
 use baton_storage::OpenError;
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::Vote;
+use baton_wiring::wiring::{Metrics, Wiring};
 use futures::future::LocalBoxFuture;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -12,11 +12,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton::wiring::{Between, DaPorts, RaftPorts, SignerPorts, SupervisorPorts, Wiring};
 use baton_actors::da::Da;
 use baton_actors::signer::Signer;
 use baton_actors::signer::audit::MemoryAudit;
 use baton_storage::memory::Disk;
+use baton_wiring::wiring::{Between, DaPorts, RaftPorts, SignerPorts, SupervisorPorts, Wiring};
 
 use super::proposals::Proposals;
 use super::relay::Relay;

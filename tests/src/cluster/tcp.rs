@@ -4,12 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use baton::cluster::net::Listen;
-use baton::cluster::{Cluster, Config, Identity, Limits, MemoryBootStore, Metrics, Net, Parts, Security};
 use baton_actors::raft::transport::Transport;
 use baton_actors::world::World;
 use baton_messages::types::Member;
 use baton_storage::Store;
+use baton_transport::cluster::net::Listen;
+use baton_transport::cluster::{
+    Cluster, Config, Identity, Limits, MemoryBootStore, Metrics, Net, Parts, Security,
+};
 use turmoil::net::{TcpListener, TcpStream};
 
 /// TCP between simulated hosts.

@@ -8,7 +8,6 @@ use std::time::Duration;
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use baton::wiring;
 use baton_actors::engine::Execution;
 use baton_evm::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
 use baton_evm::tx::Refusal;
@@ -16,6 +15,7 @@ use baton_evm::{EvmHandle, execution};
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::Backend;
+use baton_wiring::wiring;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
@@ -221,7 +221,7 @@ impl SimPools for Pools {
         self.fates.lock().started(node, boot.clone(), machine.oracle.clone());
         self.watch(node, &pool);
         let ledger = ObservedLedger { node, boot: boot.clone(), fates: self.fates.clone() };
-        (ChainApp::new(boot), baton::app::pool::actor(pool, ledger, Metrics::default()))
+        (ChainApp::new(boot), baton_wiring::mempool::actor(pool, ledger, Metrics::default()))
     }
 
     fn report_drops(&self, node: usize) {

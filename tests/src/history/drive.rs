@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use baton::wiring::Wiring;
 use baton_messages::command::{PAUSE_VERSION, SHARED_VERSION};
 use baton_messages::mutation::inherit;
 use baton_messages::types::{Hash, Height};
 use baton_storage::runtime::seed_rng;
+use baton_wiring::wiring::Wiring;
 
 use super::clients::Clients;
 use super::deeds::{Action, HandingOff};

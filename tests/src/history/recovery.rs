@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton::cluster::hello::Cause;
 use baton_messages::cluster::HandOff;
 use baton_messages::reads::Stage;
 use baton_messages::types::Height;
+use baton_transport::cluster::hello::Cause;
 
 use super::deeds::{Action, RESUME_AGAIN_MS};
 use super::drive::Driver;

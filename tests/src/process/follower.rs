@@ -5,11 +5,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton::cli::place::open_options;
-use baton::home::Home;
+use baton_actors::key::FileKey;
+use baton_actors::signer::files::{self, Overwrite};
+use baton_base::home::Home;
+use baton_base::home::open_options;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Store;
+use baton_transport::p2p::node_key;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -104,8 +107,13 @@ impl Follower {
     /// Returns the node's peer-to-peer multiaddress. The node need not be running.
     #[must_use]
     pub fn peer_address(&self) -> String {
-        let key = baton::keys::node_key(&self.home).expect("the home can be written");
-        format!("{}/p2p/{}", self.listens(), baton::p2p::peer_id(&key))
+        let path = self.home.node_key();
+        if !path.exists() {
+            let json = node_key::encode(&FileKey::from_seed(&rand::random()));
+            files::write_private(&path, &json, Overwrite::Refuse).expect("the home can be written");
+        }
+        let key = node_key::decode(&std::fs::read(path).expect("the key exists")).expect("the key is valid");
+        format!("{}/p2p/{}", self.listens(), baton_transport::p2p::peer_id(&key))
     }
 
     /// Returns the path of the log file. Every run appends to it.
@@ -266,7 +274,7 @@ impl Follower {
     #[must_use]
     pub fn hashes(&self) -> Vec<(Height, Hash)> {
         assert!(self.child.is_none(), "it runs");
-        let genesis = baton::genesis::load(&self.home.genesis()).expect("init took it over");
+        let genesis = baton_base::genesis::load(&self.home.genesis()).expect("init took it over");
         hashes(&self.home, &genesis)
     }
 }

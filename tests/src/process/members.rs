@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::home::Home;
+use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -674,7 +674,7 @@ impl Members {
     }
 
     fn genesis(&self) -> Genesis {
-        baton::genesis::load(&self.members[0].home.genesis()).expect("init made one")
+        baton_base::genesis::load(&self.members[0].home.genesis()).expect("init made one")
     }
 }
 

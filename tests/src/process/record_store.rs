@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use baton::cluster::issuing::{Pair, Validity, make_authority, make_node};
+use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_node};
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;

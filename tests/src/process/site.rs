@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io::Write};
 
-use baton::home::Home;
+use baton_base::home::Home;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use serde_json::Value;
@@ -295,7 +295,7 @@ impl Site {
 
     #[must_use]
     pub fn genesis(&self) -> Genesis {
-        baton::genesis::load(&self.home.genesis()).expect("init made one")
+        baton_base::genesis::load(&self.home.genesis()).expect("init made one")
     }
 
     /// Returns the node's `/status`, or `None` if the node does not respond.

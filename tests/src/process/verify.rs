@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use baton::cli::place::open_options;
-use baton::home::Home;
 use baton_actors::signer::FileGuard;
 use baton_actors::signer::audit::{self, Event};
 use baton_actors::signer::slot::{Verdict, judge};
+use baton_base::home::Home;
+use baton_base::home::open_options;
 use baton_messages::chain::{Block, DaHeaderEnvelope, SignedData};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Place, Timestamp};

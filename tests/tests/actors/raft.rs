@@ -1,7 +1,7 @@
 //! Tests Raft's replies to block proposals on a single node.
 
-use baton::wiring::producer;
 use baton_messages::types::Grant;
+use baton_wiring::wiring::producer;
 use sim::{Machine, Node, Plan, Power};
 
 use super::*;

@@ -20,7 +20,7 @@ use super::highest_tip;
 fn gossiping(net: &P2pNet) -> ClusterPlan {
     let net = net.clone();
     net.script("observer", |_, _| None);
-    let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
+    let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
         let (id, signer) = (name(index), wiring.settings.da_submitter.signer.clone());
         wiring.parts.p2p = Some(net.join(&id));
         net.connect("observer", &id);

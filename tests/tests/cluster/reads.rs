@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use baton::wiring::Wiring;
 use baton_actors::raft::transport::{CallError, Caller, Class, Serve, Transport};
 use baton_actors::raft::wire::{self, Call, RaftCall, Request};
 use baton_messages::command::SHARED_VERSION;
@@ -13,6 +12,7 @@ use baton_messages::reads::{GetReadsView, ReadError, ReadMode, ReadsView, Stage}
 use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{Height, Member};
 use baton_storage::memory::Keep;
+use baton_wiring::wiring::Wiring;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use sim::{Cluster, ClusterPlan, Readers, Reading, Weather, cluster_run};

@@ -34,7 +34,7 @@ impl Forking {
         let files = Rc::new(RefCell::new(files));
         let odd = Rc::new(Cell::new(None));
         let (read, differing) = (files.clone(), odd.clone());
-        let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
+        let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
             let mut own = settings(read.borrow()[index]);
             if differing.get() == Some(index) {
                 own.hash = Hash::of(&own.hash.0);
@@ -246,7 +246,7 @@ fn an_old_leader_that_missed_a_fork_is_deposed() {
         let files = Rc::new(RefCell::new([None; 3]));
         let read = files.clone();
         // Like an earlier version, member 0 neither compares itself with the others nor knows any rules.
-        let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
+        let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
             wiring.settings.supervisor.settings = settings(read.borrow()[index]);
             if index == 0 {
                 wiring.settings.supervisor.settings.rules = Rules::default();

@@ -19,7 +19,7 @@ type Files = Rc<RefCell<Vec<Hash>>>;
 
 fn cluster(seed: u64, witness: Option<usize>, files: &Files) -> Cluster {
     let files = files.clone();
-    let adjust = move |index: usize, wiring: &mut baton::wiring::Wiring| {
+    let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
         wiring.settings.supervisor.settings.hash = files.borrow()[index];
     };
     let plan = ClusterPlan { witness, adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
@@ -142,7 +142,7 @@ fn the_record_follows_a_rolling_change_at_its_majority() {
 #[test]
 fn an_operator_sees_the_settings_of_every_member_that_answers() {
     cluster_run(83, |seed| {
-        let adjust = |index: usize, wiring: &mut baton::wiring::Wiring| {
+        let adjust = |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
             let value = if index == 2 { "500" } else { "1000" };
             let settings = [("sequencer.replay_window".to_owned(), value.to_owned())];
             wiring.settings.raft.settings = settings.into();

@@ -183,7 +183,8 @@ fn only_the_leaders_drop_removes_a_transaction() {
 #[test]
 fn a_snapshot_carries_a_queue_of_several_parts() {
     cluster_run(7, |seed| {
-        let adjust = |_, wiring: &mut baton::wiring::Wiring| wiring.settings.sequencer.max_bytes = 8 << 20;
+        let adjust =
+            |_, wiring: &mut baton_wiring::wiring::Wiring| wiring.settings.sequencer.max_bytes = 8 << 20;
         let plan = ClusterPlan {
             adjust: Some(std::rc::Rc::new(adjust)),
             snapshot_after: 10,

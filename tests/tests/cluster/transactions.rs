@@ -119,7 +119,7 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
 #[test]
 fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
     cluster_run(44, |seed| {
-        let adjust = |_: usize, wiring: &mut baton::wiring::Wiring| {
+        let adjust = |_: usize, wiring: &mut baton_wiring::wiring::Wiring| {
             wiring.settings.sequencer.replay_window = 20;
         };
         let plan = ClusterPlan {

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use actix::{Actor, Context};
-use baton::wiring::producer;
 use baton_actors::supervisor::plan::{Action, Plan};
 use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{HandOff, HandOffError, MemberChange};
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, SupervisorView};
 use baton_messages::types::{Grant, Height, Role, Term};
 use baton_storage::memory::Keep;
+use baton_wiring::wiring::producer;
 use sim::history::{Among, Deed, DiskFault, EngineFault, EventKind, History, Left, Outcome, What, Who};
 use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, cluster_run, name};
 

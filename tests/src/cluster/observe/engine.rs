@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use baton::wiring::{EnginePorts, Wiring};
 use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
@@ -18,6 +17,7 @@ use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, Reader, StateExport};
+use baton_wiring::wiring::{EnginePorts, Wiring};
 
 use crate::client::Oracle;
 use crate::tap::tap;

@@ -1,4 +1,6 @@
-//! All tests that run real processes. They share one binary, because each test binary links the whole node.
+//! All tests that run real processes, or need the node's settings.
+//!
+//! They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
 mod any_language;
@@ -9,6 +11,7 @@ mod cluster_kill;
 mod cluster_long;
 mod consistent_reads;
 mod control;
+mod da_cost;
 mod da_outage;
 mod damaged;
 mod devnet;

@@ -1,7 +1,6 @@
 //! Tests, with real processes, how new members, full nodes and light nodes get the files and settings of a chain.
 
 mod bad_sources;
-#[cfg(feature = "evm")]
 mod ethereum;
 mod pruned;
 

@@ -13,7 +13,7 @@ use sim::process::{Apart, Haproxy, Link, Weather, baton, free_ports};
 use sim::skip;
 use tempfile::TempDir;
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// The delay between two members, in each direction.
 const DELAY: Duration = Duration::from_millis(40);

@@ -7,7 +7,7 @@ use sim::process::{Apart, CALM_FLAGS, Load, Namespaces};
 
 use super::*;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../contrib/blue-green.sh");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../contrib/blue-green.sh");
 
 /// `BATON_SLOT_MS` sets the block time. `BATON_OLD` names another program with the control API for the blue members.
 #[tokio::test(flavor = "multi_thread")]

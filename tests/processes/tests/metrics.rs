@@ -57,13 +57,13 @@ async fn scraped_metrics_are_valid_complete_and_plausible() {
     let mut families = scrape.families();
     families.extend(ethereum.families());
     families.extend(following.families());
-    let reference = include_str!("../../docs/metrics.md");
+    let reference = include_str!("../../../docs/metrics.md");
     for family in &families {
         let is_listed = |suffix: &&str| reference.contains(&format!("| `{family}{suffix}` |"));
         assert!(["", "_total", "_info"].iter().any(is_listed), "docs/metrics.md lacks {family}");
     }
     let mut names = BTreeSet::new();
-    documented(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs"), &mut names);
+    documented(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs"), &mut names);
     assert!(names.len() > 15, "{names:?}");
     for name in names {
         let exists = families.iter().any(|family| match name.ends_with('_') {

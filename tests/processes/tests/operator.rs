@@ -377,7 +377,7 @@ fn named(text: &str) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let read = |name: &str| std::fs::read_to_string(docs.join(name)).expect("the documentation is here");
     let (dashboard, alerts) = (read("grafana/baton.json"), read("alerts.yml"));
     serde_json::from_str::<Value>(&dashboard).expect("the dashboard is JSON");

@@ -9,7 +9,7 @@ use sim::skip;
 
 #[test]
 fn the_guides_commands_create_a_cluster_that_survives_failover() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let output = Command::new(root.join("scripts/check-guide.sh"))
         .env("BATON_BIN", baton())
         .env("BASE_PORT", free_ports(72).to_string())
@@ -31,7 +31,7 @@ fn the_guides_commands_move_an_ev_node_chain_to_a_cluster() {
     if EvNode::program().is_none() {
         return skip(check, "ev-node", "BATON_EVNODE does not name ev-node's testapp");
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let output = Command::new(root.join("scripts/check-migration.sh"))
         .env("BATON_BIN", baton())
         .env("BASE_PORT", free_ports(40).to_string())

@@ -74,22 +74,18 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
         profile
     };
     let ethereum = |file| Profile { file, ..with(&[("engine.kind", "evm")]) };
-    let mut wrong = vec![
+    let wrong = [
         (Profile { genesis: "{}".to_owned(), ..honest.clone() }, 78, "invalid reply"),
         (with(&[("da.namespace", "a\"\ndb_path: \"x")]), 78, "da.namespace"),
         (with(&[("node.block_time", "soon")]), 78, "node.block_time"),
         (with(&[("engine.kind", "abacus")]), 78, "abacus"),
         (with(&[("padding", &"x".repeat(1 << 20))]), 75, "more than"),
+        (ethereum(None), 78, "lacks the Ethereum genesis"),
+        (ethereum(Some(FileDigest { bytes: u64::MAX, ..FileDigest::of(b"") })), 78, "more than"),
+        (ethereum(Some(FileDigest::of(b"longer"))), 78, "wrong size"),
+        (ethereum(Some(FileDigest::of(b"[]"))), 78, "does not have its hash"),
+        (ethereum(Some(FileDigest::of(b"{}"))), 78, "the Ethereum genesis: "),
     ];
-    if cfg!(feature = "evm") {
-        wrong.extend([
-            (ethereum(None), 78, "lacks the Ethereum genesis"),
-            (ethereum(Some(FileDigest { bytes: u64::MAX, ..FileDigest::of(b"") })), 78, "more than"),
-            (ethereum(Some(FileDigest::of(b"longer"))), 78, "wrong size"),
-            (ethereum(Some(FileDigest::of(b"[]"))), 78, "does not have its hash"),
-            (ethereum(Some(FileDigest::of(b"{}"))), 78, "the Ethereum genesis: "),
-        ]);
-    }
     for (profile, code, cause) in wrong {
         *served.lock().unwrap() = profile;
         homes.init_refuses(1, &homes.follower(), code, cause).await;

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 /// Runs the script with a small queue and replay window, which fill up within seconds.
 async fn soak(settings: &[(&str, &str)]) -> Output {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/soak.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/soak.sh");
     let port = free_ports(14).to_string();
     let mut command = Command::new(script);
     command.env("BATON_BIN", baton()).env("SOAK_PORT", port);

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 
-const SCHEMAS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../messages/proto");
+const SCHEMAS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../messages/proto");
 
 /// Starts a single node, or reports a skip if `program` is not installed.
 async fn site_for(test: &str, program: &str) -> Option<Site> {

@@ -1,0 +1,11 @@
+//! Tests of the whole node: real processes in `tests/`, and the examples of the manual.
+
+/// Runs the code examples of the README as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../README.md")]
+mod readme {}
+
+/// Runs the code examples of `docs/testing.md` as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/testing.md")]
+mod page {}
