@@ -166,3 +166,6 @@ pub struct Takeover {
     /// Milliseconds between the previous block's timestamp and this block's.
     pub gap_ms: u64,
 }
+
+/// The `cause` of the audit event for a certificate without access.
+pub const DENIAL_CAUSE: &str = "control";

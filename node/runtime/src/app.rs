@@ -4,6 +4,7 @@
 //! the command line, settings, cluster, guard and metrics for every app. See `baton::run_with` for an
 //! example.
 
+mod chain_file;
 pub mod describe;
 #[cfg(feature = "evm")]
 pub mod engine_api;
@@ -38,6 +39,7 @@ use baton_web::pool::PoolGauges;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 
+pub use self::chain_file::ChainFile;
 pub use self::repair::{Fault, StoppedEngine};
 use crate::config::rules::roots;
 use crate::config::{Settings, table};
@@ -48,7 +50,6 @@ use crate::explorer::Explorer;
 use crate::home::Home;
 use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
-use crate::profile::ChainFile;
 use crate::wiring::{Make, Pool};
 
 /// Store key for the name of the app that owns the state. The key-value app does not write this key.

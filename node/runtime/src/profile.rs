@@ -16,41 +16,17 @@ pub mod keys;
 pub(crate) mod publish;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
 
 use crate::app;
-use crate::config::{Config, Settings, table};
-use crate::home::Home;
+pub use crate::app::ChainFile;
+use crate::config::{Config, table};
 
 /// Maximum size of an engine's file, in bytes.
 #[doc(hidden)]
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
-
-/// A file that every node with this engine needs, such as the Ethereum genesis.
-pub trait ChainFile: Send + Sync {
-    /// Returns the file's name in messages, such as `the Ethereum genesis`.
-    fn name(&self) -> &'static str;
-
-    /// Returns the file's path in a home.
-    fn path(&self, files: &Home, settings: &Settings) -> PathBuf;
-
-    /// Returns whether the file contains a secret. Such a file is never sent to another node.
-    fn has_secret(&self, bytes: &[u8]) -> bool;
-
-    /// Checks a received file before it is written to a new home.
-    ///
-    /// # Errors
-    ///
-    /// Returns the reason why a new node cannot use the file.
-    fn check(&self, bytes: &[u8]) -> Result<(), String>;
-
-    /// Describes why a node with the file `own` cannot execute the blocks that were made with the file `chain`.
-    /// Returns `None` if it can.
-    fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String>;
-}
 
 /// Returns the file of the configured engine, or `None` if the node needs none.
 #[doc(hidden)]

@@ -7,7 +7,7 @@ mod admin_data;
 mod catch_up;
 mod cluster_settings;
 mod compared;
-pub(crate) mod control;
+mod control;
 mod execution;
 mod full;
 mod join_gate;

@@ -10,11 +10,14 @@ use baton_actors::signer::key_file::{KeyFileError, Passphrase};
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
+use baton_transport::control::ServerTls;
+use baton_web::control::access_file::AccessList;
 use tracing::warn;
 
 use crate::clock::SystemClock;
 use crate::cluster::security::Security;
 use crate::cluster::tls;
+use crate::config::control::Control;
 use crate::config::{BootstrapMode, Config, Env};
 use crate::exit::ExitError;
 use crate::keys::Keyring;
@@ -124,13 +127,25 @@ fn read_passphrase(file: &Path) -> Result<Passphrase, ExitError> {
 /// Checks this node's TLS certificate at startup, so that a bad certificate is reported before other members
 /// refuse it.
 fn check_certificates(config: &Config) -> Result<(), ExitError> {
-    crate::run::control::load(config)?;
+    load_control(config)?;
     let Some(cluster) = &config.raft.cluster else { return Ok(()) };
     if let Security::Tls(files) = config.raft.tls.choose(cluster.addresses())? {
         let world = World::new(Arc::new(SystemClock(failpoints::clock_offset())), 0);
         tls::check(&files, &config.raft.node_id, &world)?;
     }
     Ok(())
+}
+
+/// Reads the control API's files. Returns `None` if it is off.
+///
+/// # Errors
+///
+/// Returns a configuration error if a setting, a certificate or the access file is invalid.
+pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
+    let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
+    AccessList::load(&settings.access).map_err(ExitError::config)?;
+    let tls = ServerTls::open(settings.tls.clone())?;
+    Ok(Some((settings, tls)))
 }
 
 /// Runs the checks of `prepare` for `baton config check`, without decrypting the key.

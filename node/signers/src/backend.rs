@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use baton_ports::key::Urgency;
 use bytes::Bytes;
 
-use crate::{Error, Provider, PublicKey, Settings, grpc, pkcs11, vault};
+use crate::{Error, PublicKey};
 
 /// A client of one key in one service.
 ///
@@ -20,20 +20,4 @@ pub(crate) trait Backend: Send + Sync + 'static {
 
     /// Keeps credentials valid. Runs from the first signing request until the key is dropped.
     async fn maintain(&self) {}
-}
-
-/// Validates the settings and creates the client, without contacting the service. Runs inside the key's runtime.
-pub(crate) fn create(settings: &Settings) -> Result<Box<dyn Backend>, Error> {
-    let timeout = settings.limits.timeout;
-    Ok(match &settings.provider {
-        Provider::Vault(key) => Box::new(vault::Client::new(key, timeout)?),
-        Provider::Pkcs11(key) => Box::new(pkcs11::Client::new(key)?),
-        Provider::Grpc(key) => Box::new(grpc::Client::new(key, timeout)?),
-        #[cfg(feature = "kms")]
-        Provider::Aws(key) => Box::new(crate::aws::Client::new(key, timeout)?),
-        #[cfg(feature = "kms")]
-        Provider::Gcp(key) => Box::new(crate::gcp::Client::new(key, timeout)?),
-        #[cfg(not(feature = "kms"))]
-        Provider::Aws(_) | Provider::Gcp(_) => return Err(Error::NotBuilt),
-    })
 }

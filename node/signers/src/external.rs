@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use crate::backend::{self, Backend};
+use crate::backend::Backend;
 use crate::lanes::Lanes;
-use crate::{Error, Provider, PublicKey, Settings};
+use crate::{Error, Provider, PublicKey, Settings, grpc, pkcs11, vault};
 
 const SIGNATURE_BYTES: usize = 64;
 
@@ -110,7 +110,7 @@ impl Worker {
         let runtime = Detached(Some(runtime));
         let backend = {
             let _inside = handle.enter();
-            backend::create(settings).map_err(|error| about(&provider, error))?
+            create_backend(settings).map_err(|error| about(&provider, error))?
         };
         let client = Arc::new(Client { provider, backend, lanes: Lanes::new(settings.limits) });
         Ok(Self { client, maintenance: Once::new(), handle, _runtime: runtime })
@@ -170,4 +170,20 @@ impl Client {
 
 fn about(provider: &Provider, error: Error) -> Error {
     error.about(&provider.to_string())
+}
+
+/// Validates the settings and creates the client, without contacting the service. Runs inside the key's runtime.
+fn create_backend(settings: &Settings) -> Result<Box<dyn Backend>, Error> {
+    let timeout = settings.limits.timeout;
+    Ok(match &settings.provider {
+        Provider::Vault(key) => Box::new(vault::Client::new(key, timeout)?),
+        Provider::Pkcs11(key) => Box::new(pkcs11::Client::new(key)?),
+        Provider::Grpc(key) => Box::new(grpc::Client::new(key, timeout)?),
+        #[cfg(feature = "kms")]
+        Provider::Aws(key) => Box::new(crate::aws::Client::new(key, timeout)?),
+        #[cfg(feature = "kms")]
+        Provider::Gcp(key) => Box::new(crate::gcp::Client::new(key, timeout)?),
+        #[cfg(not(feature = "kms"))]
+        Provider::Aws(_) | Provider::Gcp(_) => return Err(Error::NotBuilt),
+    })
 }

@@ -23,6 +23,7 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::control::{AccessRole, ClientCertificate, Options, Principal};
+pub use baton_ports::journal::DENIAL_CAUSE;
 use baton_ports::journal::Now;
 use connectrpc::{ConnectError, ConnectRpcService};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -44,9 +45,6 @@ use crate::rpc::{self, Limits};
 
 /// The path of the method that runs any command.
 pub const EXECUTE_PATH: &str = "/baton.admin.v1.AdminService/Execute";
-
-/// The `cause` of the audit event for a certificate without access.
-pub const DENIAL_CAUSE: &str = "control";
 
 /// Maximum size of a request in bytes, for roles that may import transactions.
 const MAX_ADMIN_REQUEST_BYTES: usize = 16 << 20;

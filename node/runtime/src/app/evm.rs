@@ -22,13 +22,13 @@ use baton_storage::{Backend, Reader};
 
 use self::explorer::{Accounts, Network};
 use super::{Admit, App, BlockFees, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
+use crate::app::ChainFile;
 use crate::clock::SystemClock;
 use crate::config::text::bindable;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::InitArgs;
-use crate::profile::ChainFile;
 
 /// Maximum fee per gas of generated transactions, in wei.
 const MAX_FEE: u128 = 10_000_000_000;

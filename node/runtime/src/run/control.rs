@@ -6,7 +6,6 @@ use actix::Recipient;
 use baton_actors::journal::Now;
 use baton_messages::cluster::HandshakeRefused;
 use baton_transport::control::ServerTls;
-use baton_web::control::access_file::AccessList;
 use baton_web::control::{self, Metrics};
 use tokio::runtime::Handle;
 use tracing::{debug, info};
@@ -19,18 +18,6 @@ use crate::exit::ExitError;
 use crate::metrics;
 use crate::rpc::handshake::{Handshake, Stream};
 use crate::rpc::serve::Listener;
-
-/// Reads the control API's files. Returns `None` if it is off.
-///
-/// # Errors
-///
-/// Returns a configuration error if a setting, a certificate or the access file is invalid.
-pub(crate) fn load(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
-    let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
-    AccessList::load(&settings.access).map_err(ExitError::config)?;
-    let tls = ServerTls::open(settings.tls.clone())?;
-    Ok(Some((settings, tls)))
-}
 
 /// The bound listener of the control API.
 pub(super) struct ControlPort {
@@ -52,7 +39,10 @@ impl ControlPort {
     ) -> Result<Option<Self>, ExitError> {
         let metrics = Metrics::default();
         metrics.register(registry.registry());
-        let Some((Control { address, access, rate_limit, .. }, tls)) = load(config)? else { return Ok(None) };
+        let Some((Control { address, access, rate_limit, .. }, tls)) = crate::start::load_control(config)?
+        else {
+            return Ok(None);
+        };
         let (listener, threads) = bind_on_own_threads(
             "control",
             table::CONTROL_ADDRESS.name,

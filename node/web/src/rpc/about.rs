@@ -130,7 +130,7 @@ fn event(line: &Line) -> Value {
     if let Some(fields) = event.as_object_mut() {
         let private = ["uid", "pid", "address", "certificate", "fingerprint", "role", "requester"];
         private.iter().for_each(|private| drop(fields.remove(*private)));
-        if matches!(&line.event, baton_ports::journal::Event::HandshakeRefused { cause, .. } if cause == crate::control::DENIAL_CAUSE)
+        if matches!(&line.event, baton_ports::journal::Event::HandshakeRefused { cause, .. } if cause == baton_ports::journal::DENIAL_CAUSE)
         {
             fields.insert("name".to_owned(), json!(""));
         }

@@ -6,10 +6,10 @@ use baton_actors::world::Clock;
 use baton_evm::Chain;
 use baton_evm::chain::Reading;
 
+use crate::app::ChainFile;
 use crate::clock::SystemClock;
 use crate::config::Settings;
 use crate::home::Home;
-use crate::profile::ChainFile;
 
 /// Fields in which geth's and Besu's genesis files may hold the key of an account.
 const KEY_FIELDS: [&[u8]; 2] = [b"secretKey", b"privateKey"];
