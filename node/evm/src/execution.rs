@@ -35,6 +35,7 @@ pub(crate) use self::proposer::ROTATED;
 pub use self::repair::WrongRules;
 use crate::build::{Builder, store_block};
 use crate::filter::Filter;
+use crate::handle::EngineSide;
 #[doc(hidden)]
 pub use crate::handle::EvmHandle as Shared;
 pub use crate::handle::EvmHandle;
@@ -72,7 +73,7 @@ impl Default for Config {
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
-    pub(crate) shared: EvmHandle,
+    pub(crate) shared: EngineSide,
     /// The engine's in-memory state. `None` before `init_chain`.
     at: Option<LoadedState>,
     /// Whether `at` must be reloaded from the store before use. After a failed write, `at` may differ from
@@ -207,11 +208,10 @@ impl Evm {
     /// Returns an error if the store cannot be read, or belongs to a different engine or genesis.
     pub fn open_for_repair(
         backend: Arc<dyn Backend>,
-        mut shared: EvmHandle,
+        shared: EvmHandle,
         config: Config,
     ) -> Result<Self, OpenError> {
-        // The results of blocks depend on the types that are decoded.
-        shared.senders = shared.senders.with_rules(shared.chain.tx_rules());
+        let shared = EngineSide::of(shared);
         let generation = backend.generation();
         if backend.get(Family::KvMeta, KV_APP_HEAD)?.is_some() {
             return Err(OpenError::OtherChain(
@@ -459,7 +459,7 @@ impl Execution for Evm {
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let shared = self.shared.clone();
         let backend = Arc::clone(&self.backend);
-        let EvmHandle { chain, senders, pool, .. } = &shared;
+        let EngineSide { chain, senders, pool, .. } = &shared;
         let head = &self.at()?.block.header;
         let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };

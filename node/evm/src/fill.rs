@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use crate::block::OpenBlock;
 use crate::filter::{self, Candidate, Filter};
 use crate::pace::Pace;
-use crate::pool::{Order, PendingTx};
+use crate::pool::PendingTx;
+use crate::pool_link::PoolLink;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Sent};
 
@@ -42,7 +43,7 @@ pub(crate) struct Filled {
 
 /// A block that is being filled.
 pub(crate) struct Filling<'a> {
-    filter: &'a Filter<'a>,
+    filter: &'a Filter<'a, PoolLink>,
     request: &'a BuildBlock,
     pace: Pace,
     filled: Filled,
@@ -51,7 +52,7 @@ pub(crate) struct Filling<'a> {
 }
 
 impl<'a> Filling<'a> {
-    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock, pace: Pace) -> Self {
+    pub(crate) fn new(filter: &'a Filter<'a, PoolLink>, request: &'a BuildBlock, pace: Pace) -> Self {
         Self { filter, request, pace, filled: Filled::default(), bytes: 0 }
     }
 
@@ -121,7 +122,6 @@ impl<'a> Filling<'a> {
             0 => limit / u64::try_from(elasticity).unwrap_or(u64::MAX),
             _ => limit,
         };
-        let is_strict = self.filter.pool.config().order == Order::Arrival;
         let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
         for (place, Candidate { index, tx }) in runnable {
             self.filled.statuses[index] = FilterStatus::Later;
@@ -133,7 +133,7 @@ impl<'a> Filling<'a> {
             let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
             let Some(sent) = listed(&tx).ok().filter(|_| fits) else {
                 stopped_senders.insert(tx.sender);
-                is_closed = is_strict;
+                is_closed = self.filter.pool.is_strict;
                 continue;
             };
             self.filled.statuses[index] = match block.execute(&sent)? {

@@ -1,5 +1,6 @@
 //! Classifies the candidates for a block without executing them.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,12 +13,13 @@ use baton_messages::types::Tx;
 use crate::admission;
 use crate::chain::Chain;
 use crate::pool::{PendingTx, Pool};
+use crate::pool_link::PoolLink;
 use crate::tables::Account;
 use crate::tx::{self, Refusal, Senders};
 
 /// The inputs for filtering one batch of transactions.
 #[derive(Debug)]
-pub struct Filter<'a> {
+pub struct Filter<'a, P = Pool> {
     pub chain: &'a Chain,
     /// Header of the last executed block.
     pub head: &'a Header,
@@ -26,7 +28,7 @@ pub struct Filter<'a> {
     /// Cache of recovered senders.
     pub senders: &'a Senders,
     /// Pending transactions, which need not be decoded again.
-    pub pool: &'a Pool,
+    pub pool: &'a P,
 }
 
 /// A queued transaction that passed the stateless checks.
@@ -66,7 +68,7 @@ pub(crate) fn at(place: usize) -> FilterStatus {
     FilterStatus::At(u32::try_from(place).unwrap_or(u32::MAX))
 }
 
-impl Filter<'_> {
+impl<P: Borrow<PoolLink>> Filter<'_, P> {
     /// Returns the gas limit of the next block.
     pub(crate) fn gas_limit(&self) -> u64 {
         self.chain.next_gas_limit(self.head)
@@ -129,7 +131,7 @@ impl Filter<'_> {
         account: impl Fn(Address) -> Result<Option<Account>, E>,
     ) -> Result<BTreeMap<usize, Candidate>, E> {
         let mut by_sender: BTreeMap<Address, Vec<Candidate>> = BTreeMap::new();
-        for read in read(self.pool, self.senders, &txs[statuses.len()..]) {
+        for read in read(self.pool.borrow(), self.senders, &txs[statuses.len()..]) {
             match read.and_then(|tx| {
                 admission::check(self.senders.rules(), self.chain, self.head, &tx).map(|()| tx)
             }) {
@@ -207,8 +209,8 @@ impl Filter<'_> {
 }
 
 /// Decodes transactions and recovers their senders, unless the pool already has them.
-pub(crate) fn read(pool: &Pool, senders: &Senders, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
-    let known = pool.find(txs);
+pub(crate) fn read(pool: &PoolLink, senders: &Senders, txs: &[Tx]) -> Vec<Result<Arc<PendingTx>, Refusal>> {
+    let known = pool.decoded.find(txs);
     let unknown: Vec<&Tx> =
         txs.iter().zip(&known).filter(|(_, known)| known.is_none()).map(|(tx, _)| tx).collect();
     let mut new = admission::read_all(senders, &unknown).into_iter().map(|tx| tx.map(Arc::new));

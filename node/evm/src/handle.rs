@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use crate::chain::Chain;
 use crate::database::CodeCache;
 use crate::pool::Pool;
+use crate::pool_link::PoolLink;
 use crate::tx::Senders;
 
 /// A source of the time in seconds since the Unix epoch. The default always returns zero.
@@ -87,6 +88,25 @@ impl EvmHandle {
     /// Returns how often the head has moved backwards.
     pub(crate) fn rollbacks(&self) -> u64 {
         self.rollbacks.load(Ordering::SeqCst)
+    }
+}
+
+/// The engine's part of an [`EvmHandle`].
+#[derive(Clone)]
+pub(crate) struct EngineSide {
+    pub(crate) chain: Arc<Chain>,
+    pub(crate) senders: Senders,
+    pub(crate) pool: PoolLink,
+    head: Arc<watch::Sender<u64>>,
+    newest: Arc<Mutex<Option<Arc<Header>>>>,
+    rollbacks: Arc<AtomicU64>,
+}
+
+impl EngineSide {
+    pub(crate) fn of(EvmHandle { chain, senders, pool, head, newest, rollbacks, .. }: EvmHandle) -> Self {
+        // The results of blocks depend on the types that are decoded.
+        let senders = senders.with_rules(chain.tx_rules());
+        Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
     }
 
     pub(crate) fn set_head(&self, header: &Header) {

@@ -23,6 +23,7 @@ mod history;
 pub mod machine;
 mod pace;
 pub mod pool;
+mod pool_link;
 pub mod proof;
 pub mod proposer;
 mod pruning;

@@ -37,12 +37,13 @@ pub use self::fate::Fate;
 use self::index::{Index, Origin};
 use self::intake::Submit;
 pub use self::ledger::{AccountState, Ledger, Reading, Signatures, StoreLedger};
-use self::mempool::{AwaitDeparture, Forget, LimitCandidates};
+use self::mempool::{AwaitDeparture, Forget};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
 use self::relayed::Settle;
 pub use self::sponsors::Sponsorship;
 use crate::envelope::Batch;
+use crate::pool_link::PoolLink;
 use crate::tx::{self, Refusal, Sent};
 
 /// Minimum fee increase for a replacement transaction, in percent.
@@ -215,6 +216,13 @@ struct Shared {
     is_loading: watch::Sender<bool>,
     /// Set when the actor starts.
     mempool: OnceLock<Addr<Mempool>>,
+    link: PoolLink,
+}
+
+impl std::borrow::Borrow<PoolLink> for Pool {
+    fn borrow(&self) -> &PoolLink {
+        &self.0.link
+    }
 }
 
 impl Default for Pool {
@@ -231,13 +239,15 @@ impl Pool {
     /// Creates an empty pool. It accepts transactions once a [`Mempool`] runs for it.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        let (index, feed) = (RwLock::new(Index::new(config)), broadcast::channel(FEED_CAPACITY).0);
+        let (index, feed) = (Index::new(config), broadcast::channel(FEED_CAPACITY).0);
+        let (is_strict, decoded) = (config.order == Order::Arrival, index.decoded.clone());
         Self(Arc::new(Shared {
             config,
-            index,
+            index: RwLock::new(index),
             feed,
             is_loading: watch::Sender::new(false),
             mempool: OnceLock::new(),
+            link: PoolLink { is_strict, decoded, limit_candidates: Arc::default() },
         }))
     }
 
@@ -260,6 +270,10 @@ impl Pool {
             // An error means that the node is stopping.
             let _ = mempool.send(Settle).await;
         }
+    }
+
+    pub(crate) fn link(&self) -> PoolLink {
+        self.0.link.clone()
     }
 
     fn index(&self) -> RwLockReadGuard<'_, Index> {
@@ -291,13 +305,6 @@ impl Pool {
     pub fn forget(&self, hash: B256, reason: String) {
         if let Some(mempool) = self.0.mempool.get() {
             mempool.do_send(Forget { hash, reason });
-        }
-    }
-
-    /// Limits the number of candidates for the following blocks.
-    pub(crate) fn limit_candidates(&self, limit: usize) {
-        if let Some(mempool) = self.0.mempool.get() {
-            mempool.do_send(LimitCandidates(limit));
         }
     }
 
@@ -347,9 +354,7 @@ impl Pool {
     /// Looks up transactions by their encoding.
     #[must_use]
     pub fn find(&self, txs: &[Tx]) -> Vec<Option<Arc<PendingTx>>> {
-        let ids: Vec<Hash> = txs.iter().map(Tx::hash).collect();
-        let index = self.index();
-        ids.iter().map(|id| index.entry(id).map(|entry| Arc::clone(&entry.tx))).collect()
+        self.0.link.decoded.find(txs)
     }
 
     #[must_use]

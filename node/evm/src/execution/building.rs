@@ -23,6 +23,7 @@ use crate::build::Builder;
 use crate::database::StateAt;
 use crate::fill::{self, Listed};
 use crate::filter::{self, Filter};
+use crate::pool_link::LimitCandidates;
 use crate::state::{self, State};
 use crate::tables::BlockRecord;
 use crate::tx::Refusal;
@@ -93,8 +94,10 @@ impl Evm {
         let (parent, time) = (parent.hash, seconds(head, request.time));
         self.candidate =
             Some(Candidate { parent, time, txs, progress: Progress::Executed(Box::new(ran), listed) });
-        if let Some(limit) = self.pace.built(late_after) {
-            self.shared.pool.limit_candidates(limit);
+        if let Some(limit) = self.pace.built(late_after)
+            && let Some(link) = self.shared.pool.limit_candidates.get()
+        {
+            link.do_send(LimitCandidates(limit));
         }
         Ok(statuses)
     }

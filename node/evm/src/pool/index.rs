@@ -15,6 +15,7 @@ use super::fate::Fates;
 use super::sender::{Entry, Sender, Stage};
 use super::sponsors::Pledges;
 use super::{Config, Counts, Fate, PendingTx, Reading, Status};
+use crate::pool_link::DecodeCache;
 
 /// The source of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +51,7 @@ pub(super) struct Index {
     pub(super) senders: BTreeMap<Address, Sender>,
     places: HashMap<Hash, (Address, u64)>,
     ids: HashMap<B256, Hash>,
+    pub(super) decoded: DecodeCache,
     /// Committed transactions that are not executed yet, by height and index.
     pub(super) committed: BTreeMap<(u64, usize), Hash>,
     /// Number and total size of the transactions that occupy the queue.
@@ -84,6 +86,7 @@ impl Index {
             senders: BTreeMap::new(),
             places: HashMap::new(),
             ids: HashMap::new(),
+            decoded: DecodeCache::default(),
             committed: BTreeMap::new(),
             queued_txs: 0,
             queued_bytes: 0,
@@ -158,6 +161,7 @@ impl Index {
         let tx = &entry.tx;
         self.places.insert(tx.id, (tx.sender, tx.nonce));
         self.ids.insert(tx.hash, tx.id);
+        self.decoded.entries().insert(tx.id, Arc::clone(tx));
         self.pledges.add(tx);
         self.queued_txs += 1;
         self.queued_bytes += tx.raw.0.len();
@@ -169,6 +173,7 @@ impl Index {
         let (sender, nonce) = self.places.remove(id)?;
         let entry = self.change(sender, |sender| sender.remove(nonce, id))?;
         self.ids.remove(&entry.tx.hash);
+        self.decoded.entries().remove(id);
         self.pledges.remove(&entry.tx);
         match entry.stage {
             Stage::Committed(height, index) => drop(self.committed.remove(&(height, index))),

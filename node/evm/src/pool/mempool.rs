@@ -25,6 +25,7 @@ use super::index::{Departure, Index};
 use super::metrics::Cause;
 use super::sender::{Sender, Stage};
 use super::{Fate, Ledger, Metrics, PendingTx, Pool, Reading};
+use crate::pool_link::LimitCandidates;
 use crate::tx::Refusal;
 
 /// Interval of expiry, metrics and the rereading of accounts.
@@ -340,6 +341,7 @@ impl Actor for Mempool {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.pool.0.mempool.set(ctx.address()).expect("a pool has one owner");
+        self.pool.0.link.limit_candidates.get_or_init(|| ctx.address().recipient());
         ctx.run_interval(TICK, Self::tick);
         let wait = if self.queue.is_some() { LOAD_WAIT } else { Duration::ZERO };
         ctx.run_later(wait, |this, _| {
@@ -410,11 +412,6 @@ impl Handler<NextBatch> for Mempool {
         })
     }
 }
-
-/// Offer at most this many candidates per block. Sent by the engine, which has no time to examine a whole backlog.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(super) struct LimitCandidates(pub(super) usize);
 
 impl Handler<LimitCandidates> for Mempool {
     type Result = ();

@@ -138,7 +138,7 @@ impl Remote {
             Err(refusal) => Err(refusal.to_string()),
         };
         match self.config.dialect {
-            Dialect::Evolve => evolve::screen(&self.shared.senders, txs),
+            Dialect::Evolve => evolve::screen(&self.senders, txs),
             Dialect::Testing => txs.iter().map(well_formed).collect(),
         }
     }
@@ -194,7 +194,7 @@ impl Remote {
         txs: &[Tx],
     ) -> Result<Vec<Verdict>, EngineError> {
         let (chain, eth) = (self.chain()?, self.driver.eth());
-        let txs = self.shared.senders.read_all(&txs.iter().collect::<Vec<_>>());
+        let txs = self.senders.read_all(&txs.iter().collect::<Vec<_>>());
         let addresses = txs.iter().flatten().map(|tx| tx.signer()).collect();
         let senders = accounts::read_with_code(eth, &addresses, parent.header.number).await?;
         let base_fee = chain.next_base_fee(&parent.header);

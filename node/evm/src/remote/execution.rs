@@ -34,6 +34,7 @@ use super::{Config, rules};
 use crate::chain::Chain;
 use crate::ev_tx;
 use crate::pool::Pool;
+use crate::pool_link::PoolLink;
 use crate::tx::Senders;
 
 /// State shared by the engine and the node's Ethereum JSON-RPC server.
@@ -68,7 +69,10 @@ pub struct Remote {
     pub(super) config: Config,
     pub(super) driver: Driver,
     pub(super) records: Records,
-    pub(super) shared: RemoteHandle,
+    pub(super) senders: Senders,
+    pub(super) pool: PoolLink,
+    head: Arc<watch::Sender<u64>>,
+    chain: Arc<watch::Sender<Option<Arc<Chain>>>>,
     /// Whether the client has been verified to accept requests as large as a full block.
     request_size_checked: bool,
     /// The last observation of the next proposer, which saves all but one request per block.
@@ -100,8 +104,19 @@ impl Remote {
     pub fn new(config: Config, store: Arc<dyn Backend>, shared: RemoteHandle) -> Result<Self, String> {
         let driver = Driver::new(&config)?;
         let records = Records::new(store);
-        let shared = RemoteHandle { senders: shared.senders.with_rules(config.dialect.rules()), ..shared };
-        Ok(Self { config, driver, records, shared, request_size_checked: false, proposer: None })
+        let RemoteHandle { senders, pool, head, chain } = shared;
+        let (senders, pool) = (senders.with_rules(config.dialect.rules()), pool.link());
+        Ok(Self {
+            config,
+            driver,
+            records,
+            senders,
+            pool,
+            head,
+            chain,
+            request_size_checked: false,
+            proposer: None,
+        })
     }
 
     pub(super) fn head(&self) -> Result<Head, EngineError> {
@@ -109,7 +124,7 @@ impl Remote {
     }
 
     pub(super) fn chain(&self) -> Result<Arc<Chain>, EngineError> {
-        self.shared.chain.borrow().clone().ok_or_else(|| unavailable("the engine has not answered yet"))
+        self.chain.borrow().clone().ok_or_else(|| unavailable("the engine has not answered yet"))
     }
 
     async fn execute(&self, block: &Block, sharing: &mut Sharing) -> Result<Executed, EngineError> {
@@ -158,7 +173,7 @@ impl Remote {
             let finalized = self.finalized(&Head { finalized, ..head.clone() }, height.0)?;
             self.driver.set_head(outcome.hash, finalized).await?;
         }
-        self.shared.head.send_replace(height.0);
+        self.head.send_replace(height.0);
         let results = block.txs().iter().zip(outcome.skipped).map(|(tx, skipped)| match skipped {
             None => TxResult::Applied(Bytes::copy_from_slice(ev_tx::hash_of(&tx.0).as_slice())),
             Some(reason) => TxResult::Skipped(reason),
@@ -183,7 +198,7 @@ impl Remote {
             )));
         }
         let chain = rules::read(self.driver.eth(), &first).await?;
-        self.shared.chain.send_replace(Some(Arc::new(chain.map_err(unavailable)?)));
+        self.chain.send_replace(Some(Arc::new(chain.map_err(unavailable)?)));
         if !self.request_size_checked && !self.config.follows {
             self.driver.check_request_size(self.config.block_bytes).await?;
             self.request_size_checked = true;
@@ -202,7 +217,7 @@ impl Remote {
                 head.genesis, first.hash
             ))),
             Some(head) => {
-                self.shared.head.send_replace(head.number.min(latest.header.number));
+                self.head.send_replace(head.number.min(latest.header.number));
                 Ok(first.header.state_root)
             }
             None => {
@@ -310,7 +325,7 @@ impl Execution for Remote {
         }
         let head = Head { number: height.0, finalized: head.finalized.min(height.0), ..head };
         self.records.put(generation, &head, None).map_err(failed)?;
-        self.shared.head.send_replace(height.0);
+        self.head.send_replace(height.0);
         Ok(Self::position_of(&head, &self.locate(&head).await?))
     }
 

@@ -43,7 +43,7 @@ impl Remote {
         let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
         let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
-        let (senders, pool) = (&self.shared.senders, &self.shared.pool);
+        let (senders, pool) = (&self.senders, &self.pool);
         let (forced, queued) = request.txs.split_at(request.forced.min(request.txs.len()));
         let mut ours = vec![];
         for (index, tx) in forced.iter().enumerate() {

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 use super::FakeQueue;
 use super::rig::{FUNDED, GWEI, Rig, by_tip, signed, transfer};
+use crate::filter;
 use crate::pool::{Config, Fate, Status};
-use crate::tx::Refusal;
+use crate::tx::{Refusal, Senders};
 
 #[actix::test]
 async fn txs_behind_one_that_never_fits_displace_no_others() {
@@ -87,4 +88,18 @@ async fn a_block_that_runs_out_of_time_limits_the_candidates_for_a_while() {
     assert_eq!(rig.mine().await.len(), 1);
     rig.budget = budget;
     assert_eq!([rig.mine().await.len(), rig.mine().await.len()], [66, 83]);
+}
+
+#[actix::test]
+async fn the_engine_reuses_decoded_txs_while_the_index_is_locked() {
+    let mut rig = Rig::new(by_tip(10)).await;
+    rig.accepted(0, transfer(0, GWEI)).await;
+    let (tx, link) = (rig.accepted(0, transfer(0, 9 * GWEI)).await, rig.pool.link());
+    {
+        let (index, id) = (rig.pool.index_mut(), tx.hash());
+        let read = filter::read(&link, &Senders::default(), &[tx]).remove(0).unwrap();
+        assert!(std::sync::Arc::ptr_eq(&read, &index.entry(&id).unwrap().tx));
+    }
+    rig.mine().await;
+    assert!(link.decoded.entries().is_empty(), "a replaced or mined transaction stays cached");
 }

@@ -39,21 +39,20 @@ impl Node {
     }
 
     async fn start_pool(&self) -> Addr<Mempool> {
-        let (shared, eth) =
-            (&self.engine.shared, Client::new(&self.url, None, Duration::from_secs(60)).unwrap());
+        let (shared, eth) = (&self.shared, Client::new(&self.url, None, Duration::from_secs(60)).unwrap());
         let (ledger, queue) = (ClientLedger::new(eth, shared.clone()), FakeQueue::with_room_for(100));
         start_on(&shared.pool, ledger, Some(&queue), Metrics::default()).await
     }
 
     /// Submits a transaction as `eth_sendRawTransaction` does.
     async fn send(&self, raw: Raw) -> Result<(), Refusal> {
-        let shared = &self.engine.shared;
+        let shared = &self.shared;
         shared.pool.submit(vec![admission::read(&shared.senders, &Tx(raw.0))?]).await.pop().unwrap()
     }
 
     async fn until_status(&self, tx: &SignedEvTx, status: Status) {
         let reached = async {
-            while self.engine.shared.pool.status(&tx.hash()) != status {
+            while self.shared.pool.status(&tx.hash()) != status {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
@@ -104,7 +103,7 @@ async fn a_second_encoding_is_not_queued() {
         matches!(&second, Receipt::Dropped(_, reason) if reason.starts_with("already known")),
         "{second:?}"
     );
-    assert_eq!(node.engine.shared.pool.status(&tx.hash()), Status::Ready);
+    assert_eq!(node.shared.pool.status(&tx.hash()), Status::Ready);
     assert_eq!(candidates(&mempool).await, [as_sent_by_wallets(&tx)]);
 }
 

@@ -26,6 +26,7 @@ const PROPOSER: B256 = B256::repeat_byte(0xaa);
 pub(super) struct Node {
     pub(super) client: EvReth,
     pub(super) engine: Remote,
+    pub(super) shared: RemoteHandle,
     pub(super) url: String,
     disk: Disk,
 }
@@ -50,10 +51,12 @@ impl Node {
             follows: false,
             clock: Arc::new(|| 0),
         };
-        let mut engine = Remote::new(config, Arc::new(disk.attach()), RemoteHandle::default()).unwrap();
+        let shared = RemoteHandle::default();
+        let mut engine = Remote::new(config, Arc::new(disk.attach()), shared.clone()).unwrap();
+        let shared = RemoteHandle { senders: engine.senders.clone(), ..shared };
         let init = InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "chain".to_owned() };
         engine.init_chain(init).await.unwrap();
-        Self { client, engine, url, disk }
+        Self { client, engine, shared, url, disk }
     }
 
     pub(super) async fn execute(&mut self, number: u64, txs: &[Raw]) -> Result<Executed, EngineError> {
