@@ -32,7 +32,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, Spaw
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::relay::{Acknowledge, ProposeQueue};
-use baton_messages::sequencer::{QueueChanged, Receipt};
+use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt};
 use baton_messages::types::{Hash, Height, Place, Term};
 use baton_storage::backend::StoreError;
 use baton_storage::{FIRST_SHARED, QueueStore, Reader};
@@ -490,7 +490,7 @@ impl Sequencer {
         match self.links.pool {
             Some(_) => debug!(txs, %first, reason, "dropping transactions"),
             // The admin socket logs the command.
-            None if reason.starts_with(baton_messages::sequencer::DROPPED_BY_OPERATOR) => {}
+            None if DroppedBy::decode(reason) == DroppedBy::Operator => {}
             None => warn!(txs, %first, reason, "the engine rejected transactions: dropping them"),
         }
     }

@@ -198,6 +198,23 @@ pub struct DropTxs {
 /// The start of [`DropTxs::reason`] for transactions that an operator drops.
 pub const DROPPED_BY_OPERATOR: &str = "dropped by an operator";
 
+/// The party that has dropped a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DroppedBy {
+    Operator,
+    /// The engine or its pool.
+    App,
+}
+
+impl DroppedBy {
+    /// Decodes the party from a [`DropTxs::reason`]. The log stores only that text.
+    #[must_use]
+    pub fn decode(reason: &str) -> Self {
+        if reason.starts_with(DROPPED_BY_OPERATOR) { Self::Operator } else { Self::App }
+    }
+}
+
 /// The queue has changed. Sent by the sequencer to the app's pool, in the order of the changes.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]

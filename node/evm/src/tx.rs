@@ -193,6 +193,24 @@ impl Refusal {
     }
 }
 
+/// A refusal that an earlier submission of the same transaction can cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub(crate) enum Duplicate {
+    Pending,
+    NonceUsed,
+}
+
+impl Duplicate {
+    /// Decodes the refusal of another member or of an Ethereum client. Both send only geth's text.
+    pub(crate) fn decode(refusal: &str) -> Option<Self> {
+        match refusal {
+            "already known" => Some(Self::Pending),
+            _ => refusal.starts_with("nonce too low").then_some(Self::NonceUsed),
+        }
+    }
+}
+
 /// Decodes a transaction of one of Ethereum's types from its EIP-2718 encoding.
 ///
 /// # Errors
@@ -429,6 +447,13 @@ pub(crate) fn check_bounds(env: &EvmEnv, tx: &impl Transaction) -> Result<(), Re
 mod tests {
     use super::*;
     use crate::dev::Key;
+
+    #[test]
+    fn duplicates_are_recognised_in_sent_refusals() {
+        let refusals = [Refusal::Known, Refusal::NonceTooLow { next: 1, nonce: 0 }, Refusal::Full];
+        let decoded = refusals.map(|refusal| Duplicate::decode(&refusal.to_string()));
+        assert_eq!(decoded, [Some(Duplicate::Pending), Some(Duplicate::NonceUsed), None]);
+    }
 
     #[test]
     fn senders_are_the_same_on_any_number_of_threads() {

@@ -1,7 +1,7 @@
 //! Records why transactions left the pool without being mined.
 
 use alloy_primitives::B256;
-use baton_messages::sequencer::DROPPED_BY_OPERATOR;
+use baton_messages::sequencer::DroppedBy;
 use lru::LruCache;
 
 /// Number of fates that can be looked up. They are kept in memory only.
@@ -39,7 +39,7 @@ impl Fate {
 
     /// Restores a fate from its text, which is its form in the log.
     pub(super) fn decode(reason: String) -> Self {
-        if reason.starts_with(DROPPED_BY_OPERATOR) {
+        if DroppedBy::decode(&reason) == DroppedBy::Operator {
             return Self::Operator(reason);
         }
         let replaced = reason.rsplit(' ').next().and_then(|hash| hash.parse().ok()).map(Self::Replaced);
@@ -95,11 +95,20 @@ mod tests {
 
     #[test]
     fn the_leaders_fates_survive_the_log() {
-        let invalid = Fate::Invalid("intrinsic gas too low".to_owned());
-        for fate in
-            [Fate::Replaced(B256::repeat_byte(7)), Fate::NonceUsed, Fate::Expired, Fate::Evicted, invalid]
-        {
-            assert_eq!(Fate::decode(fate.to_string()), fate);
+        let (invalid, operator) = ("intrinsic gas too low", "dropped by an operator: spam");
+        let replaced = format!("replaced by transaction 0x{}", "07".repeat(32));
+        let expired =
+            "transaction expired: it waited too long for an earlier nonce, funds or a lower base fee";
+        for (fate, golden) in [
+            (Fate::Replaced(B256::repeat_byte(7)), replaced.as_str()),
+            (Fate::NonceUsed, "nonce too low: another transaction with this nonce was mined"),
+            (Fate::Expired, expired),
+            (Fate::Evicted, "evicted from the full pool"),
+            (Fate::Invalid(invalid.to_owned()), invalid),
+            (Fate::Operator(operator.to_owned()), operator),
+        ] {
+            assert_eq!(fate.to_string(), golden);
+            assert_eq!(Fate::decode(golden.to_owned()), fate);
         }
     }
 }

@@ -15,7 +15,7 @@ use super::index::Origin;
 use super::intake::{Finish, Intake, no_reply};
 use super::sender::Stage;
 use super::{Mempool, PendingTx};
-use crate::tx::Refusal;
+use crate::tx::{Duplicate, Refusal};
 
 /// Number of relayed transactions that are verified and admitted together. A whole batch at once would delay the next
 /// block: in the pool, in the log, and on every follower.
@@ -39,7 +39,9 @@ fn to_relayed(tx: &Tx, verdict: Result<(), Refusal>, queue: (usize, usize)) -> R
 fn from_relayed(result: Result<Posted, SubmitError>) -> Result<(), Refusal> {
     match result.map(|mut posted| posted.receipts.pop()) {
         Ok(Some(Receipt::Queued(_) | Receipt::InChain(..))) => Ok(()),
-        Ok(Some(Receipt::Dropped(_, reason))) if reason == Refusal::Known.to_string() => Err(Refusal::Known),
+        Ok(Some(Receipt::Dropped(_, reason))) if Duplicate::decode(&reason) == Some(Duplicate::Pending) => {
+            Err(Refusal::Known)
+        }
         Ok(Some(Receipt::Dropped(_, reason))) => Err(Refusal::Other(reason)),
         Ok(None) => Err(Refusal::Unavailable("the leader's reply has no receipt".to_owned())),
         Err(SubmitError::QueueFull { .. }) => Err(Refusal::Full),

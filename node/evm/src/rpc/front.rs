@@ -23,7 +23,7 @@ use super::Server;
 use super::error::RpcError;
 use super::freshness::Pass;
 use super::pending::TransactionStatus;
-use crate::tx::Refusal;
+use crate::tx::Duplicate;
 
 /// HTTP header that is equal in all attempts of one request: `MICROSECONDS.SERIAL`, the time of its arrival at
 /// the load balancer and a number that distinguishes simultaneous requests.
@@ -110,8 +110,9 @@ impl Server {
         if self.front().stamp.is_none() {
             return false;
         }
-        if !refusal.message.starts_with("nonce too low") {
-            return refusal.message == Refusal::Known.to_string();
+        let duplicate = Duplicate::decode(&refusal.message);
+        if duplicate != Some(Duplicate::NonceUsed) {
+            return duplicate == Some(Duplicate::Pending);
         }
         // The leader may have refused the transaction for a block that this member has not executed yet.
         if self.pass_barrier(&mut Pass::default()).await.is_err() {

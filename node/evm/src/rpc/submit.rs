@@ -17,7 +17,7 @@ use super::{Api, Server, Submission};
 use crate::admission;
 use crate::pool::PendingTx;
 use crate::remote::gateway::Gateway;
-use crate::tx::Refusal;
+use crate::tx::{Duplicate, Refusal};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
@@ -165,7 +165,8 @@ impl Api {
             Ok(_) => {}
             // The member already knows the transaction, so an earlier attempt succeeded and only its response
             // was lost.
-            Err(error) if answer.repeated && error.message == Refusal::Known.to_string() => {}
+            Err(error)
+                if answer.repeated && Duplicate::decode(&error.message) == Some(Duplicate::Pending) => {}
             // The response to an earlier attempt was lost, and that attempt may have put the transaction into
             // a block. The retry then fails only because the nonce is already used. Look the transaction up,
             // and report success if a member has it.
