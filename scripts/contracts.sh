@@ -19,7 +19,7 @@ cd "$work"
 cp "$root"/tests/contracts/* .
 step "install solc and ethers" npm install --ignore-scripts --no-audit --no-fund --silent
 
-coin=$root/node/evm/src/genesis/WrappedCoin
+coin=$root/node/evm/engine/src/rules/genesis/WrappedCoin
 node compile.mjs "$coin.sol" >code
 if [ "${1:-}" = --write ]; then
     cp code "$coin.hex"

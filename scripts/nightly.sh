@@ -66,7 +66,7 @@ night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \
     scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib chain::tests::fuzz -- --nocapture
 BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} night rpc \
-    scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib rpc::tests::fuzz -- --nocapture
+    scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib tests::fuzz::mutated_requests -- --nocapture
 
 if ((${#failed[@]} > 0)); then
     say "failed: ${failed[*]}"

@@ -23,7 +23,7 @@ CLIPPY_ARGS=-Dwarnings clippy-driver "${args[@]}"
 
 # These test binaries take minutes to optimise, and seconds to run without that. A profile cannot tell a crate's unit
 # tests from its library, which stays optimised.
-unoptimised=" baton_actors baton_core baton_devtools baton_evm baton_transport baton_web sim processes "
+unoptimised=" baton_actors baton_core baton_devtools baton_eth_rpc baton_evm_engine baton_transport baton_web sim processes "
 if [[ " $* " == *" --test "* && $unoptimised == *" $CARGO_CRATE_NAME "* ]]; then
     # Level 0 would otherwise switch debug assertions on.
     [[ " $* " == *" debug-assertions="* ]] || set -- "$@" -C debug-assertions=off

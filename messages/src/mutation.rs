@@ -130,11 +130,11 @@ mutations! {
         "A snapshot counts as stored before it is durable.";
     SnapshotMisnamed: "snapshot under another height", "C8", "storage/src/snapshots.rs",
         "A snapshot is stored under the next height instead of its own.";
-    SkippedStands: "a skipped transaction stands", "P5", "node/evm/src/block.rs",
+    SkippedStands: "a skipped transaction stands", "P5", "node/evm/engine/src/execution/block.rs",
         "An Ethereum transaction that was skipped counts as executed.";
-    PositionLater: "replay on top", "P4, P5", "node/evm/src/execution.rs",
+    PositionLater: "replay on top", "P4, P5", "node/evm/engine/src/embedded.rs",
         "The EVM's position is written with the next block, so a block runs twice after a crash.";
-    ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/src/execution.rs",
+    ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/engine/src/embedded.rs",
         "The receipts of an Ethereum block remain after the block is rolled back.";
     ForcedLeftBehind: "snapshot without forced position", "E7, B9", "storage/src/head.rs",
         "A member that installs a snapshot loses the forced-inclusion position.";

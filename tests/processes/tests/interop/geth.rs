@@ -29,7 +29,7 @@ const BLOCKS: u64 = 120;
 const REQUESTS_HEIGHT: u64 = 20;
 
 /// Recorded requests and geth's responses.
-const ANSWERS: &str = include_str!("../../../../node/evm/src/rpc/tests/geth-1.17.11.json");
+const ANSWERS: &str = include_str!("../../../../node/eth-rpc/src/tests/geth-1.17.11.json");
 
 /// A geth process that builds blocks from given transactions.
 struct Geth {

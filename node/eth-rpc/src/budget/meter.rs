@@ -1,0 +1,142 @@
+//! The inspector that enforces a budget while the EVM runs.
+
+use std::rc::Rc;
+
+use alloy_primitives::{Address, Log, U256};
+use revm::Inspector;
+use revm::context::{ContextTr, JournalTr, LocalContextTr};
+use revm::context_interface::ContextError;
+use revm::inspector::JournalExt;
+use revm::interpreter::interpreter_types::LoopControl;
+use revm::interpreter::{
+    CallInputs, CallOutcome, CreateInputs, CreateOutcome, Gas, InstructionResult, Interpreter,
+};
+
+use super::Budget;
+
+/// Gas between two checks. Reading the clock costs more than most instructions.
+const CHECK_INTERVAL_GAS: u64 = 16_384;
+
+/// Memory per journal entry or log, including the map entry that belongs to it and spare capacity.
+const ENTRY_BYTES: usize = 320;
+
+/// Speed of the slowest precompile, `modexp` before Osaka.
+const PRECOMPILE_GAS_PER_MILLISECOND: u64 = 10_000;
+
+/// Gas that a precompile may use even just before the deadline.
+const MIN_PRECOMPILE_GAS: u64 = 1_000_000;
+
+/// Stops the EVM when the budget is spent, and passes all events on to another inspector.
+#[derive(Debug)]
+pub(crate) struct Metered<I> {
+    pub(crate) inner: I,
+    budget: Rc<Budget>,
+    /// Remaining gas before the current instruction.
+    gas_before: u64,
+    /// Gas used since the last check.
+    unchecked_gas: u64,
+    /// The original gas limit of the running precompile call, if that limit was lowered.
+    lowered_from: Option<u64>,
+}
+
+impl<I> Metered<I> {
+    pub(crate) fn new(budget: &Rc<Budget>, inner: I) -> Self {
+        Self { inner, budget: Rc::clone(budget), gas_before: 0, unchecked_gas: 0, lowered_from: None }
+    }
+
+    #[cold]
+    fn check<CTX: ContextTr<Journal: JournalExt>>(&mut self, context: &CTX) {
+        self.unchecked_gas = 0;
+        let entries = context.journal_ref().journal().len() + context.journal_ref().logs().len();
+        // Each frame can also hold return data, which costs as much gas as memory does.
+        let memory = 2 * context.local().shared_memory_buffer().borrow().len();
+        self.budget.check_memory(memory + entries * ENTRY_BYTES);
+        self.budget.check_time();
+    }
+
+    /// Lowers the gas of a precompile call to the amount that fits into the remaining time.
+    ///
+    /// A precompile cannot be interrupted, but it compares its cost with its gas before it starts.
+    fn lower_gas(&mut self, inputs: &mut CallInputs) {
+        let millis = u64::try_from(self.budget.time_left().as_millis()).unwrap_or(u64::MAX);
+        let most = millis.saturating_mul(PRECOMPILE_GAS_PER_MILLISECOND).saturating_add(MIN_PRECOMPILE_GAS);
+        if inputs.gas_limit > most {
+            self.lowered_from = Some(std::mem::replace(&mut inputs.gas_limit, most));
+        }
+    }
+
+    /// Returns the gas that `lower_gas` withheld, so that the caller cannot observe the lower limit.
+    fn restore_gas(&self, limit: u64, outcome: &mut CallOutcome) {
+        let mut gas = Gas::new(limit);
+        if outcome.result.result == InstructionResult::PrecompileOOG {
+            self.budget.time_out();
+        }
+        match outcome.result.result.is_ok_or_revert() {
+            true => gas.set_spent(outcome.result.gas.total_gas_spent()),
+            false => gas.spend_all(),
+        }
+        outcome.result.gas = gas;
+    }
+}
+
+impl<CTX: ContextTr<Journal: JournalExt>, I: Inspector<CTX>> Inspector<CTX> for Metered<I> {
+    fn initialize_interp(&mut self, interp: &mut Interpreter, context: &mut CTX) {
+        self.inner.initialize_interp(interp, context);
+    }
+
+    #[inline]
+    fn step(&mut self, interp: &mut Interpreter, context: &mut CTX) {
+        if self.unchecked_gas >= CHECK_INTERVAL_GAS {
+            self.check(context);
+        }
+        if self.budget.has_failed() {
+            // The error in the context unwinds all frames. The caller reports the budget's error instead.
+            *context.error() = Err(ContextError::Custom("the budget is spent".to_owned()));
+            interp.bytecode.reset_action();
+            interp.halt_fatal();
+            return;
+        }
+        self.gas_before = interp.gas.remaining();
+        self.inner.step(interp, context);
+    }
+
+    #[inline]
+    fn step_end(&mut self, interp: &mut Interpreter, context: &mut CTX) {
+        let used = self.gas_before.saturating_sub(interp.gas.remaining());
+        self.unchecked_gas = self.unchecked_gas.saturating_add(used);
+        self.inner.step_end(interp, context);
+    }
+
+    fn log(&mut self, context: &mut CTX, log: Log) {
+        self.inner.log(context, log);
+    }
+
+    fn call(&mut self, context: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
+        let outcome = self.inner.call(context, inputs);
+        if inputs.gas_limit > MIN_PRECOMPILE_GAS
+            && context.journal_ref().precompile_addresses().contains(&inputs.bytecode_address)
+        {
+            self.lower_gas(inputs);
+        }
+        outcome
+    }
+
+    fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
+        if let Some(limit) = self.lowered_from.take() {
+            self.restore_gas(limit, outcome);
+        }
+        self.inner.call_end(context, inputs, outcome);
+    }
+
+    fn create(&mut self, context: &mut CTX, inputs: &mut CreateInputs) -> Option<CreateOutcome> {
+        self.inner.create(context, inputs)
+    }
+
+    fn create_end(&mut self, context: &mut CTX, inputs: &CreateInputs, outcome: &mut CreateOutcome) {
+        self.inner.create_end(context, inputs, outcome);
+    }
+
+    fn selfdestruct(&mut self, contract: Address, target: Address, value: U256) {
+        self.inner.selfdestruct(contract, target, value);
+    }
+}

@@ -1,0 +1,206 @@
+//! The gateway: the JSON-RPC server's back end for an external Ethereum client.
+//!
+//! Read-only methods are passed to the client, with limits on size, concurrency and time. A submitted
+//! transaction is offered to the client's pool, which validates it, and then goes into the node's durable queue.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::Bytes;
+use baton_evm_engine::remote::client::{CallError, Client};
+use baton_evm_engine::remote::{RemoteHandle, code_limit};
+use baton_messages::types::Tx;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::value::RawValue;
+use tracing::debug;
+
+use super::Config;
+use super::capacity::{Capacity, Cost, Slots};
+use super::error::RpcError;
+use super::front::Front;
+use super::table::Answer;
+
+/// The server's back end for an external Ethereum client. Clones share their state.
+#[derive(Clone)]
+pub struct Gateway {
+    pub(crate) config: Arc<Config>,
+    pub(crate) capacity: Capacity,
+    pub(crate) front: Front,
+    eth: Client,
+    pub(crate) shared: RemoteHandle,
+}
+
+impl fmt::Debug for Gateway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gateway")
+            .field("eth", &self.eth)
+            .field("config", &self.config)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Returns whether a method may be passed to the Ethereum client.
+///
+/// Only methods known to be harmless are, because Ethereum clients also have methods that modify their chain.
+pub(crate) fn is_read_only(method: &str) -> bool {
+    match method.split_once('_') {
+        Some(("eth", name)) => {
+            !["send", "sign", "submit", "resend", "subscribe"].iter().any(|verb| name.starts_with(verb))
+        }
+        Some(("net" | "web3" | "txpool" | "txpoolExt" | "trace" | "ots" | "evolve", _)) => true,
+        Some(("erigon", "getHeaderByNumber")) => true,
+        Some(("debug", name)) => name.starts_with("trace") || name.starts_with("getRaw"),
+        _ => false,
+    }
+}
+
+/// Returns the cost class of a method that is not in the method table. If in doubt, it may execute code.
+pub(crate) fn cost(method: &str) -> Cost {
+    match method.split_once('_') {
+        Some(("net" | "web3" | "evolve", _)) => Cost::Read,
+        Some(("txpool" | "txpoolExt", _)) => Cost::Scan,
+        _ => Cost::Execute,
+    }
+}
+
+impl From<CallError> for RpcError {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Rpc { code, message, data, .. } => Self { code, message, data },
+            error => {
+                debug!(%error, "no reply from the engine to a client's request");
+                Self::unavailable("no reply from this node's engine: try again, or use another member")
+            }
+        }
+    }
+}
+
+/// Returns whether an error from the client's pool can be ignored. That pool may be full or may already have
+/// the transaction, but neither prevents the node from queueing it.
+fn is_ignorable(message: &str) -> bool {
+    ["already known", "txpool is full", "AlreadyKnown", "already imported"]
+        .iter()
+        .any(|text| message.contains(text))
+}
+
+impl Gateway {
+    /// Timeout of each request to the Ethereum client.
+    pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+    /// Creates a gateway that passes requests to `eth`.
+    #[must_use]
+    pub fn new(config: Config, eth: Client, shared: RemoteHandle) -> Self {
+        let config = Arc::new(config);
+        let capacity = Capacity::new(Arc::clone(&config), Slots::EXTERNAL);
+        Self { config, capacity, front: Front::default(), eth, shared }
+    }
+
+    /// Sends a request to the Ethereum client in a slot of its cost class, and returns the result as text.
+    ///
+    /// The request is serialised anew from the checked method name. The client might parse the user's original
+    /// bytes differently, and so run a method that is not allowed.
+    ///
+    /// # Errors
+    ///
+    /// Returns the client's error, or an error if it does not reply or a limit is exceeded.
+    pub(crate) async fn call(&self, cost: Cost, method: &str, params: impl Serialize) -> Answer {
+        let result: Option<Box<RawValue>> = self.read(cost, method, params).await?;
+        Ok(result.unwrap_or_else(|| RawValue::NULL.to_owned()))
+    }
+
+    /// Like `call`, but parses the result.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `call` would, or if the result has another type.
+    pub(crate) async fn read<T: DeserializeOwned>(
+        &self,
+        cost: Cost,
+        method: &str,
+        params: impl Serialize,
+    ) -> Result<T, RpcError> {
+        let _slot = self.capacity.enter(cost).await?;
+        let (mut reservation, mut room) = (self.capacity.answer_memory(), Ok(()));
+        let has_room = |bytes| {
+            room = match bytes > self.config.result_bytes {
+                true => Err(RpcError::too_large()),
+                false => reservation.grow_to(bytes),
+            };
+            room.is_ok()
+        };
+        let result = self.eth.call_within(method, params, has_room).await;
+        room.and_then(|()| Ok(result?))
+    }
+
+    /// Offers a transaction to the client's pool, which validates it by the client's own rules.
+    ///
+    /// # Errors
+    ///
+    /// Returns the client's refusal, whose wording wallets expect.
+    pub(crate) async fn offer(&self, tx: &Tx) -> Result<(), RpcError> {
+        let _slot = self.capacity.enter(Cost::Submit).await?;
+        match self.eth.call::<IgnoredAny>("eth_sendRawTransaction", [Bytes(tx.0.clone())]).await {
+            // ev-reth's pool keeps Ethereum's limit for init code, even where the chain allows more.
+            Err(CallError::Rpc { message, .. })
+                if code_limit::is_only_pools_limit(&self.eth, tx, &message).await =>
+            {
+                Ok(())
+            }
+            Err(CallError::Rpc { code, message, data, .. }) if !is_ignorable(&message) => {
+                Err(RpcError { code, message, data })
+            }
+            // The queue works without the client. The leader's engine then checks the state.
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Sends the transactions that were queued before this node restarted to the client's pool.
+    pub async fn refill(self, queued: Vec<Tx>) {
+        for tx in queued {
+            // A rejection by the client does not affect the queue, so only log it.
+            if let Err(error) = self.offer(&tx).await {
+                debug!(%error, "the engine's pool does not accept a queued transaction");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_read_only_methods_are_proxied_to_the_client() {
+        for open in [
+            "eth_call",
+            "eth_getLogs",
+            "eth_newFilter",
+            "debug_traceBlockByNumber",
+            "txpool_status",
+            "web3_sha3",
+        ] {
+            assert!(is_read_only(open), "{open}");
+        }
+        for closed in [
+            "debug_setHead",
+            "debug_chaindbCompact",
+            "testing_buildBlockV1",
+            "testing_commitBlockV1",
+            "admin_addPeer",
+            "miner_setGasLimit",
+            "personal_sign",
+            "engine_forkchoiceUpdatedV3",
+            "eth_sendRawTransactionConditional",
+            "eth_sendBundle",
+            "eth_sendRawTransaction",
+            "eth_sign",
+            "eth_subscribe",
+            "eth",
+            "",
+        ] {
+            assert!(!is_read_only(closed), "{closed}");
+        }
+    }
+}

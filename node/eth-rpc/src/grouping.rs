@@ -1,0 +1,153 @@
+//! Combines concurrent submissions, so that they share one disk sync and one log entry.
+//!
+//! Signatures are checked at a low priority. On busy cores, each submission would therefore be stored before the next
+//! one is verified, and pay for a quorum round of its own. A submission waits only while others are being verified.
+
+use std::time::Duration;
+
+use baton_evm_engine::rules::tx::Refusal;
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
+
+/// Maximum time for which a group waits for further submissions.
+const MAX_WAIT: Duration = Duration::from_millis(20);
+
+/// Number of transactions at which a group stops waiting.
+const FULL_TXS: usize = 512;
+
+/// One result per transaction.
+type Results = Vec<Result<(), Refusal>>;
+
+/// The submissions that have not reached the pool yet.
+#[derive(Debug)]
+pub(super) struct Grouping<T>(watch::Sender<State<T>>);
+
+#[derive(Debug)]
+struct State<T> {
+    /// Number of submissions that are being verified.
+    expected: usize,
+    txs: Vec<T>,
+    /// Each waiting submission's number of transactions and reply channel.
+    replies: Vec<(usize, oneshot::Sender<Results>)>,
+}
+
+impl<T> State<T> {
+    const fn is_complete(&self) -> bool {
+        self.expected == 0 || self.txs.len() >= FULL_TXS
+    }
+}
+
+/// A submission that is being verified. Groups wait for it until it is dropped.
+#[derive(Debug)]
+pub(super) struct Expected<'a, T>(&'a Grouping<T>);
+
+impl<T> Drop for Expected<'_, T> {
+    fn drop(&mut self) {
+        self.0.update(|state| state.expected -= 1);
+    }
+}
+
+impl<T> Grouping<T> {
+    pub(super) fn new() -> Self {
+        Self(watch::Sender::new(State { expected: 0, txs: Vec::new(), replies: Vec::new() }))
+    }
+
+    /// Announces a submission.
+    pub(super) fn announce(&self) -> Expected<'_, T> {
+        self.update(|state| state.expected += 1);
+        Expected(self)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State<T>)) {
+        self.0.send_if_modified(|state| {
+            change(state);
+            state.is_complete()
+        });
+    }
+}
+
+impl<T: Send + Sync + 'static> Grouping<T> {
+    /// Adds transactions to the open group, and returns their results. Only the first submission's `store` is called.
+    pub(super) async fn submit<F: Future<Output = Results> + Send + 'static>(
+        &self,
+        txs: Vec<T>,
+        store: impl FnOnce(Vec<T>) -> F + Send + 'static,
+    ) -> Results {
+        let ((reply, results), count, mut is_first) = (oneshot::channel(), txs.len(), false);
+        self.update(|state| {
+            is_first = state.replies.is_empty();
+            state.txs.extend(txs);
+            state.replies.push((count, reply));
+        });
+        if is_first {
+            // The group must be stored even if its first client disconnects.
+            tokio::spawn(Self(self.0.clone()).store_when_complete(store));
+        }
+        let stopping = |_| vec![Err(Refusal::Unavailable("the node is stopping".to_owned())); count];
+        results.await.unwrap_or_else(stopping)
+    }
+
+    async fn store_when_complete<F: Future<Output = Results>>(self, store: impl FnOnce(Vec<T>) -> F) {
+        // After the timeout, the remaining submissions form the next group.
+        let _ = timeout(MAX_WAIT, self.0.subscribe().wait_for(State::is_complete)).await;
+        let (mut txs, mut replies) = (Vec::new(), Vec::new());
+        self.update(|state| {
+            (txs, replies) = (std::mem::take(&mut state.txs), std::mem::take(&mut state.replies));
+        });
+        let mut results = store(txs).await.into_iter();
+        for (count, reply) in replies {
+            // The client may have disconnected.
+            let _ = reply.send(results.by_ref().take(count).collect());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// Returns a result that names a transaction and the size of its group.
+    fn result(tx: usize, group: usize) -> Result<(), Refusal> {
+        Err(Refusal::Other(format!("{tx} in a group of {group}")))
+    }
+
+    async fn store(txs: Vec<usize>) -> Results {
+        txs.iter().map(|tx| result(*tx, txs.len())).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn concurrent_submissions_share_a_write_and_get_their_own_results() {
+        let (grouping, began) = (Grouping::new(), Instant::now());
+        let expected = grouping.announce();
+        let second = async {
+            sleep(MAX_WAIT / 2).await;
+            drop(expected);
+            grouping.submit(vec![9], store).await
+        };
+        let results = tokio::join!(grouping.submit(vec![7, 8], store), second);
+        assert_eq!(results, (vec![result(7, 3), result(8, 3)], vec![result(9, 3)]));
+        assert_eq!(began.elapsed(), MAX_WAIT / 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_group_waits_only_for_announced_submissions_and_within_its_limits() {
+        let grouping = Grouping::new();
+        for (has_other, txs, wait) in
+            [(true, FULL_TXS - 1, MAX_WAIT), (true, FULL_TXS, Duration::ZERO), (false, 1, Duration::ZERO)]
+        {
+            let (_other, began) = (has_other.then(|| grouping.announce()), Instant::now());
+            assert_eq!(grouping.submit(vec![0; txs], store).await, vec![result(0, txs); txs]);
+            assert_eq!(began.elapsed(), wait, "{txs} transactions");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_group_outlives_its_first_client() {
+        let grouping = Grouping::new();
+        assert_eq!(grouping.submit(vec![7], store).now_or_never(), None);
+        assert_eq!(grouping.submit(vec![8], store).await, [result(8, 2)]);
+    }
+}

@@ -1,0 +1,150 @@
+//! Computes the state roots of simulated and pending blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use alloy_consensus::Header;
+use alloy_primitives::{Address, B256, U256, keccak256};
+use alloy_trie::EMPTY_ROOT_HASH;
+use baton_evm_engine::state::proof::{Allow, Trees, charge, has_trees, retry_read, set_slot, slot_key};
+use baton_evm_engine::state::tables::Account;
+use baton_evm_engine::state::trie::Trie;
+use baton_evm_engine::state::{AccountChange, StoredNodes};
+use baton_storage::{Backend, StoreError};
+use bytes::Bytes;
+
+use crate::budget::Budget;
+use crate::error::RpcError;
+
+/// Memory per changed account or slot, in the tries.
+const CHANGE_BYTES: usize = 512;
+
+/// The trie nodes that prove an account and some of its slots.
+#[derive(Debug)]
+pub(crate) struct Paths {
+    pub(crate) storage_root: B256,
+    pub(crate) account: Vec<Bytes>,
+    pub(crate) slots: Vec<Vec<Bytes>>,
+}
+
+/// The state changes of a simulated block.
+#[derive(Debug, Default)]
+pub(crate) struct Change {
+    pub(crate) accounts: BTreeMap<Address, AccountChange>,
+    /// Accounts whose entire storage is replaced by a state override.
+    pub(crate) emptied: BTreeSet<Address>,
+}
+
+/// In-memory tries of the simulated state. Unchanged nodes are read from disk.
+pub(crate) struct Roots<'a> {
+    backend: &'a dyn Backend,
+    base: Header,
+    budget: Rc<Budget>,
+    /// The tries, or `None` until they are first needed.
+    ///
+    /// The engine may execute a real block during the simulation. That block changes the stored trie nodes,
+    /// so reading a node can fail. After a failed read, this field is reset to `None` and the tries are
+    /// rebuilt.
+    trees: Option<State<'a>>,
+    blocks: Vec<Change>,
+}
+
+struct State<'a> {
+    trees: Trees<'a>,
+    storages: BTreeMap<Address, Trie>,
+    /// Number of simulated blocks already applied to the tries.
+    blocks: usize,
+}
+
+impl<'a> Roots<'a> {
+    pub(crate) fn new(backend: &'a dyn Backend, base: Header, budget: &Rc<Budget>) -> Self {
+        Self { backend, base, budget: Rc::clone(budget), trees: None, blocks: vec![] }
+    }
+
+    /// Applies the next block's changes and returns the state root. Returns zero if the tries cannot be
+    /// rebuilt because `base`, the block on which the simulation builds, is too old.
+    pub(crate) fn next(&mut self, change: Change) -> Result<B256, RpcError> {
+        self.blocks.push(change);
+        if self.trees.is_none() && !has_trees(self.backend, &self.base)? {
+            return Ok(B256::ZERO);
+        }
+        let state = retry_read(|| self.take_updated());
+        self.budget.result()?;
+        Ok(self.trees.insert(state?).trees.accounts.commit().0)
+    }
+
+    /// Proves an account and some of its slots in the state after the last block.
+    pub(crate) fn prove(mut self, address: Address, slots: &[U256]) -> Result<Paths, RpcError> {
+        let backend = self.backend;
+        let paths = retry_read(|| {
+            let mut state = self.take_updated()?;
+            let mut storage = match state.storages.remove(&address) {
+                Some(storage) => storage,
+                None => state.trees.storage(address, &|bytes| self.budget.allow(bytes))?.1,
+            };
+            let (storage_root, nodes) = (storage.commit().0, StoredNodes { backend, owner: Some(address) });
+            let slots = slots.iter().map(|slot| match storage_root == EMPTY_ROOT_HASH {
+                true => Ok(vec![]),
+                false => storage.prove(&nodes, slot_key(*slot)),
+            });
+            let slots = slots.collect::<Result<_, _>>()?;
+            state.trees.accounts.commit();
+            let account =
+                state.trees.accounts.prove(&StoredNodes { backend, owner: None }, keccak256(address))?;
+            Ok(Paths { storage_root, account, slots })
+        });
+        self.budget.result()?;
+        Ok(paths?)
+    }
+
+    /// Applies the remaining blocks to the tries and returns the tries.
+    ///
+    /// The tries are taken out, so that an error discards them instead of leaving them partly updated.
+    fn take_updated(&mut self) -> Result<State<'a>, StoreError> {
+        let allow = |bytes| self.budget.allow(bytes);
+        let mut state = match self.trees.take() {
+            Some(state) => state,
+            None => {
+                self.budget.release();
+                let trees = Trees::after(self.backend, &self.base, &allow)?;
+                State { trees, storages: BTreeMap::new(), blocks: 0 }
+            }
+        };
+        for change in &self.blocks[state.blocks..] {
+            state.apply(self.backend, change, &allow)?;
+        }
+        state.blocks = self.blocks.len();
+        Ok(state)
+    }
+}
+
+impl State<'_> {
+    fn apply(&mut self, backend: &dyn Backend, change: &Change, allow: Allow<'_>) -> Result<(), StoreError> {
+        let empty = || Trie::new(EMPTY_ROOT_HASH);
+        change.emptied.iter().for_each(|address| {
+            self.storages.insert(*address, empty());
+        });
+        let accounts = StoredNodes { backend, owner: None };
+        for (address, AccountChange { account, slots }) in &change.accounts {
+            charge(allow, (1 + slots.len()) * CHANGE_BYTES)?;
+            let Some(account) = account else {
+                self.storages.insert(*address, empty());
+                self.trees.accounts.remove(&accounts, keccak256(address))?;
+                continue;
+            };
+            let storage = match self.storages.entry(*address) {
+                std::collections::btree_map::Entry::Occupied(known) => known.into_mut(),
+                std::collections::btree_map::Entry::Vacant(new) => {
+                    new.insert(self.trees.storage(*address, allow)?.1)
+                }
+            };
+            let nodes = StoredNodes { backend, owner: Some(*address) };
+            for (slot, value) in slots {
+                set_slot(storage, &nodes, *slot, *value)?;
+            }
+            let account = Account { storage_root: storage.commit().0, ..*account };
+            self.trees.accounts.set(&accounts, keccak256(address), account.leaf())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,184 @@
+//! Submits signed transactions to this member's queue, or forwards them to a member from a full node.
+//!
+//! `verify the signature -> offer to the external Ethereum client, if any -> pool -> durable queue`
+
+use std::time::Duration;
+
+use alloy_primitives::{B256, Bytes};
+use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::admission;
+use baton_evm_engine::rules::tx::{Duplicate, Refusal};
+use baton_messages::types::Tx;
+use serde_json::json;
+
+use super::capacity::Cost;
+use super::error::RpcError;
+use super::forward::Forward;
+use super::freshness::Pass;
+use super::gateway::Gateway;
+use super::table::{Answer, to_raw};
+use super::{Api, Server, Submission};
+
+/// Default and maximum timeout of `eth_sendRawTransactionSync`.
+const DEFAULT_WAIT: Duration = Duration::from_secs(20);
+const MAX_WAIT: Duration = Duration::from_secs(60);
+
+impl Server {
+    /// Submits a signed transaction.
+    ///
+    /// On success, the transaction is durable on a member. That member forwards the transaction to each new
+    /// leader until a block contains it.
+    pub(super) async fn send(&self, raw: Bytes) -> Result<B256, RpcError> {
+        self.send_all(vec![Ok(raw)]).await.pop().expect("one answer for each")
+    }
+
+    /// Submits several transactions in order. On a member, they share one disk write. An error in `raw` is
+    /// returned in its place.
+    pub(super) async fn send_all(&self, raw: Vec<Result<Bytes, RpcError>>) -> Vec<Result<B256, RpcError>> {
+        let (senders, count) = (self.senders().clone(), raw.len());
+        let _waiting = match self.capacity().begin_submission(count) {
+            Ok(waiting) => waiting,
+            Err(error) => return vec![Err(error); count],
+        };
+        let expected = self.capacity().grouping().announce();
+        let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
+        let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
+        let txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
+            Ok(txs) => txs,
+            Err(error) => return vec![Err(error); count],
+        };
+        drop(expected);
+        let hashes: Vec<Option<B256>> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| tx.hash)).collect();
+        let mut answers = self.send_verified(txs).await;
+        for (answer, hash) in answers.iter_mut().zip(hashes) {
+            if let (Err(refusal), Some(hash)) = (&*answer, hash)
+                && self.was_sent_before(hash, refusal).await
+            {
+                *answer = Ok(hash);
+            }
+        }
+        answers
+    }
+
+    async fn send_verified(&self, mut txs: Vec<Result<PendingTx, RpcError>>) -> Vec<Result<B256, RpcError>> {
+        match self {
+            Self::Embedded(api) => {
+                if let Submission::Forward(members) = &*api.submission {
+                    let mut answers = Vec::with_capacity(txs.len());
+                    for tx in txs {
+                        answers.push(async { api.forward(members, tx?).await }.await);
+                    }
+                    return answers;
+                }
+            }
+            Self::External(gateway) => {
+                let mut pass = Pass::default();
+                for tx in &mut txs {
+                    if let Ok(verified) = tx
+                        && let Err(refusal) = self.offer(gateway, &verified.raw, &mut pass).await
+                    {
+                        *tx = Err(refusal);
+                    }
+                }
+            }
+        }
+        self.enqueue(txs).await
+    }
+
+    /// Offers a transaction to the external Ethereum client. A refusal counts only once the client has caught up,
+    /// because the sender may have been funded in a block that another member has already shown.
+    async fn offer(&self, gateway: &Gateway, tx: &Tx, pass: &mut Pass) -> Result<(), RpcError> {
+        match gateway.offer(tx).await {
+            Err(_) if self.config().reads.must_wait() => {
+                self.pass_barrier(pass).await?;
+                gateway.offer(tx).await
+            }
+            offered => offered,
+        }
+    }
+
+    /// Submits the valid transactions to this member's pool.
+    async fn enqueue(&self, checked: Vec<Result<PendingTx, RpcError>>) -> Vec<Result<B256, RpcError>> {
+        let (mut hashes, mut txs) = (Vec::with_capacity(checked.len()), Vec::with_capacity(checked.len()));
+        for tx in checked {
+            hashes.push(tx.as_ref().map(|tx| tx.hash).map_err(Clone::clone));
+            txs.extend(tx);
+        }
+        let pool = self.pool().clone();
+        let store = move |txs| async move { pool.submit(txs).await };
+        let mut submitted = self.capacity().grouping().submit(txs, store).await.into_iter();
+        let mut answer = |hash: B256| match submitted.next().expect("one answer for each") {
+            Ok(()) => Ok(hash),
+            // The reaper may have been faster, with the copy in the external client's pool.
+            Err(Refusal::Known) if matches!(self, Self::External(_)) => Ok(hash),
+            Err(refusal) => Err(refusal.into()),
+        };
+        hashes.into_iter().map(|hash| hash.and_then(&mut answer)).collect()
+    }
+
+    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
+    ///
+    /// The receipt exists once this node has executed the block, which implies that a quorum has stored the
+    /// block.
+    pub(super) async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
+        let wait =
+            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
+        let mut heads = self.heads();
+        let hash = self.send(raw).await?;
+        let params = to_raw(&[hash])?;
+        let receipt = async {
+            let fate = self.pool().departure(hash).await?;
+            // Without a fate, the transaction was mined, or a full node's pool had no room to show it.
+            loop {
+                heads.borrow_and_update();
+                let receipt = self.call("eth_getTransactionReceipt", Some(&params)).await?;
+                if receipt.get() != "null" {
+                    return Ok(receipt);
+                }
+                if let Some(fate) = &fate {
+                    return Err(RpcError {
+                        data: Some(hash.to_string().into()),
+                        ..RpcError::server(fate.to_string())
+                    });
+                }
+                if heads.changed().await.is_err() {
+                    return Err(RpcError::server("the node is stopping: the transaction stays queued"));
+                }
+            }
+        };
+        tokio::time::timeout(wait, receipt).await.unwrap_or_else(|_| {
+            let message =
+                format!("The transaction was added to the transaction pool but wasn't processed in {wait:?}");
+            Err(RpcError { data: Some(hash.to_string().into()), ..RpcError::new(4, message) })
+        })
+    }
+}
+
+impl Api {
+    /// Forwards a transaction to a member for validation and queuing. The member's errors are returned
+    /// unchanged.
+    async fn forward(&self, members: &Forward, tx: PendingTx) -> Result<B256, RpcError> {
+        let _slot = self.capacity.enter(Cost::Forward).await?;
+        let (hash, raw) = (tx.hash, Bytes(tx.raw.0.clone()));
+        let answer = members.send_request("eth_sendRawTransaction", json!([raw])).await?;
+        match answer.result {
+            Ok(_) => {}
+            // The member already knows the transaction, so an earlier attempt succeeded and only its response
+            // was lost.
+            Err(error)
+                if answer.repeated && Duplicate::decode(&error.message) == Some(Duplicate::Pending) => {}
+            // The response to an earlier attempt was lost, and that attempt may have put the transaction into
+            // a block. The retry then fails only because the nonce is already used. Look the transaction up,
+            // and report success if a member has it.
+            Err(error) if answer.repeated => {
+                let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
+                if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
+                    return Err(error);
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        self.shared.pool.show(tx).await;
+        Ok(hash)
+    }
+}

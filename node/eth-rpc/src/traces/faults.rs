@@ -1,0 +1,79 @@
+//! geth's names of opcodes, and its messages for failed instructions and call frames.
+
+use std::borrow::Cow;
+
+use revm::bytecode::opcode::{self, OpCode};
+use revm::context::result::HaltReason;
+use revm::interpreter::interpreter_types::{Jumps, LoopControl};
+use revm::interpreter::{InstructionResult, Interpreter, SuccessOrHalt};
+
+use crate::reasons::halted;
+
+pub(super) const REVERTED: &str = "execution reverted";
+
+/// An instruction that is about to run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Instruction {
+    pub(super) op: u8,
+    stack_len: usize,
+}
+
+impl Instruction {
+    pub(super) fn next(interp: &Interpreter) -> Self {
+        Self { op: interp.bytecode.opcode(), stack_len: interp.stack.len() }
+    }
+
+    pub(super) fn name(self) -> Cow<'static, str> {
+        match OpCode::new(self.op) {
+            Some(known) => known.as_str().into(),
+            None => format!("opcode {:#x} not defined", self.op).into(),
+        }
+    }
+
+    /// Returns the error of a frame that ended at this instruction, or `None` if the frame succeeded.
+    pub(super) fn error(self, result: InstructionResult) -> Option<String> {
+        let (inputs, outputs) = OpCode::new(self.op).map_or((0, 0), |op| (op.inputs(), op.outputs()));
+        let stack_len = self.stack_len;
+        Some(match result {
+            result if result.is_ok() => return None,
+            InstructionResult::Revert => REVERTED.to_owned(),
+            InstructionResult::StackUnderflow => format!("stack underflow ({stack_len} <=> {inputs})"),
+            InstructionResult::StackOverflow => {
+                format!(
+                    "stack limit reached {stack_len} ({})",
+                    1024 + usize::from(inputs) - usize::from(outputs)
+                )
+            }
+            InstructionResult::OpcodeNotFound | InstructionResult::NotActivated => {
+                format!("invalid opcode: {}", self.name())
+            }
+            InstructionResult::ReentrancySentryOOG => {
+                "out of gas: not enough gas for reentrancy sentry".to_owned()
+            }
+            // geth finds these while it computes the instruction's gas.
+            InstructionResult::StateChangeDuringStaticCall
+            | InstructionResult::CallNotAllowedInsideStatic
+                if !matches!(self.op, opcode::TSTORE | opcode::LOG0..=opcode::LOG4) =>
+            {
+                "out of gas: write protection".to_owned()
+            }
+            InstructionResult::OutOfGas if self.op == opcode::RETURN => {
+                "contract creation code storage out of gas".to_owned()
+            }
+            result => match SuccessOrHalt::<HaltReason>::from(result) {
+                SuccessOrHalt::Halt(reason) => halted(&reason),
+                _ => format!("{result:?}"),
+            },
+        })
+    }
+}
+
+/// Returns whether a frame has empty code. The EVM then runs one `STOP`, which geth does not show.
+pub(super) fn has_no_code(interp: &Interpreter) -> bool {
+    interp.bytecode.original_byte_slice().is_empty()
+}
+
+/// Returns the result with which the instruction that just ran has failed, if any.
+pub(super) fn failure(interp: &mut Interpreter) -> Option<InstructionResult> {
+    interp.bytecode.action().as_ref()?.instruction_result().filter(|result| !result.is_ok())
+}

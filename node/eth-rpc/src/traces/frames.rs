@@ -1,0 +1,301 @@
+//! Records the call frames of a transaction, and writes them in the nested form of `callTracer`.
+
+use std::rc::Rc;
+
+use alloy_primitives::{Address, Bytes, Log, U64, U256};
+use revm::Inspector;
+use revm::bytecode::opcode;
+use revm::context::{ContextTr, JournalTr};
+use revm::inspector::JournalExt;
+use revm::interpreter::interpreter_types::InputsTr;
+use revm::interpreter::{
+    CallInputs, CallOutcome, CallScheme, CreateInputs, CreateOutcome, CreateScheme, InstructionResult,
+    Interpreter, InterpreterResult,
+};
+
+use super::faults::{Instruction, REVERTED};
+use crate::budget::{Budget, Json};
+use crate::error::RpcError;
+
+/// Memory per frame, excluding its input and output. The list is copied when it grows.
+const FRAME_BYTES: usize = 2 * size_of::<Frame>();
+
+/// Memory per log, excluding its data.
+const LOG_BYTES: usize = 384;
+
+/// Selects the events to record.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Selection {
+    pub(super) only_top_call: bool,
+    pub(super) logs: bool,
+    pub(super) precompiles: Precompiles,
+}
+
+/// Selects the calls to precompiles that are recorded. The outermost call always is.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Precompiles {
+    #[default]
+    All,
+    /// `DELEGATECALL` and `CALLCODE` only, as in `flatCallTracer`.
+    Delegated,
+    /// Calls with a value only, as in Parity's traces.
+    WithValue,
+}
+
+impl Precompiles {
+    pub(super) fn omits(self, inputs: &CallInputs, context: &impl ContextTr) -> bool {
+        let is_omitted = match self {
+            Self::All => false,
+            Self::Delegated => matches!(inputs.scheme, CallScheme::Call | CallScheme::StaticCall),
+            Self::WithValue => inputs.call_value().is_zero(),
+        };
+        is_omitted && context.journal_ref().precompile_addresses().contains(&inputs.bytecode_address)
+    }
+}
+
+/// A call, a creation or a self-destruction.
+#[derive(Debug, Default)]
+pub(super) struct Frame {
+    pub(super) op: u8,
+    /// Number of enclosing frames.
+    pub(super) depth: usize,
+    pub(super) from: Address,
+    /// `None` for a failed creation.
+    pub(super) to: Option<Address>,
+    /// The address of a creation whose code has run, even if it failed.
+    pub(super) attempted: Option<Address>,
+    /// `None` for a static call.
+    pub(super) value: Option<U256>,
+    pub(super) gas: u64,
+    pub(super) gas_used: u64,
+    pub(super) input: Bytes,
+    pub(super) output: Bytes,
+    /// `None` for a self-destruction.
+    pub(super) status: Option<InstructionResult>,
+    pub(super) error: Option<String>,
+    /// Number of frames directly below this one.
+    pub(super) children: usize,
+    logs: Vec<FrameLog>,
+}
+
+#[derive(Debug)]
+struct FrameLog {
+    log: Log,
+    /// The log's index in its block.
+    index: usize,
+    /// Number of calls that the frame had made before the log.
+    position: usize,
+}
+
+impl Frame {
+    pub(super) fn kind(&self) -> &'static str {
+        opcode::OpCode::name_by_op(self.op)
+    }
+
+    /// Moves `path` from the previous frame to this one. A path is a frame's index among its siblings, preceded by
+    /// those of its ancestors.
+    pub(super) fn advance(&self, path: &mut Vec<usize>) {
+        path.truncate(self.depth);
+        match path.len() < self.depth {
+            true => path.push(0),
+            false => path.last_mut().into_iter().for_each(|index| *index += 1),
+        }
+    }
+
+    /// Writes the fields that `callTracer` shows, except for the logs and calls.
+    fn write(&self, json: &mut Json) {
+        json.field("type", self.kind()).field("from", self.from).optional("to", self.to);
+        json.field("gas", U64::from(self.gas)).field("gasUsed", U64::from(self.gas_used));
+        json.optional("value", self.value).field("input", &self.input);
+        json.optional("output", (!self.output.is_empty()).then_some(&self.output));
+        json.optional("error", self.error.as_ref());
+        if self.error.as_deref() == Some(REVERTED) {
+            let message = RpcError::reverted(&self.output).message;
+            let reason = message.split_once(": ").map(|(_, reason)| reason);
+            json.optional("revertReason", reason.filter(|reason| !reason.is_empty()));
+        }
+    }
+
+    fn write_logs(&self, json: &mut Json) {
+        json.key("logs").raw("[");
+        for FrameLog { log, index, position } in &self.logs {
+            json.element().raw("{").field("address", log.address).field("topics", log.topics());
+            json.field("data", &log.data.data).field("index", U64::from(*index));
+            json.field("position", U64::from(*position)).raw("}");
+        }
+        json.raw("]");
+    }
+}
+
+/// An inspector that records call frames.
+#[derive(Debug)]
+pub(super) struct Frames {
+    selection: Selection,
+    budget: Rc<Budget>,
+    /// Number of logs that earlier transactions of the block emitted.
+    earlier_logs: usize,
+    /// The frames in the order in which they began. A flat list needs no recursion at a depth of 1024.
+    pub(super) all: Vec<Frame>,
+    /// For each running frame, its index in `all`, or `None` if it is not recorded.
+    running: Vec<Option<usize>>,
+    last: Instruction,
+    /// The frame for the last `SELFDESTRUCT` instruction. It is recorded if the instruction succeeds.
+    destruction: Option<Frame>,
+}
+
+impl Frames {
+    pub(super) fn new(selection: Selection, budget: &Rc<Budget>, earlier_logs: usize) -> Self {
+        let (budget, last) = (Rc::clone(budget), Instruction::default());
+        Self {
+            selection,
+            budget,
+            earlier_logs,
+            all: Vec::new(),
+            running: Vec::new(),
+            last,
+            destruction: None,
+        }
+    }
+
+    /// Returns the index of the innermost running frame, if that frame is recorded.
+    pub(super) fn current(&self) -> Option<usize> {
+        self.running.last().copied().flatten()
+    }
+
+    /// Sets the gas of the outermost frame to that of the transaction, which includes intrinsic gas and refunds.
+    pub(super) fn settle(&mut self, gas: u64, gas_used: u64) {
+        if let Some(root) = self.all.first_mut() {
+            (root.gas, root.gas_used) = (gas, gas_used);
+        }
+    }
+
+    /// Writes the frames as a tree. `extend` adds further fields to the frame with the given index.
+    pub(super) fn write(&self, json: &mut Json, mut extend: impl FnMut(usize, &mut Json)) {
+        // The depth of the outermost failed frame that encloses the current one. Logs within it were reverted.
+        let mut failed_at = None;
+        for (index, frame) in self.all.iter().enumerate() {
+            if json.has_failed() {
+                return;
+            }
+            failed_at =
+                failed_at.filter(|depth| *depth < frame.depth).or(frame.error.as_ref().map(|_| frame.depth));
+            frame.write(if index == 0 { json.raw("{") } else { json.element().raw("{") });
+            if failed_at.is_none() && !frame.logs.is_empty() {
+                frame.write_logs(json);
+            }
+            extend(index, json);
+            if frame.children > 0 {
+                json.key("calls").raw("[");
+                continue;
+            }
+            json.raw("}");
+            for _ in self.all.get(index + 1).map_or(0, |next| next.depth)..frame.depth {
+                json.raw("]}");
+            }
+        }
+    }
+
+    /// Records a frame below the current one, and returns its index. `frame` is only called within the budget.
+    fn add(&mut self, input_len: usize, frame: impl FnOnce() -> Frame) -> Option<usize> {
+        let depth = self.running.len();
+        if (self.selection.only_top_call && depth > 0) || !self.budget.record(FRAME_BYTES + input_len) {
+            return None;
+        }
+        if let Some(parent) = self.current() {
+            self.all[parent].children += 1;
+        }
+        self.all.push(Frame { depth, ..frame() });
+        Some(self.all.len() - 1)
+    }
+
+    fn end(&mut self, result: &InterpreterResult) -> Option<&mut Frame> {
+        // A constructor that destroys itself ends with the result `Return`.
+        if let Some(frame) = self.destruction.take().filter(|_| result.result.is_ok()) {
+            self.add(0, || frame);
+        }
+        let frame = &mut self.all[self.running.pop().flatten()?];
+        frame.status = Some(result.result);
+        frame.error = self.last.error(result.result);
+        frame.gas_used = frame.gas;
+        if result.result.is_ok_or_revert() {
+            frame.gas_used = frame.gas.saturating_sub(result.gas.remaining());
+            if self.budget.record(result.output.len()) {
+                frame.output = result.output.clone();
+            }
+        }
+        Some(frame)
+    }
+}
+
+impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
+    fn step(&mut self, interp: &mut Interpreter, context: &mut CTX) {
+        self.last = Instruction::next(interp);
+        if self.last.op == opcode::SELFDESTRUCT {
+            let from = interp.input.target_address();
+            let to = interp.stack.peek(0).ok().map(|word| Address::from_word(word.into()));
+            let value = context.journal_ref().evm_state().get(&from).map(|account| account.info.balance);
+            self.destruction = Some(Frame { op: opcode::SELFDESTRUCT, from, to, value, ..Frame::default() });
+        }
+    }
+
+    fn log(&mut self, context: &mut CTX, log: Log) {
+        if let Some(current) = self.current()
+            && self.selection.logs
+            && self.budget.record(LOG_BYTES + log.data.data.len())
+        {
+            // The journal already contains this log, and no longer contains reverted ones.
+            let index = self.earlier_logs + context.journal_ref().logs().len().saturating_sub(1);
+            let frame = &mut self.all[current];
+            frame.logs.push(FrameLog { log, index, position: frame.children });
+        }
+    }
+
+    fn call(&mut self, context: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
+        let (op, from, value) = match inputs.scheme {
+            CallScheme::Call => (opcode::CALL, inputs.caller, Some(inputs.call_value())),
+            CallScheme::StaticCall => (opcode::STATICCALL, inputs.caller, None),
+            CallScheme::CallCode => (opcode::CALLCODE, inputs.target_address, Some(inputs.call_value())),
+            CallScheme::DelegateCall => {
+                (opcode::DELEGATECALL, inputs.target_address, Some(inputs.call_value()))
+            }
+        };
+        let (to, gas) = (inputs.bytecode_address, inputs.gas_limit);
+        let is_skipped = !self.running.is_empty() && self.selection.precompiles.omits(inputs, context);
+        let frame = || Frame {
+            op,
+            from,
+            to: Some(to),
+            value,
+            gas,
+            input: inputs.input.bytes(context),
+            ..Frame::default()
+        };
+        let index = if is_skipped { None } else { self.add(inputs.input.len(), frame) };
+        self.running.push(index);
+        None
+    }
+
+    fn call_end(&mut self, _: &mut CTX, _: &CallInputs, outcome: &mut CallOutcome) {
+        self.end(&outcome.result);
+    }
+
+    fn create(&mut self, _: &mut CTX, inputs: &mut CreateInputs) -> Option<CreateOutcome> {
+        let index = self.add(inputs.init_code().len(), || Frame {
+            op: if inputs.scheme() == CreateScheme::Create { opcode::CREATE } else { opcode::CREATE2 },
+            from: inputs.caller(),
+            value: Some(inputs.value()),
+            gas: inputs.gas_limit(),
+            input: inputs.init_code().clone(),
+            ..Frame::default()
+        });
+        self.running.push(index);
+        None
+    }
+
+    fn create_end(&mut self, _: &mut CTX, _: &CreateInputs, outcome: &mut CreateOutcome) {
+        if let Some(frame) = self.end(&outcome.result) {
+            frame.attempted = outcome.address;
+            frame.to = outcome.address.filter(|_| frame.error.is_none());
+        }
+    }
+}

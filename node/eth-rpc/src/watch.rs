@@ -1,0 +1,212 @@
+//! The event sources that filters and subscriptions share: new logs and new pending transactions.
+
+use std::sync::Arc;
+
+use alloy_eips::BlockNumberOrTag;
+use alloy_eips::eip2718::Encodable2718;
+use alloy_rpc_types_eth::Log;
+use baton_evm_engine::rules::envelope::Sent;
+use tokio::sync::broadcast::error::{RecvError, TryRecvError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
+
+use super::cursor::{Budget, Cursor, Step, Unit};
+use super::error::RpcError;
+use super::log_query::LogQuery;
+use super::logs::invalid_range;
+use super::shapes::FilterChanges;
+use super::{Api, blocks};
+
+/// Maximum number of addresses, and of alternatives per topic position. Matches geth.
+const MAX_TERMS_PER_POSITION: usize = 1_000;
+
+/// Maximum number of addresses and topics in all filters and subscriptions together. Each takes less than
+/// 100 bytes.
+const MAX_TERMS: usize = 1_000_000;
+
+/// Number of terms per filter that do not count towards `MAX_TERMS`, so that large filters cannot lock out
+/// ordinary ones.
+const FREE_TERMS: usize = 16;
+
+/// Upper bounds for JSON sizes, in bytes: a hash, and a transaction without its variable parts.
+const HASH_BYTES: usize = 69;
+const TX_BYTES: usize = 1_000;
+
+/// The memory budget for the criteria of filters and subscriptions.
+#[derive(Debug)]
+pub(super) struct TermBudget(Arc<Semaphore>);
+
+impl Default for TermBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_TERMS)))
+    }
+}
+
+/// The criteria of a log filter or subscription, with their share of the [`TermBudget`].
+#[derive(Debug)]
+pub(super) struct LogWatch {
+    pub(super) query: LogQuery,
+    _terms: OwnedSemaphorePermit,
+}
+
+impl Api {
+    /// Validates the criteria of a filter or subscription, and returns them with the position of the first
+    /// log to report. As in geth, blocks that have already been executed are not reported.
+    pub(super) fn watch_logs(&self, query: LogQuery) -> Result<(Arc<LogWatch>, Cursor), RpcError> {
+        if query.term_counts().any(|count| count > MAX_TERMS_PER_POSITION) {
+            return Err(RpcError::server("exceed max addresses or topics per search position"));
+        }
+        let next = self.cursor_after_head();
+        let next = match query.bounds() {
+            (BlockNumberOrTag::Number(from), BlockNumberOrTag::Number(to)) if from > to => {
+                return Err(invalid_range());
+            }
+            (BlockNumberOrTag::Number(from), _) if from > next.block => Cursor::at(from),
+            _ => next,
+        };
+        let terms = query.term_counts().sum::<usize>().saturating_sub(FREE_TERMS);
+        let terms = u32::try_from(terms).expect("each position is bounded");
+        let terms = Arc::clone(&self.filters.terms.0).try_acquire_many_owned(terms).map_err(|_| {
+            RpcError::limit(format!("too many large filters: use at most {FREE_TERMS} addresses and topics"))
+        })?;
+        Ok((Arc::new(LogWatch { query, _terms: terms }), next))
+    }
+
+    /// Reads the next logs of a filter or subscription.
+    pub(super) fn next_logs(
+        &self,
+        watch: &LogWatch,
+        next: Cursor,
+        budget: Budget,
+    ) -> Result<Step<Log>, RpcError> {
+        let head = self.head();
+        let last = self.log_bound(watch.query.bounds().1, head)?.min(head);
+        self.read_logs(&watch.query, next, last, budget, Unit::Log, None)
+    }
+}
+
+/// A receiver of new pending transactions that reports gaps.
+#[derive(Debug)]
+pub(super) struct PendingWatch {
+    feed: broadcast::Receiver<Arc<Sent>>,
+    /// Whether to report full transactions instead of hashes.
+    full: bool,
+    /// The next transaction to report, or the number of transactions that were missed at this point.
+    peeked: Option<Result<Arc<Sent>, u64>>,
+}
+
+impl PendingWatch {
+    pub(super) const fn new(feed: broadcast::Receiver<Arc<Sent>>, full: bool) -> Self {
+        Self { feed, full, peeked: None }
+    }
+
+    /// Waits until `take` has something to report. Cancel safe.
+    pub(super) async fn ready(&mut self) -> Result<(), RpcError> {
+        if self.peeked.is_none() {
+            self.peeked = Some(match self.feed.recv().await {
+                Ok(tx) => Ok(tx),
+                Err(RecvError::Lagged(missed)) => Err(missed),
+                Err(RecvError::Closed) => return Err(RpcError::stopping()),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the next transactions, up to about `max_bytes` of JSON. Fails once for each gap, and then
+    /// continues after the gap.
+    pub(super) fn take(&mut self, max_bytes: usize) -> Result<FilterChanges, RpcError> {
+        self.take_lazily(max_bytes).map(|convert| convert())
+    }
+
+    /// Returns whether full transactions are reported.
+    pub(super) const fn is_full(&self) -> bool {
+        self.full
+    }
+
+    /// Returns whether the last `take` has left nothing to report.
+    pub(super) const fn is_drained(&self) -> bool {
+        self.peeked.is_none()
+    }
+
+    /// Like `take`, but leaves the copying of the transactions to the returned function.
+    pub(super) fn take_lazily(
+        &mut self,
+        max_bytes: usize,
+    ) -> Result<impl FnOnce() -> FilterChanges + use<>, RpcError> {
+        let (mut txs, mut bytes) = (Vec::new(), 0);
+        while let Some(next) = self.try_next() {
+            match next {
+                Ok(tx) if txs.is_empty() || bytes < max_bytes => {
+                    // Hex encoding doubles the size, and an access list grows by slightly more.
+                    bytes += if self.full { TX_BYTES + 3 * tx.encode_2718_len() } else { HASH_BYTES };
+                    txs.push(tx);
+                }
+                Err(missed) if txs.is_empty() => {
+                    let reason = format!("missed {missed} pending transactions: read them more often");
+                    return Err(RpcError::limit(reason));
+                }
+                later => {
+                    self.peeked = Some(later);
+                    break;
+                }
+            }
+        }
+        let full = self.full;
+        Ok(move || match full {
+            true => {
+                FilterChanges::Transactions(txs.iter().map(|tx| blocks::pending((**tx).clone())).collect())
+            }
+            false => FilterChanges::Hashes(txs.iter().map(|tx| *tx.tx_hash()).collect()),
+        })
+    }
+
+    /// Records that the last `count` transactions did not reach the client, so that `take` reports the gap.
+    pub(super) fn mark_missed(&mut self, count: usize) {
+        let skipped = self.peeked.take().map_or(0, |peeked| peeked.err().unwrap_or(1));
+        self.peeked = Some(Err(count as u64 + skipped));
+    }
+
+    fn try_next(&mut self) -> Option<Result<Arc<Sent>, u64>> {
+        self.peeked.take().or_else(|| match self.feed.try_recv() {
+            Ok(tx) => Some(Ok(tx)),
+            Err(TryRecvError::Lagged(missed)) => Some(Err(missed)),
+            Err(TryRecvError::Empty | TryRecvError::Closed) => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_consensus::transaction::Recovered;
+    use alloy_consensus::{Transaction, TxEip1559};
+    use baton_evm_engine::dev::Key;
+    use baton_evm_engine::rules::envelope::Envelope;
+
+    use super::*;
+
+    #[test]
+    fn a_gap_in_pending_transactions_is_reported_once() {
+        let (sender, feed) = broadcast::channel(4);
+        let (mut watch, key) = (PendingWatch::new(feed, true), Key::of(0));
+        let send = |nonces: std::ops::Range<u64>| {
+            for nonce in nonces {
+                let tx = key.sign(TxEip1559 { nonce, ..TxEip1559::default() });
+                sender
+                    .send(Arc::new(Recovered::new_unchecked(Envelope::Ethereum(tx), key.address())))
+                    .unwrap();
+            }
+        };
+        let mut take = |max_bytes| {
+            let txs = watch.take(max_bytes).map_err(|error| error.message)?;
+            Ok::<Vec<u64>, String>(txs.as_transactions().unwrap().iter().map(Transaction::nonce).collect())
+        };
+        send(0..2);
+        assert_eq!(take(1), Ok(vec![0]));
+        send(2..9);
+        assert_eq!(take(usize::MAX), Ok(vec![1]));
+        assert_eq!(take(usize::MAX), Err("missed 3 pending transactions: read them more often".to_owned()));
+        assert_eq!(take(usize::MAX), Ok(vec![5, 6, 7, 8]));
+        assert_eq!(take(usize::MAX), Ok(vec![]));
+        watch.mark_missed(4);
+        assert!(watch.take(usize::MAX).unwrap_err().message.starts_with("missed 4 "));
+    }
+}

@@ -1,0 +1,152 @@
+//! Executes a block in memory, up to the batch that stores its results.
+//!
+//! The leader executes a block while it chooses the transactions, and computes the state root while the block is being
+//! committed. It keeps the result as the *candidate*. A committed block takes over the candidate's result only if
+//! parent, time and transactions are the same. Until then nothing is written or shown (P5).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_consensus::Header;
+use alloy_evm::EvmEnv;
+use alloy_primitives::B256;
+use baton_messages::chain::Block;
+use baton_messages::engine::{BuildBlock, FilterStatus};
+use baton_messages::types::{Timestamp, Tx};
+use baton_storage::{Batch, StoreError};
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::{Evm, LoadedState};
+use crate::execution::block::{self, ExecutionOutput};
+use crate::execution::build::Builder;
+use crate::execution::fill::{self, Listed};
+use crate::execution::filter::{self, Filter};
+use crate::execution::pool_link::LimitCandidates;
+use crate::rules::tx::Refusal;
+use crate::state::database::StateAt;
+use crate::state::tables::BlockRecord;
+use crate::state::{self, State};
+
+/// A block that this engine has built, and that may not be committed.
+pub(super) struct Candidate {
+    parent: B256,
+    /// The timestamp, in seconds.
+    time: u64,
+    txs: Vec<Tx>,
+    progress: Progress,
+}
+
+enum Progress {
+    Executed(Box<ExecutionOutput>, Vec<Listed>),
+    Sealed(Box<Sealed>),
+}
+
+/// All results of a block, not written yet.
+pub(super) struct Sealed {
+    /// For each listed transaction, the reason why it was skipped, if it was.
+    pub(super) skipped: Vec<Option<Refusal>>,
+    /// Everything except the block record.
+    pub(super) batch: Batch,
+    /// The block record, without `chain_hash`.
+    pub(super) record: BlockRecord,
+    /// The state writer after the block.
+    pub(super) state: State,
+    /// The number of changes, and the time that sealing them took.
+    pub(super) effort: (usize, Duration),
+}
+
+/// Returns the Ethereum timestamp of a block. Consecutive blocks may share one, but it never decreases.
+fn seconds(parent: &Header, time: Timestamp) -> u64 {
+    (time.0 / 1_000_000_000).max(parent.timestamp)
+}
+
+impl Evm {
+    fn loaded(&self) -> &LoadedState {
+        self.at.as_ref().expect("the caller has read it")
+    }
+
+    fn database(&self) -> StateAt<'_> {
+        StateAt::now(self.backend.as_ref())
+    }
+
+    fn next_env(&self, time: Timestamp) -> EvmEnv {
+        let parent = &self.loaded().block.header;
+        self.shared.chain.next(parent, seconds(parent, time))
+    }
+
+    /// Chooses the next block's transactions by executing them, and keeps the result as the candidate.
+    pub(super) fn build(&mut self, request: &BuildBlock) -> Result<Vec<FilterStatus>, StoreError> {
+        self.candidate = None;
+        let (backend, parent, shared) = (self.backend.as_ref(), &self.loaded().block, &self.shared);
+        let (chain, head) = (shared.chain.as_ref(), &parent.header);
+        let base_fee = chain.next_base_fee(head);
+        let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
+        let mut filling = fill::Filling::new(&filter, request, self.pace);
+        let ran = block::run_with(
+            chain,
+            self.database(),
+            self.next_env(request.time),
+            block::after(parent.hash),
+            |block| filling.fill(block, |sender| state::account(backend, sender)),
+        )?;
+        let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
+        let (parent, time) = (parent.hash, seconds(head, request.time));
+        self.candidate =
+            Some(Candidate { parent, time, txs, progress: Progress::Executed(Box::new(ran), listed) });
+        if let Some(limit) = self.pace.built(late_after)
+            && let Some(link) = self.shared.pool.limit_candidates.get()
+        {
+            link.do_send(LimitCandidates(limit));
+        }
+        Ok(statuses)
+    }
+
+    /// Computes the candidate's state root. After a failure the committed block is executed again, which reports the
+    /// error if it persists.
+    pub(super) fn seal_candidate(&mut self) {
+        let Some(candidate) = self.candidate.take() else { return };
+        match self.sealed(candidate.progress) {
+            Ok(sealed) => {
+                self.candidate = Some(Candidate { progress: Progress::Sealed(Box::new(sealed)), ..candidate })
+            }
+            Err(error) => debug!(%error, "cannot compute the state root of a built block"),
+        }
+    }
+
+    /// Returns the results of the block after the last executed one.
+    pub(super) fn results_of(&mut self, block: &Block) -> Result<Sealed, StoreError> {
+        let candidate = self.candidate.take();
+        let (parent, time) = (&self.loaded().block, block.header().time);
+        let is_this_block = |candidate: &Candidate| {
+            (candidate.parent, candidate.time) == (parent.hash, seconds(&parent.header, time))
+                && candidate.txs == block.txs()
+        };
+        if let Some(candidate) = candidate.filter(is_this_block) {
+            return self.sealed(candidate.progress);
+        }
+        let read = filter::read(&self.shared.pool, &self.shared.senders, block.txs());
+        let listed: Vec<Listed> = read.into_iter().map(|tx| fill::listed(&*tx?)).collect();
+        let (env, context) = (self.next_env(time), block::after(parent.hash));
+        let ran = block::run(&self.shared.chain, self.database(), env, context, &listed)?;
+        self.sealed(Progress::Executed(Box::new(ran), listed))
+    }
+
+    fn sealed(&mut self, progress: Progress) -> Result<Sealed, StoreError> {
+        let (ran, listed) = match progress {
+            Progress::Executed(ran, listed) => (ran, listed),
+            Progress::Sealed(sealed) => return Ok(*sealed),
+        };
+        // The writer moves into the result, with its cached trie nodes. The engine keeps a new writer for the parent's
+        // state, so discarding the result leaves no trace.
+        let at = self.at.as_mut().expect("the caller has read it");
+        let mut state = std::mem::replace(&mut at.state, State::new(at.block.header.state_root));
+        state.threads = self.shared.senders.threads();
+        let began = Instant::now();
+        let (chain, mut batch) = (Arc::clone(&self.shared.chain), Batch::default());
+        let mut builder =
+            Builder { chain: &chain, backend: self.backend.as_ref(), state: &mut state, batch: &mut batch };
+        let record = builder.seal(&ran, &listed)?;
+        Ok(Sealed { skipped: ran.skipped, batch, record, state, effort: (ran.change_count, began.elapsed()) })
+    }
+}

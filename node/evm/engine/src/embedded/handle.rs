@@ -1,0 +1,122 @@
+//! The handle through which the JSON-RPC server follows the engine.
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use alloy_consensus::Header;
+use alloy_primitives::Address;
+use tokio::sync::watch;
+
+use crate::execution::pool_link::PoolLink;
+use crate::pool::Pool;
+use crate::rules::chain::Chain;
+use crate::rules::senders::Senders;
+use crate::state::database::CodeCache;
+
+/// A source of the time in seconds since the Unix epoch. The default always returns zero.
+#[derive(Clone, Default)]
+pub struct Clock(Option<Arc<dyn Fn() -> u64 + Send + Sync>>);
+
+impl Clock {
+    #[must_use]
+    pub fn new(now: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(now)))
+    }
+}
+
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+/// State shared by the engine and the JSON-RPC server.
+#[derive(Clone, Debug)]
+pub struct EvmHandle {
+    pub chain: Arc<Chain>,
+    /// Cache of recovered senders.
+    pub senders: Senders,
+    /// Pending transactions.
+    pub pool: Pool,
+    /// The number of the last executed block.
+    pub head: Arc<watch::Sender<u64>>,
+    /// The node's wall clock.
+    pub clock: Clock,
+    /// Analysed code for calls. A block analyses each contract only once, and gains nothing from it.
+    #[doc(hidden)]
+    pub code: CodeCache,
+    /// Header of the last executed block. Set only if the engine runs in this process.
+    newest: Arc<Mutex<Option<Arc<Header>>>>,
+    rollbacks: Arc<AtomicU64>,
+}
+
+impl EvmHandle {
+    /// Creates the shared state with an empty pool and no head block.
+    #[must_use]
+    pub fn new(chain: Arc<Chain>) -> Self {
+        Self {
+            senders: Senders::default().with_rules(chain.tx_rules()),
+            chain,
+            pool: Pool::default(),
+            head: Arc::new(watch::Sender::new(0)),
+            clock: Clock::default(),
+            code: CodeCache::default(),
+            newest: Arc::default(),
+            rollbacks: Arc::default(),
+        }
+    }
+
+    /// Returns the header of the last executed block, or `None` before the chain is initialised.
+    #[must_use]
+    pub fn newest(&self) -> Option<Arc<Header>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the account that receives the tips of the next block.
+    #[must_use]
+    pub fn fee_recipient(&self) -> Address {
+        self.newest()
+            .map_or_else(|| self.chain.fee_recipient_at(1), |head| self.chain.next_fee_recipient(&head))
+    }
+
+    /// Returns the wall clock, in seconds since the Unix epoch.
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.clock.0.as_ref().map_or(0, |now| now())
+    }
+
+    /// Returns how often the head has moved backwards.
+    #[doc(hidden)]
+    pub fn rollbacks(&self) -> u64 {
+        self.rollbacks.load(Ordering::SeqCst)
+    }
+}
+
+/// The engine's part of an [`EvmHandle`].
+#[derive(Clone)]
+pub(crate) struct EngineSide {
+    pub(crate) chain: Arc<Chain>,
+    pub(crate) senders: Senders,
+    pub(crate) pool: PoolLink,
+    head: Arc<watch::Sender<u64>>,
+    newest: Arc<Mutex<Option<Arc<Header>>>>,
+    rollbacks: Arc<AtomicU64>,
+}
+
+impl EngineSide {
+    pub(crate) fn of(EvmHandle { chain, senders, pool, head, newest, rollbacks, .. }: EvmHandle) -> Self {
+        // The results of blocks depend on the types that are decoded.
+        let senders = senders.with_rules(chain.tx_rules());
+        Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
+    }
+
+    pub(crate) fn set_head(&self, header: &Header) {
+        if header.number < *self.head.borrow() {
+            self.rollbacks.fetch_add(1, Ordering::SeqCst);
+        }
+        let newest = Some(Arc::new(header.clone()));
+        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
+        self.head.send_replace(header.number);
+    }
+}

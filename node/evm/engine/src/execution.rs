@@ -1,0 +1,10 @@
+//! Chooses and executes the transactions of a block, with `revm` through `alloy-evm`.
+
+pub mod block;
+pub mod build;
+pub(crate) mod fill;
+pub mod filter;
+pub mod machine;
+pub(crate) mod pace;
+pub(crate) mod pool_link;
+pub mod receipt;

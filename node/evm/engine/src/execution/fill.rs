@@ -1,0 +1,154 @@
+//! Fills a block by executing candidates, up to its gas limit, its size limit and a time budget.
+//!
+//! Every other node executes the resulting list under the rules of `block.rs`. Only a forced transaction is listed
+//! although it cannot run, because full nodes require it in the chain.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use alloy_consensus::Transaction;
+use alloy_primitives::Address;
+use baton_messages::engine::{BuildBlock, FilterStatus};
+use baton_messages::types::Tx;
+use baton_storage::StoreError;
+use tokio::time::Instant;
+
+use super::block::OpenBlock;
+use super::filter::{self, Candidate, Filter};
+use super::pace::Pace;
+use crate::rules::envelope::Sent;
+use crate::rules::pending::PendingTx;
+use crate::rules::tx::{self, Refusal};
+use crate::state::tables::Account;
+
+/// A transaction in a block's list, or the reason why it cannot be read.
+pub(crate) type Listed = Result<Arc<Sent>, Refusal>;
+
+/// Returns the form of a transaction that the EVM executes.
+pub(crate) fn listed(tx: &PendingTx) -> Listed {
+    tx.decoded.clone().ok_or_else(|| Refusal::Type(tx.raw.0[0]))
+}
+
+/// The chosen transactions.
+#[derive(Default)]
+pub(crate) struct Filled {
+    /// One status per candidate.
+    pub(crate) statuses: Vec<FilterStatus>,
+    /// The block's list, encoded and decoded.
+    pub(crate) txs: Vec<Tx>,
+    pub(crate) listed: Vec<Listed>,
+    /// The number of candidates after which the time was up, if it was.
+    pub(crate) late_after: Option<usize>,
+}
+
+/// A block that is being filled.
+pub(crate) struct Filling<'a> {
+    filter: &'a Filter<'a>,
+    request: &'a BuildBlock,
+    pace: Pace,
+    filled: Filled,
+    /// Total encoded size of the listed transactions.
+    bytes: usize,
+}
+
+impl<'a> Filling<'a> {
+    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock, pace: Pace) -> Self {
+        Self { filter, request, pace, filled: Filled::default(), bytes: 0 }
+    }
+
+    /// Executes the candidates that fit. Returns for each listed transaction the reason why it was skipped, if it was.
+    pub(crate) fn fill(
+        &mut self,
+        block: &mut dyn OpenBlock,
+        account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
+    ) -> Result<Vec<Option<Refusal>>, StoreError> {
+        let mut skipped = self.add_forced(block)?;
+        self.add_queued(block, account)?;
+        skipped.resize(self.filled.txs.len(), None);
+        Ok(skipped)
+    }
+
+    pub(crate) fn finish(self) -> Filled {
+        self.filled
+    }
+
+    fn list(&mut self, raw: &Tx, tx: Listed) {
+        self.bytes += raw.encoded_len();
+        self.filled.txs.push(raw.clone());
+        self.filled.listed.push(tx);
+    }
+
+    /// Lists forced transactions until one declares more gas than is left.
+    ///
+    /// The same transactions are removed as by `Filter::judge`, and at least as many are listed, because a transaction
+    /// uses at most the gas that it declares. The time budget does not apply, because they have a deadline.
+    fn add_forced(&mut self, block: &mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError> {
+        let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
+        let forced = &request.txs[..request.forced.min(request.txs.len())];
+        let (most, mut skipped) = (self.filter.chain.forced_gas_limit(self.filter.head), Vec::new());
+        for (raw, read) in forced.iter().zip(filter::read(self.filter.pool, self.filter.senders, forced)) {
+            match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= most) {
+                None => self.filled.statuses.push(FilterStatus::Remove),
+                // One that exceeds a lowered gas limit fits no block. It is still owed, so it is listed and skipped.
+                Some(gas) if gas <= limit && gas > limit - block.gas_used() => break,
+                Some(_) => {
+                    let tx = read.and_then(|tx| listed(&tx));
+                    skipped.push(match &tx {
+                        Ok(tx) => block.execute(tx)?.err(),
+                        Err(refusal) => Some(refusal.clone()),
+                    });
+                    self.list(raw, tx);
+                    self.filled.statuses.push(FilterStatus::Ok);
+                }
+            }
+        }
+        self.filled.statuses.resize(forced.len(), FilterStatus::Later);
+        Ok(skipped)
+    }
+
+    /// Executes queued transactions in the order of the request, and lists those that run.
+    fn add_queued(
+        &mut self,
+        block: &mut dyn OpenBlock,
+        account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
+    ) -> Result<(), StoreError> {
+        let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
+        let began = Instant::now();
+        let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
+        // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
+        // transactions could then never run again.
+        let elasticity = self.filter.chain.base_fee_params(self.filter.head.number + 1).elasticity_multiplier;
+        let target = match self.filter.base_fee {
+            0 => limit / u64::try_from(elasticity).unwrap_or(u64::MAX),
+            _ => limit,
+        };
+        let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
+        for (place, Candidate { index, tx }) in runnable {
+            self.filled.statuses[index] = FilterStatus::Later;
+            if is_closed || stopped_senders.contains(&tx.sender) {
+                continue;
+            }
+            let gas_left =
+                if block.gas_used() == 0 { limit } else { target.saturating_sub(block.gas_used()) };
+            let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
+            let Some(sent) = listed(&tx).ok().filter(|_| fits) else {
+                stopped_senders.insert(tx.sender);
+                is_closed = self.filter.pool.is_strict;
+                continue;
+            };
+            self.filled.statuses[index] = match block.execute(&sent)? {
+                Ok(()) => {
+                    self.list(&tx.raw, Ok(sent));
+                    filter::at(place)
+                }
+                Err(Refusal::Deposit) => FilterStatus::Remove,
+                // An earlier transaction of this block has used the nonce or the funds. The block may not be
+                // committed, so the transaction stays.
+                Err(_) => FilterStatus::Hold,
+            };
+            is_closed = self.pace.is_late(self.request.budget, began.elapsed(), block.changes());
+            self.filled.late_after = is_closed.then_some(place + 1);
+        }
+        Ok(())
+    }
+}

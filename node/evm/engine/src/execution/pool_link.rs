@@ -1,0 +1,40 @@
+//! An engine's link to the pool. The engine knows neither the pool's actor nor its index.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use actix::{Message, Recipient};
+use baton_messages::types::{Hash, Tx};
+
+use crate::rules::pending::PendingTx;
+
+/// Offer at most this many candidates per block. Sent by the engine, which has no time to examine a whole backlog.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct LimitCandidates(pub(crate) usize);
+
+/// The part of a pool that an engine uses.
+#[derive(Clone, Debug)]
+pub struct PoolLink {
+    /// Whether a block ends at the first candidate that does not fit.
+    pub(crate) is_strict: bool,
+    pub(crate) decoded: DecodeCache,
+    /// Connected when the pool's actor starts.
+    pub(crate) limit_candidates: Arc<OnceLock<Recipient<LimitCandidates>>>,
+}
+
+/// Decoded transactions, by the hash of their bytes. An entry follows from those bytes, so it only saves time.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DecodeCache(Arc<Mutex<HashMap<Hash, Arc<PendingTx>>>>);
+
+impl DecodeCache {
+    pub(crate) fn entries(&self) -> MutexGuard<'_, HashMap<Hash, Arc<PendingTx>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn find(&self, txs: &[Tx]) -> Vec<Option<Arc<PendingTx>>> {
+        let ids: Vec<Hash> = txs.iter().map(Tx::hash).collect();
+        let entries = self.entries();
+        ids.iter().map(|id| entries.get(id).cloned()).collect()
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of the pool's actor, between a fake sequencer and the real engine.
+
+mod abuse;
+mod fees;
+mod rig;
+mod rules;
+mod seeded;

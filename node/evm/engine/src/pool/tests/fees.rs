@@ -1,0 +1,93 @@
+//! Tests admission under the fee rules, and pending transactions after the admin changes them.
+
+use std::sync::Arc;
+
+use alloy_consensus::{TxEip1559, TxLegacy};
+use alloy_primitives::{Address, TxKind};
+use baton_messages::types::Tx;
+use baton_storage::memory::Disk;
+
+use super::rig::{GWEI, Rig, by_tip, signed, transfer};
+use crate::EvmHandle;
+use crate::dev::Key;
+use crate::fixtures::extensions::{MINIMUM, extended, owned_by};
+use crate::pool::{Ledger, Obstacle, Signatures, Status, StoreLedger};
+use crate::rules::admission;
+use crate::rules::fees::{Change, PRECOMPILE, Parameters};
+use crate::rules::tx::Refusal;
+
+async fn rig() -> Rig {
+    Rig::with_genesis(by_tip(100), |file| file["config"]["evolve"] = owned_by(Key::of(0).address())).await
+}
+
+fn zeros(gas_limit: u64) -> TxEip1559 {
+    TxEip1559 { gas_limit, input: vec![0; 100].into(), ..transfer(0, 1) }
+}
+
+fn capped(max_fee_per_gas: u128) -> TxEip1559 {
+    TxEip1559 { max_fee_per_gas, ..transfer(0, 1) }
+}
+
+/// Returns the admin's transaction.
+fn change(nonce: u64, change: Change) -> Tx {
+    let (to, input) = (TxKind::Call(PRECOMPILE), change.calldata().unwrap());
+    signed(0, TxEip1559 { gas_limit: 100_000, to, input, ..transfer(nonce, 1) })
+}
+
+#[actix::test]
+async fn a_tx_below_the_minimum_fee_or_the_floor_is_refused() {
+    let rig = rig().await;
+    let cheap = signed(1, capped(u128::from(MINIMUM) - 1));
+    assert!(matches!(rig.send(&cheap).await, Err(Refusal::FeeTooLow { base: MINIMUM, .. })));
+    assert_eq!(
+        rig.send(&signed(2, zeros(30_999))).await,
+        Err(Refusal::FloorGas { have: 30_999, want: 31_000 })
+    );
+    rig.accepted(2, zeros(31_000)).await;
+    rig.accepted(3, capped(MINIMUM.into())).await;
+    // Another member has acknowledged this one, and the minimum can fall.
+    rig.forward(std::slice::from_ref(&cheap)).await.unwrap();
+    assert_eq!(rig.status(&cheap), Status::Waiting(Obstacle::BaseFee(MINIMUM)));
+}
+
+#[actix::test]
+async fn after_a_change_pending_txs_wait_or_are_dropped() {
+    let mut rig = rig().await;
+    let mined = rig.accepted(4, zeros(31_000)).await;
+    // Each of these waits behind a missing nonce until the change is made.
+    let later = |tx| TxEip1559 { nonce: 1, ..tx };
+    let cheap = rig.accepted(1, later(capped(2 * GWEI))).await;
+    let short = rig.accepted(2, later(zeros(31_000))).await;
+    let large = rig.accepted(3, later(zeros(6_000_000))).await;
+    let (min_base_fee, fee_recipient) = (3_000_000_000, Address::ZERO);
+    let new = Parameters { gas_limit: 5_000_000, min_base_fee, gas_per_byte: 101, fee_recipient };
+    rig.mine_with(vec![change(0, new.into())]).await;
+    assert!(matches!(rig.send(&mined).await, Err(Refusal::NonceTooLow { .. })), "a repetition");
+    assert_eq!(rig.send(&cheap).await, Err(Refusal::Known));
+
+    for sender in 1..=3 {
+        rig.accepted(sender, transfer(0, 1)).await;
+    }
+    rig.mine().await;
+    rig.mine().await;
+    assert_eq!(rig.status(&cheap), Status::Waiting(Obstacle::BaseFee(min_base_fee)));
+    assert!([&short, &large].iter().all(|tx| matches!(rig.status(tx), Status::Dropped(_))));
+    rig.mine_with(vec![change(1, Change { min_base_fee: Some(0), ..Change::default() })]).await;
+    for _ in 0..5 {
+        rig.mine().await;
+    }
+    assert!(rig.is_mined(&cheap));
+}
+
+#[test]
+fn a_tx_without_a_chain_id_needs_the_switch() {
+    let shared = EvmHandle::new(extended(serde_json::Value::Null));
+    let ledger =
+        StoreLedger::new(Arc::clone(&shared.chain), shared.senders.clone(), Arc::new(Disk::new().attach()));
+    let raw = Key::of(0).raw(TxLegacy { gas_limit: 100_000, gas_price: GWEI, ..TxLegacy::default() });
+    let tx = admission::read(&shared.senders, &Tx(raw.0)).unwrap();
+    let head = shared.chain.first_header(Default::default());
+    assert_eq!(ledger.check_new(&head, &tx), Err(Refusal::Unprotected));
+    assert_eq!(ledger.check(&head, &tx), Ok(()), "another member has acknowledged it");
+    assert_eq!(ledger.accepting(Signatures::Any).check_new(&head, &tx), Ok(()));
+}

@@ -1,0 +1,120 @@
+//! Selects transactions for the next block using the Ethereum client's state, and fetches transactions from
+//! the client's pool.
+
+use std::collections::{BTreeSet, HashMap};
+
+use alloy_consensus::Transaction;
+use alloy_primitives::{Address, Bytes as Raw};
+use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
+use baton_messages::types::Tx;
+use serde_json::{Map, Value};
+
+use super::client::CallError;
+use super::{Dialect, Remote, accounts, code_limit};
+use crate::execution::filter::{self, Filter};
+use crate::pool::PendingTx;
+use crate::rules::ev_tx::SignedEvTx;
+use crate::rules::tx::{self, Refusal};
+
+/// Limits how many queued transactions the filter examines: as many as this number of blocks can hold. The
+/// limit exists because each sender's account must be fetched from the client.
+const LOOKAHEAD_BLOCKS: usize = 3;
+
+/// Gas of a plain transfer, the minimum for any transaction.
+const MIN_GAS: u64 = 21_000;
+
+/// Maximum number of transactions fetched from the client's pool per call.
+const MAX_POOL_TXS: usize = 5_000;
+
+/// Returns the size of a transaction's init code, or zero if it creates no contract.
+fn init_code_size(tx: &PendingTx) -> usize {
+    match &tx.decoded {
+        Some(sent) if sent.is_create() => sent.input().len(),
+        Some(_) => 0,
+        None => SignedEvTx::decode(&tx.raw.0)
+            .map_or(0, |signed| signed.tx.init_code().map_or(0, |code| code.len())),
+    }
+}
+
+impl Remote {
+    /// Selects and orders the transactions for the next block, based on the client's state.
+    pub(super) async fn filter(&self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
+        let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
+        let mut statuses = vec![FilterStatus::Later; request.txs.len()];
+        let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
+        let (senders, pool) = (&self.senders, &self.pool);
+        let (forced, queued) = request.txs.split_at(request.forced.min(request.txs.len()));
+        let mut ours = vec![];
+        for (index, tx) in forced.iter().enumerate() {
+            match (self.config.dialect, tx::decode(&tx.0)) {
+                // A malformed legacy transaction can never run. Full nodes with this dialect have always considered
+                // it owed, though, and they halt if no block lists it.
+                (Dialect::Evolve, Err(Refusal::Type(0))) => statuses[index] = FilterStatus::Ok,
+                _ => ours.push(index),
+            }
+        }
+        let queued =
+            filter::read(pool, senders, &queued[..queued.len().min(fit.saturating_mul(LOOKAHEAD_BLOCKS))]);
+        let excess = match self.config.dialect {
+            Dialect::Evolve => {
+                code_limit::first_excess(eth, queued.iter().flatten().map(|tx| init_code_size(tx))).await?
+            }
+            Dialect::Testing => None,
+        };
+        let mut addresses = BTreeSet::<Address>::new();
+        for (index, read) in (forced.len()..).zip(queued) {
+            match read {
+                Ok(tx) if excess.is_none_or(|excess| init_code_size(&tx) < excess) => {
+                    addresses.extend(tx.costs().map(|(payer, _)| payer));
+                    ours.push(index);
+                }
+                Ok(_) | Err(_) => statuses[index] = FilterStatus::Remove,
+            }
+        }
+        let request = FilterTxs {
+            txs: ours.iter().map(|index| request.txs[*index].clone()).collect(),
+            forced: ours.iter().filter(|index| **index < request.forced).count(),
+            ..request
+        };
+        let accounts: HashMap<_, _> = accounts::read(eth, &addresses, head.number).await?;
+        let base_fee = accounts::next_base_fee(eth).await?;
+        let filter = Filter { chain: &chain, head: &head, base_fee, senders, pool };
+        let judged = filter.judge(&request, |sender| Ok::<_, EngineError>(accounts.get(&sender).copied()))?;
+        for (index, status) in ours.iter().zip(judged) {
+            statuses[*index] = match status {
+                // Map the position in the examined subset back to a position in the full list.
+                FilterStatus::At(place) => {
+                    let place = ours.get(place as usize).copied().unwrap_or(*index);
+                    FilterStatus::At(u32::try_from(place).unwrap_or(u32::MAX))
+                }
+                status => status,
+            };
+        }
+        Ok(statuses)
+    }
+
+    /// Fetches pending transactions from the client's pool. Users may have submitted transactions directly to
+    /// the client, bypassing this node.
+    pub(super) async fn pooled(&self, max_bytes: usize) -> Result<Vec<Tx>, CallError> {
+        let eth = self.driver.eth();
+        let mut raw: Vec<Option<Raw>> = match self.config.dialect {
+            Dialect::Evolve => eth.call("txpoolExt_getTxs", [(); 0]).await?,
+            Dialect::Testing => {
+                let content: Map<String, Value> = eth.call("txpool_content", [(); 0]).await?;
+                let senders = content.get("pending").and_then(Value::as_object).into_iter().flatten();
+                let txs = senders.filter_map(|(_, txs)| txs.as_object()).flatten();
+                let hashes: Vec<[&Value; 1]> =
+                    txs.filter_map(|(_, tx)| tx.get("hash")).take(MAX_POOL_TXS).map(|hash| [hash]).collect();
+                eth.call_each("eth_getRawTransactionByHash", &hashes).await?
+            }
+        };
+        let mut left = max_bytes;
+        raw.retain(|tx| {
+            let bytes = tx.as_ref().map_or(0, |tx| tx.len());
+            let fits = bytes > 0 && bytes <= left;
+            left -= if fits { bytes } else { 0 };
+            fits
+        });
+        Ok(raw.into_iter().flatten().map(|tx| Tx(tx.0)).collect())
+    }
+}

@@ -1,0 +1,139 @@
+//! The persistent mapping from Baton blocks to the Ethereum client's blocks, with one *record* per block.
+//!
+//! Records are kept in the node's store. A record is written to the write-ahead log later than its Baton
+//! block, so a crash can lose the latest records while their blocks survive. If a record is lost, the engine
+//! checks whether the client already has the corresponding block.
+
+use std::sync::Arc;
+
+use alloy_primitives::B256;
+use alloy_rlp::{RlpDecodable, RlpEncodable};
+use baton_storage::{Backend, Batch, Family, StoreError};
+use bytes::Bytes;
+
+use crate::state::tables;
+
+/// Key of the engine's position in `Family::KvMeta`.
+const HEAD: &[u8] = b"engine-api";
+
+/// Key prefix of records.
+const RECORD: u8 = b'e';
+
+/// A block that the client has executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
+pub struct Record {
+    /// The hash of the Baton block.
+    pub chain: B256,
+    /// The hash of the client's block.
+    pub engine: B256,
+    /// The state root after the block.
+    pub root: B256,
+}
+
+/// The engine's position: the chain that it executes, and how far it has executed that chain.
+#[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
+pub struct Head {
+    /// The chain id from Baton's genesis.
+    pub chain_id: String,
+    /// The hash of the client's block 0.
+    pub genesis: B256,
+    /// The state root of block 0.
+    pub root: B256,
+    /// The last executed block.
+    pub number: u64,
+    /// The last final block.
+    pub finalized: u64,
+}
+
+/// A handle to the records in the node's store.
+#[derive(Clone)]
+pub struct Records(Arc<dyn Backend>);
+
+fn key(number: u64) -> Bytes {
+    let mut key = vec![RECORD];
+    key.extend_from_slice(&number.to_be_bytes());
+    key.into()
+}
+
+impl Records {
+    #[must_use]
+    pub const fn new(store: Arc<dyn Backend>) -> Self {
+        Self(store)
+    }
+
+    /// Reads the engine's position. Returns `None` before the chain is initialised.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read.
+    pub fn head(&self) -> Result<Option<Head>, StoreError> {
+        let bytes = self.0.get(Family::KvMeta, HEAD)?;
+        bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
+    }
+
+    /// Reads the record of a block, if any. Block 0 has no record.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read.
+    pub fn get(&self, number: u64) -> Result<Option<Record>, StoreError> {
+        let bytes = self.0.get(Family::KvState, &key(number))?;
+        bytes.map(|bytes| tables::decode("the record of a block", &bytes)).transpose()
+    }
+
+    /// Returns the store generation, a number that changes whenever the store is reopened. Reopening can lose
+    /// recent writes, so values that were read in an earlier generation may no longer be in the store.
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        self.0.generation()
+    }
+
+    /// Atomically writes the position and, if given, the record of its last block.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the write fails or `generation` is no longer the store's generation.
+    pub fn put(&self, generation: u64, head: &Head, record: Option<&Record>) -> Result<(), StoreError> {
+        let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
+        if let Some(record) = record {
+            batch.put(Family::KvState, key(head.number), tables::encode(record));
+        }
+        batch.put(Family::KvMeta, HEAD, tables::encode(head));
+        self.0.write(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_storage::memory::Disk;
+
+    use super::*;
+
+    #[test]
+    fn records_are_read_as_they_were_written() {
+        let disk = Disk::new();
+        let records = Records::new(Arc::new(disk.attach()));
+        assert_eq!((records.head(), records.get(7)), (Ok(None), Ok(None)));
+        let head = Head {
+            chain_id: "chain".to_owned(),
+            genesis: B256::repeat_byte(1),
+            root: B256::repeat_byte(2),
+            number: 7,
+            finalized: 3,
+        };
+        let record =
+            Record { chain: B256::repeat_byte(3), engine: B256::repeat_byte(4), root: B256::repeat_byte(5) };
+        records.put(records.generation(), &head, Some(&record)).unwrap();
+        assert_eq!((records.head(), records.get(7)), (Ok(Some(head)), Ok(Some(record))));
+    }
+
+    /// The encoding must stay stable, because later versions read existing stores.
+    #[test]
+    fn the_record_encoding_is_stable() {
+        let record =
+            Record { chain: B256::ZERO, engine: B256::repeat_byte(0xff), root: B256::repeat_byte(1) };
+        let bytes = tables::encode(&record);
+        assert_eq!(bytes[..3], [0xf8, 99, 0xa0]);
+        assert_eq!((bytes.len(), key(258)[..] == [b'e', 0, 0, 0, 0, 0, 0, 1, 2]), (101, true));
+    }
+}

@@ -1,0 +1,17 @@
+//! A chain's specification, its transactions, and the checks that need no state.
+
+pub mod admission;
+pub mod chain;
+pub mod checks;
+pub mod deposit;
+pub mod envelope;
+pub mod ev_tx;
+#[doc(hidden)]
+pub mod fee_admin;
+pub mod fees;
+pub mod genesis;
+pub(crate) mod pending;
+pub mod proposer;
+pub mod runnable;
+pub mod senders;
+pub mod tx;

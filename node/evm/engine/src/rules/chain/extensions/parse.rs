@@ -1,0 +1,201 @@
+//! Reads `config.evolve`. ev-reth ignores unknown keys, whereas this reader refuses them: a rule that a node
+//! silently lacks would fork the chain.
+
+use alloy_eips::eip1559::BaseFeeParams;
+use alloy_primitives::Address;
+use serde_json::Value;
+
+use super::{Extensions, Scheduled};
+use crate::rules::chain::GenesisError;
+use crate::rules::chain::json::Field;
+use crate::rules::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
+use crate::rules::proposer::ProposerControl;
+
+/// The path of the extensions in a genesis file.
+const PATH: &str = "config.evolve";
+
+/// Maximum length of `deployAllowlist`, as in ev-reth.
+const MAX_DEPLOYERS: usize = 1024;
+
+/// The keys of ev-reth's precompiles that this engine lacks.
+const UNSUPPORTED: [(&str, &str); 1] =
+    [("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)")];
+
+/// Reads the extensions from their parsed form.
+pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Extensions, GenesisError> {
+    let raw = serde_json::value::to_raw_value(value);
+    let raw = raw.map_err(|error| GenesisError::Malformed(error.to_string()))?;
+    read(&Field::at(PATH, &raw))
+}
+
+/// Reads the extensions from the text of a file.
+pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisError> {
+    let left = field.object()?.fields().map(|(key, field)| (key.to_owned(), field)).collect();
+    let mut keys = Keys { left, known: Vec::new(), from: 0 };
+    keys.from = keys.value("activationHeight", Field::number)?.unwrap_or(0);
+    let params = base_fee_params(&mut keys)?;
+    let fees = fee_rules(&mut keys)?;
+    let control = proposer_control(&mut keys)?;
+    let extensions = Extensions {
+        from: keys.from,
+        initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
+        base_fee_sink: keys.scheduled("baseFeeSink", "baseFeeRedirectActivationHeight", address)?,
+        base_fee_params: keys.schedule(params, "baseFeeParamsActivationHeight")?,
+        contract_size_limit: keys.scheduled(
+            "contractSizeLimit",
+            "contractSizeLimitActivationHeight",
+            Field::number,
+        )?,
+        deploy_allowlist: keys
+            .scheduled("deployAllowlist", "deployAllowlistActivationHeight", deployers)?
+            .filter(|list| !list.value.is_empty()),
+        mint_admin: keys
+            .scheduled("mintAdmin", "mintPrecompileActivationHeight", address)?
+            .filter(|admin| !admin.value.is_zero()),
+        proposer_control: keys.schedule(control, "proposerControlActivationHeight")?,
+        strict_precompiles: keys.switch("strictPrecompiles", "strictPrecompilesActivationHeight")?,
+        ev_reth_05_batches: keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?,
+        fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
+    };
+    keys.finish().map(|()| extensions)
+}
+
+fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
+    field.fixed().map(Address)
+}
+
+fn base_fee_params(keys: &mut Keys<'_>) -> Result<Option<BaseFeeParams>, GenesisError> {
+    let positive = |field: &Field<'_>| match field.number::<u64>()? {
+        0 => Err(field.invalid("it must be above 0")),
+        number => Ok(u128::from(number)),
+    };
+    let denominator = keys.value("baseFeeMaxChangeDenominator", positive)?;
+    let elasticity = keys.value("baseFeeElasticityMultiplier", positive)?;
+    let ethereum = BaseFeeParams::ethereum();
+    let params = BaseFeeParams::new(
+        denominator.unwrap_or(ethereum.max_change_denominator),
+        elasticity.unwrap_or(ethereum.elasticity_multiplier),
+    );
+    Ok((params != ethereum).then_some(params))
+}
+
+/// Reads the keys of the fee rules. A zero counts as absent.
+fn fee_rules(keys: &mut Keys<'_>) -> Result<Option<FeeRules>, GenesisError> {
+    let at_most = |limit: u64, bound: OutOfBounds| {
+        move |field: &Field<'_>| match field.number::<u64>()? {
+            number if number > limit => Err(field.invalid(bound.to_string())),
+            number => Ok(number),
+        }
+    };
+    let rules = FeeRules {
+        min_base_fee: keys
+            .value("minBaseFee", at_most(MAX_MIN_BASE_FEE, OutOfBounds::MinBaseFee))?
+            .unwrap_or(0),
+        gas_per_byte: keys
+            .value("gasPerByte", at_most(MAX_GAS_PER_BYTE, OutOfBounds::GasPerByte))?
+            .unwrap_or(0),
+        fee_recipient: keys.value("feeRecipient", address)?.filter(|account| !account.is_zero()),
+        admin: keys.value("parameterAdmin", address)?.filter(|account| !account.is_zero()),
+    };
+    Ok((rules != FeeRules::default()).then_some(rules))
+}
+
+/// Reads the keys of the proposer precompile. As in ev-reth, it is off unless it has a non-zero admin.
+fn proposer_control(keys: &mut Keys<'_>) -> Result<Option<ProposerControl>, GenesisError> {
+    let admin = keys.value("proposerControlAdmin", address)?.filter(|admin| !admin.is_zero());
+    let initial = keys.value("initialNextProposer", Field::fixed)?.unwrap_or_default();
+    Ok(admin.map(|admin| ProposerControl { admin, initial }))
+}
+
+fn deployers(field: &Field<'_>) -> Result<Vec<Address>, GenesisError> {
+    let mut list = field.list()?.iter().map(address).collect::<Result<Vec<_>, _>>()?;
+    list.sort_unstable();
+    if list.len() > MAX_DEPLOYERS {
+        return Err(field.invalid(format!("it has {} addresses, and may have {MAX_DEPLOYERS}", list.len())));
+    }
+    if list.contains(&Address::ZERO) {
+        return Err(field.invalid("it must not contain the zero address"));
+    }
+    match list.windows(2).find(|pair| pair[0] == pair[1]) {
+        Some(pair) => Err(field.invalid(format!("it contains {} twice", pair[0]))),
+        None => Ok(list),
+    }
+}
+
+/// The keys of `config.evolve`. Reading a key removes it, so the keys that remain are unknown.
+struct Keys<'a> {
+    left: Vec<(String, Field<'a>)>,
+    /// The names that have been looked up.
+    known: Vec<&'static str>,
+    /// The value of `activationHeight`: the default and the minimum of all other heights.
+    from: u64,
+}
+
+impl<'a> Keys<'a> {
+    /// Reads a key by its exact name. `null` counts as absent.
+    fn value<T>(
+        &mut self,
+        name: &'static str,
+        read: impl FnOnce(&Field<'a>) -> Result<T, GenesisError>,
+    ) -> Result<Option<T>, GenesisError> {
+        self.known.push(name);
+        let taken: Vec<_> = self.left.extract_if(.., |(key, _)| key == name).collect();
+        match &taken[..] {
+            [] => Ok(None),
+            [(_, field)] => (!field.is_null()).then(|| read(field)).transpose(),
+            [_, (_, second), ..] => Err(second.invalid("the field appears twice")),
+        }
+    }
+
+    /// Pairs a value with the block number under the key `height`.
+    fn schedule<T>(
+        &mut self,
+        value: Option<T>,
+        height: &'static str,
+    ) -> Result<Option<Scheduled<T>>, GenesisError> {
+        let first = self.from;
+        let from = self.value(height, |field| match field.number()? {
+            from if from < first => {
+                Err(field.invalid(format!("it must not be below activationHeight, {first}")))
+            }
+            from => Ok(from),
+        })?;
+        Ok(value.map(|value| Scheduled { from: from.unwrap_or(first), value }))
+    }
+
+    /// Reads a key, and the key of its activation height.
+    fn scheduled<T>(
+        &mut self,
+        name: &'static str,
+        height: &'static str,
+        read: impl FnOnce(&Field<'a>) -> Result<T, GenesisError>,
+    ) -> Result<Option<Scheduled<T>>, GenesisError> {
+        let value = self.value(name, read)?;
+        self.schedule(value, height)
+    }
+
+    /// Reads a boolean key, and the key of its activation height. `false` counts as absent.
+    fn switch(
+        &mut self,
+        name: &'static str,
+        height: &'static str,
+    ) -> Result<Option<Scheduled<()>>, GenesisError> {
+        let is_on = self.value(name, Field::boolean)? == Some(true);
+        self.schedule(is_on.then_some(()), height)
+    }
+
+    /// Refuses the first key that has not been read.
+    fn finish(self) -> Result<(), GenesisError> {
+        let Some((key, field)) = self.left.first() else { return Ok(()) };
+        let unsupported = UNSUPPORTED.iter().find(|(name, _)| name == key);
+        let similar = self.known.iter().find(|name| name.eq_ignore_ascii_case(key));
+        Err(field.invalid(match (unsupported, similar) {
+            (Some((_, feature)), _) => format!(
+                "not supported: the embedded EVM lacks {feature}. Remove the key from a new chain, or run the \
+                 chain with ev-reth as an external client"
+            ),
+            (None, Some(name)) => format!("unknown key: write \"{name}\""),
+            (None, None) => format!("unknown key: this version of baton knows {}", self.known.join(", ")),
+        }))
+    }
+}

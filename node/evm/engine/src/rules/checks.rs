@@ -1,0 +1,129 @@
+//! The checks of a transaction that need no account.
+
+use std::sync::Arc;
+
+use alloy_consensus::transaction::Transaction;
+use alloy_consensus::{Header, Typed2718};
+use alloy_evm::EvmEnv;
+use alloy_primitives::TxKind;
+use revm::context::result::InvalidTransaction;
+use revm::handler::validation::validate_initial_tx_gas;
+
+use super::chain::Chain;
+use super::envelope::Sent;
+use super::ev_tx;
+use super::fees::floor;
+use super::runnable::Runnable;
+use super::tx::Refusal;
+
+/// Runs the stateless checks for including a transaction in the block after `head`.
+///
+/// The transaction's fee is not compared with the base fee. The base fee can fall, so a fee that is too low
+/// now may be enough later.
+///
+/// # Errors
+///
+/// Returns an error for the first check that fails.
+pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
+    check_in(chain, head, tx, &chain.next(head, head.timestamp))
+}
+
+/// Like `check`, but accepts init code of any size, for chains that set their own limit.
+///
+/// # Errors
+///
+/// Returns an error for the first check that fails.
+pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
+    let mut env = chain.next(head, head.timestamp);
+    env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
+    check_in(chain, head, tx, &env)
+}
+
+fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(), Refusal> {
+    let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
+    let (number, batch) = (head.number + 1, tx.batch());
+    let extensions = chain.extensions_at(number);
+    if let Some(batch) = batch {
+        extensions.ok_or(Refusal::Type(ev_tx::TYPE))?;
+        batch.signed().tx.check_calls()?;
+    }
+    check_chain_id(chain, tx.inner())?;
+    if tx.is_create() && extensions.is_some_and(|extensions| !extensions.may_deploy(tx.signer(), number)) {
+        return Err(Refusal::Deployer(tx.signer()));
+    }
+    if tx.is_eip7702() {
+        if !spec.is_enabled_in(revm::primitives::hardfork::SpecId::PRAGUE) {
+            return Err(Refusal::Type(tx.ty()));
+        }
+        if tx.authorization_list().is_none_or(<[_]>::is_empty) {
+            return Err(Refusal::NoAuthorizations);
+        }
+    }
+    let limit = revm::context::Cfg::max_initcode_size(&env.cfg_env);
+    if tx.kind() == TxKind::Create && tx.input().len() > limit {
+        return Err(Refusal::InitCode { size: tx.input().len(), limit });
+    }
+    check_bounds(env, tx.inner())?;
+    let (as_run, have) = (Runnable::of(tx).env, tx.gas_limit());
+    let want = floor::gas(&env.cfg_env, &as_run, batch.map(Arc::as_ref));
+    if have < want {
+        return Err(Refusal::FloorGas { have, want });
+    }
+    if let Some(batch) = batch {
+        return batch.signed().tx.check_gas(spec);
+    }
+    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
+        Ok(_) => Ok(()),
+        Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
+            Err(Refusal::IntrinsicGas { have, want })
+        }
+        Err(InvalidTransaction::GasFloorMoreThanGasLimit { gas_floor: want, gas_limit: have }) => {
+            Err(Refusal::FloorGas { have, want })
+        }
+        Err(other) => Err(Refusal::Other(other.to_string())),
+    }
+}
+
+/// Checks that a transaction is signed for this chain, or for every chain.
+fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(), Refusal> {
+    let want = chain.id();
+    match tx.chain_id().filter(|id| *id != want) {
+        Some(id) => Err(Refusal::Sender(format!("invalid chain id for signer: have {id} want {want}"))),
+        None => Ok(()),
+    }
+}
+
+/// Checks the upper bounds of a transaction's gas limit, tip and nonce.
+fn check_bounds(env: &EvmEnv, tx: &impl Transaction) -> Result<(), Refusal> {
+    let cap = revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env);
+    if tx.gas_limit() > cap {
+        return Err(Refusal::GasCap { cap, gas: tx.gas_limit() });
+    }
+    if tx.gas_limit() > env.block_env.gas_limit {
+        return Err(Refusal::BlockGas);
+    }
+    if tx.max_priority_fee_per_gas().is_some_and(|tip| tip > tx.max_fee_per_gas()) {
+        return Err(Refusal::TipAboveFee);
+    }
+    if tx.nonce() == u64::MAX {
+        return Err(Refusal::NonceMax);
+    }
+    Ok(())
+}
+
+impl ev_tx::EvTx {
+    /// Runs the stateless checks for including the transaction in the block after `head`.
+    ///
+    /// The size of the init code is not checked, because its limit is a setting of the chain.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for the first check that fails.
+    pub fn check(&self, chain: &Chain, head: &Header) -> Result<(), Refusal> {
+        self.check_calls()?;
+        let (terms, env) = (self.terms(), chain.next(head, head.timestamp));
+        check_chain_id(chain, &terms)?;
+        check_bounds(&env, &terms)?;
+        self.check_gas(env.cfg_env.spec)
+    }
+}

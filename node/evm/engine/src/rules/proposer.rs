@@ -1,0 +1,57 @@
+//! ev-reth's proposer control: an admin account names the key that signs the following blocks.
+//!
+//! `machine/proposer.rs` executes the calls, and `execution/proposer.rs` reports the result to the node.
+
+use alloy_primitives::{Address, B256, Bytes, U256, address};
+use alloy_sol_types::{SolCall, sol};
+
+/// The address of the precompile.
+pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F101");
+
+/// The storage slot of the next proposer. It is zero until the admin's first call.
+#[doc(hidden)]
+pub const SLOT: U256 = U256::ZERO;
+
+sol! {
+    /// The functions of the precompile.
+    interface IProposerControl {
+        function admin() external view returns (address);
+        function nextProposer() external view returns (bytes32);
+        function setNextProposer(bytes32 proposer) external;
+    }
+}
+
+/// The precompile's values in the genesis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProposerControl {
+    /// The only account that may name a proposer.
+    pub admin: Address,
+    /// `initialNextProposer`, or zero.
+    pub initial: B256,
+}
+
+impl ProposerControl {
+    /// Returns the result of `nextProposer()` for this content of the slot.
+    #[doc(hidden)]
+    pub fn value(&self, stored: U256) -> B256 {
+        if stored.is_zero() { self.initial } else { stored.into() }
+    }
+}
+
+/// Returns the call that reads the admin.
+#[must_use]
+pub fn admin() -> Bytes {
+    IProposerControl::adminCall {}.abi_encode().into()
+}
+
+/// Returns the call that reads the next proposer.
+#[must_use]
+pub fn next_proposer() -> Bytes {
+    IProposerControl::nextProposerCall {}.abi_encode().into()
+}
+
+/// Returns the call that makes the key with this address sign from the next block on.
+#[must_use]
+pub fn set_next_proposer(proposer: B256) -> Bytes {
+    IProposerControl::setNextProposerCall { proposer }.abi_encode().into()
+}

@@ -1,0 +1,150 @@
+//! Tests the proposer precompile in blocks, and the proposer that the engine derives from it.
+
+use super::*;
+use crate::execution::machine::mint;
+use crate::rules::proposer::{self, PRECOMPILE, SLOT};
+use crate::{OpenError, WrongRules};
+
+/// The number of the admin's key.
+const ADMIN: u64 = 0;
+
+fn controlled(mut evolve: Value) -> Arc<Chain> {
+    evolve["proposerControlAdmin"] = json!(address(ADMIN));
+    extended(evolve)
+}
+
+fn set(proposer: u8) -> Call {
+    call(PRECOMPILE, 0, proposer::set_next_proposer(B256::repeat_byte(proposer)))
+}
+
+fn named(engine: &mut Evm) -> Option<u8> {
+    let height = now(engine.position()).unwrap().height;
+    now(engine.next_proposer(height)).unwrap().map(|address| address.0[0])
+}
+
+fn reopened(rig: &Rig, chain: Arc<Chain>) -> Result<Evm, OpenError> {
+    Evm::open(Arc::new(rig.disk.attach()), EvmHandle::new(chain), Config::default())
+}
+
+/// Returns the nonce of the precompile's account and whether it has the code `0xfe`.
+fn account(rig: &Rig) -> Option<(u64, bool)> {
+    let account = state::account(&rig.disk.attach(), PRECOMPILE).unwrap();
+    account.map(|account| (account.nonce, account.code_hash == keccak256([0xfe])))
+}
+
+#[test]
+fn only_the_admin_names_a_proposer_and_never_zero() {
+    for is_strict in [false, true] {
+        let mut rig = Rig::of(controlled(json!({ "strictPrecompiles": is_strict })));
+        for (sender, call, succeeds, proposer) in [
+            (1, call(PRECOMPILE, 0, proposer::next_proposer()), true, None),
+            (1, set(7), false, None),
+            (ADMIN, call(PRECOMPILE, 0, set(7).input.slice(..35)), false, None),
+            (ADMIN, set(7), true, Some(7)),
+            (ADMIN, set(0), false, Some(7)),
+            (ADMIN, set(8), true, Some(8)),
+        ] {
+            assert_eq!((rig.send(sender, call), named(&mut rig.engine)), (succeeds, proposer));
+            assert_eq!(account(&rig), proposer.map(|_| (1, true)));
+            assert_eq!(B256::from(rig.slot(PRECOMPILE, SLOT)), B256::repeat_byte(proposer.unwrap_or(0)));
+        }
+    }
+}
+
+#[test]
+fn naming_a_proposer_costs_gas_only_if_strict() {
+    let run = |chain, sender| Rig::of(chain).run(single(sender, 0, set(7)));
+    assert_eq!(run(controlled(json!({})), ADMIN), run(extended(json!({})), ADMIN));
+    assert_eq!(
+        run(controlled(json!({ "strictPrecompiles": true })), ADMIN),
+        Ok((true, 21_000 + 36 * 16 + 30_000))
+    );
+    assert_eq!(run(controlled(json!({})), 1), Ok((false, 7_000_000)));
+}
+
+#[test]
+fn only_ev_reths_rules_let_a_delegate_name_a_proposer() {
+    let through = |contract: Address, input| call(contract, 0, input);
+    for is_strict in [false, true] {
+        let mut rig = Rig::of(controlled(json!({ "strictPrecompiles": is_strict })));
+        assert_eq!(rig.send(ADMIN, through(DELEGATES_TO_F101, set(7).input)), !is_strict);
+        assert_eq!(named(&mut rig.engine), (!is_strict).then_some(7));
+
+        let admin = CALLS_F101_STATICALLY;
+        let mut rig =
+            Rig::of(extended(json!({ "proposerControlAdmin": admin, "strictPrecompiles": is_strict })));
+        assert!(rig.send(1, through(admin, proposer::next_proposer())));
+        assert!(!rig.send(1, through(admin, set(7).input)));
+    }
+}
+
+#[test]
+fn an_account_without_code_loses_its_proposer_when_emptied() {
+    let burn = mint::INativeToken::burnCall { from: PRECOMPILE, amount: U256::ONE };
+    for is_strict in [false, true] {
+        let mut rig = Rig::of(controlled(json!({
+            "mintAdmin": address(ADMIN), "proposerControlActivationHeight": 2, "strictPrecompiles": is_strict,
+        })));
+        assert!(rig.send(1, call(PRECOMPILE, 1, [])) && rig.send(ADMIN, set(7)));
+        assert_eq!(account(&rig), Some((is_strict.into(), is_strict)));
+        assert!(rig.send(ADMIN, call(mint::ADDRESS, 0, alloy_sol_types::SolCall::abi_encode(&burn))));
+        assert_eq!(named(&mut rig.engine), is_strict.then_some(7));
+    }
+}
+
+#[test]
+fn the_proposer_survives_restart_snapshot_and_rollback() {
+    let chain = controlled(
+        json!({ "initialNextProposer": B256::repeat_byte(5), "proposerControlActivationHeight": 2 }),
+    );
+    let mut rig = Rig::of(Arc::clone(&chain));
+    let steps = [
+        ("before the activation", set(7), None),
+        ("the initial value is no change", pay(1), None),
+        ("nor is storing it", set(5), None),
+        ("a rotation", set(7), Some(7)),
+        ("a rotation to the initial value", set(5), Some(5)),
+        ("a later block", pay(1), Some(5)),
+    ];
+    let mut importers: Vec<(Store, Evm)> = vec![];
+    for (step, call, expected) in steps.clone() {
+        assert!(rig.send(ADMIN, call));
+        assert_eq!(named(&mut rig.engine), expected, "{step}");
+        rig.engine = reopened(&rig, Arc::clone(&chain)).unwrap();
+        assert_eq!(named(&mut rig.engine), expected, "{step}: restart");
+        for (_, engine) in &mut importers {
+            now(engine.execute_block(Arc::clone(rig.blocks.last().unwrap()))).unwrap();
+        }
+        importers.push(from_snapshot(&mut rig.engine, &rig.disk).1.unwrap());
+        for (_, engine) in &mut importers {
+            assert_eq!(named(engine), expected, "{step}: snapshot");
+        }
+    }
+    for (index, (step, _, expected)) in steps.into_iter().enumerate().rev() {
+        now(rig.engine.rollback(Height(index as u64 + 1))).unwrap();
+        assert_eq!(named(&mut rig.engine), expected, "{step}: rollback");
+        assert!(now(rig.engine.next_proposer(Height(index as u64 + 2))).is_err());
+    }
+}
+
+#[test]
+fn the_proposer_survives_pruning() {
+    let mut rig = Rig::of(controlled(json!({ "initialNextProposer": B256::repeat_byte(5) })));
+    assert!(rig.send(ADMIN, set(7)) && rig.send(ADMIN, set(5)));
+    (0..258).for_each(|_| drop(rig.execute(vec![])));
+    now(rig.engine.set_final(Height(260))).unwrap();
+    now(rig.engine.prune(Height(260))).unwrap();
+    assert_eq!((records::first_block(&rig.disk.attach()), named(&mut rig.engine)), (Ok(5), Some(5)));
+}
+
+#[test]
+fn an_existing_chain_gains_proposer_control_at_a_height() {
+    let from = |height: u64| controlled(json!({ "activationHeight": height, "strictPrecompiles": true }));
+    let (mut upgraded, mut replaying) = (Rig::of(extended(Value::Null)), Rig::of(from(2)));
+    assert!(upgraded.send(ADMIN, set(7)) && replaying.send(ADMIN, set(7)));
+    assert_eq!((upgraded.last(), named(&mut upgraded.engine)), (replaying.last(), None));
+    assert_eq!(reopened(&upgraded, from(1)).err(), Some(OpenError::Rules(WrongRules::Extension(Height(0)))));
+    upgraded.engine = reopened(&upgraded, from(2)).unwrap();
+    assert!(upgraded.send(ADMIN, set(7)) && replaying.send(ADMIN, set(7)));
+    assert_eq!((upgraded.last(), named(&mut upgraded.engine)), (replaying.last(), Some(7)));
+}
