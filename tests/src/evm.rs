@@ -15,10 +15,12 @@ use std::sync::{Arc, OnceLock};
 
 use alloy_primitives::{Address, U256};
 use baton_actors::engine::Execution;
-use baton_evm::dev::Key;
-use baton_evm::genesis::{self, Fund};
-use baton_evm::tables::Account;
-use baton_evm::{Chain, Config, Evm, EvmHandle, OpenError, execution, state, tx};
+use baton_evm_engine::dev::Key;
+use baton_evm_engine::rules::genesis::{self, Fund};
+use baton_evm_engine::rules::tx;
+use baton_evm_engine::state::tables::Account;
+use baton_evm_engine::state::{self, records};
+use baton_evm_engine::{Chain, Config, Evm, EvmHandle, OpenError};
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
@@ -132,15 +134,15 @@ impl SimApp for EvmChain {
 
     fn check(&self, whole: Arc<dyn Backend>, chain: &Reader) {
         let state = whole.as_ref();
-        let Some(head) = execution::head(state).expect("the state can be read") else { return };
+        let Some(head) = records::head(state).expect("the state can be read") else { return };
         let (mut nonces, mut burnt) = (BTreeMap::<Address, u64>::new(), U256::ZERO);
         for number in 1..=head.number {
-            let block = execution::block_record(state, number).expect("it can be read").expect("it is kept");
+            let block = records::block_record(state, number).expect("it can be read").expect("it is kept");
             burnt +=
                 U256::from(block.header.gas_used) * U256::from(block.header.base_fee_per_gas.unwrap_or(0));
             for (at, (sender, hash)) in block.senders.iter().zip(&block.txs).enumerate() {
                 *nonces.entry(*sender).or_default() += 1;
-                let place = execution::place(state, hash).expect("it can be read");
+                let place = records::place(state, hash).expect("it can be read");
                 let place = place.map(|place| (place.number, place.index));
                 assert_eq!(place, Some((number, at as u64)), "P5: {hash} is executed twice or has no place");
             }
@@ -178,7 +180,7 @@ impl EvmChain {
             "P5: blocks cannot be taken back"
         );
         for number in to + 1..=head {
-            let left = execution::receipts(state.as_ref(), number).expect("it can be read");
+            let left = records::receipts(state.as_ref(), number).expect("it can be read");
             assert!(left.is_none(), "P5: there are receipts of block {number}, which was taken back");
         }
     }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use revm::context::TxEnv;
 use revm::database::InMemoryDB;
 use revm::handler::{MainnetContext, MainnetEvm};
@@ -118,7 +118,7 @@ impl Genesis {
     /// Returns the genesis file, with Osaka's rules and Ethereum's system contracts.
     pub fn file(&self) -> Value {
         let mut file: Value =
-            serde_json::from_str(&baton_evm::genesis::new(CHAIN_ID, &[])).expect("it is JSON");
+            serde_json::from_str(&baton_evm_engine::rules::genesis::new(CHAIN_ID, &[])).expect("it is JSON");
         file["gasLimit"] = quantity(GAS_LIMIT).into();
         file["alloc"].as_object_mut().expect("a genesis has accounts").extend(self.alloc());
         file

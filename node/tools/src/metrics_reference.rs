@@ -68,7 +68,7 @@ fn add_full_node(registrar: &mut Registrar<'_>) {
 
 fn add_ethereum(registrar: &mut Registrar<'_>) {
     #[cfg(feature = "evm")]
-    baton_evm::pool::Metrics::default().add_to(registrar);
+    baton_evm_engine::pool::Metrics::default().add_to(registrar);
     #[cfg(not(feature = "evm"))]
     let _ = registrar;
 }

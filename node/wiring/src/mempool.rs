@@ -1,6 +1,6 @@
 //! Connects the Ethereum transaction pool.
 
-use baton_evm::pool::{self, Ledger, Mempool, Queue};
+use baton_evm_engine::pool::{self, Ledger, Mempool, Queue};
 
 use crate::wiring::{Pool, PoolLinks};
 

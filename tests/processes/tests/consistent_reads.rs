@@ -1,7 +1,7 @@
 //! Tests consistent reads on a cluster of processes, as `baton init` configures it.
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
 use sim::process::{CALM_FLAGS, EthCluster, Members, Wish, quantity};
 

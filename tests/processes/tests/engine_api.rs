@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
 use baton_actors::engine::Execution;
-use baton_evm::dev::blocks::{Blocks, CHAIN_ID, funds};
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::genesis::Fund;
-use baton_evm::remote::token::Secret;
-use baton_evm::remote::{self, Dialect, Remote};
-use baton_evm::{Chain, Evm, execution, genesis};
+use baton_evm_engine::dev::blocks::{Blocks, CHAIN_ID, funds};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::remote::token::Secret;
+use baton_evm_engine::remote::{self, Dialect, Remote};
+use baton_evm_engine::rules::genesis::{self, Fund};
+use baton_evm_engine::state::records;
+use baton_evm_engine::{Chain, Evm};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{EngineError, InitChain, TxResult};
 use baton_messages::types::{Height, Timestamp, Tx};
@@ -226,9 +227,9 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let config = |first: &str| config(&geth, proxy.as_ref(), first);
     let (disk, own) = (Disk::new(), Disk::new());
     let mut theirs = engine(config(&first), &disk);
-    let shared = baton_evm::EvmHandle::new(Arc::new(Chain::read(&genesis).expect("a genesis")));
+    let shared = baton_evm_engine::EvmHandle::new(Arc::new(Chain::read(&genesis).expect("a genesis")));
     let mut ours =
-        Evm::open(Arc::new(own.attach()), shared, baton_evm::Config::default()).expect("a new store");
+        Evm::open(Arc::new(own.attach()), shared, baton_evm_engine::Config::default()).expect("a new store");
     assert_eq!(theirs.init_chain(init()).await, ours.init_chain(init()).await);
 
     let poor = |nonce: u64| Tx(Key::of(900).transfer(CHAIN_ID, nonce, Address::ZERO, U256::from(1), FEE).0);
@@ -254,8 +255,7 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
         let (theirs, ours) = (theirs.expect("geth executes it"), ours.expect("the EVM executes it"));
         assert_eq!(theirs.root, ours.root, "block {number}");
         assert_eq!(skipped(&theirs.results), skipped(&ours.results), "block {number}: {:?}", theirs.results);
-        let record =
-            execution::block_record(&own.attach(), number).expect("a store").expect("it was executed");
+        let record = records::block_record(&own.attach(), number).expect("a store").expect("it was executed");
         assert_eq!(geth.hash(number).await, Some(record.hash.to_string()), "block {number}");
         lists.push(txs);
     }

@@ -2,7 +2,7 @@
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::json;
 use sim::process::{CALM_FLAGS, Eth, EthCluster, Wish};
 

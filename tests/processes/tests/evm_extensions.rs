@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, U256, b256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::json;
 use sim::process::{CALM_FLAGS, Eth, EthCluster, Site, Wish, free_ports, quantity};
 

@@ -5,7 +5,7 @@ use std::io::Write;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, U256, keccak256};
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_messages::types::Tx;
 use serde_json::{Value, json};
 use sim::process::{CALM_FLAGS, Eth, Follower, Members, Wish, free_ports, quantity};

@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use alloy_consensus::TxEip1559;
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Bytes, TxKind, bytes};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::{Value, json};
 use sim::process::{CALM_FLAGS, Eth, EthCluster, Follower, Site, Wish, baton, free_ports, quantity};
 

@@ -1,8 +1,8 @@
 //! Tests an Ethereum full node as a public endpoint that forwards transactions to a member.
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::genesis::{self, dev_accounts};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::genesis::{self, dev_accounts};
 use reqwest::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 use sim::process::{Follower, Site, free_ports};

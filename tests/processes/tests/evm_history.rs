@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, Follower, Wish, baton};
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use sim::process::{Devnet, free_ports, pid};

@@ -169,7 +169,8 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let genesis = baton_evm::genesis::new(31_337, &baton_evm::genesis::dev_accounts());
+    let genesis =
+        baton_evm_engine::rules::genesis::new(31_337, &baton_evm_engine::rules::genesis::dev_accounts());
     let mut geth = Geth::new(&program, directory.path(), &genesis).await;
     geth.start().await;
     let (first, secret) = (geth.hash(0).await.expect("block 0"), geth.secret());
@@ -182,7 +183,7 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     let site =
         Site::new(&[&flags[..], &["--eth.address", &old_address, "--da.block_time", "1s"]].concat()).await;
     let old = site.started().await;
-    let key = baton_evm::dev::Key::new(baton_evm::dev::FIRST_KEY).expect("a constant is a key");
+    let key = baton_evm_engine::dev::Key::new(baton_evm_engine::dev::FIRST_KEY).expect("a constant is a key");
     let raw = key.transfer(31_337, 0, key.address(), alloy_primitives::U256::from(1), 10_000_000_000);
     geth.ask("eth_sendRawTransaction", json!([raw]))
         .await
@@ -237,7 +238,8 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let genesis = baton_evm::genesis::new(31_337, &baton_evm::genesis::dev_accounts());
+    let genesis =
+        baton_evm_engine::rules::genesis::new(31_337, &baton_evm_engine::rules::genesis::dev_accounts());
     let mut geths = vec![];
     for name in ["old", "other"] {
         let mut geth = Geth::new(&program, &directory.path().join(name), &genesis).await;
@@ -259,7 +261,7 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let pace = [&pace[..], &["--evnode.da.batching_strategy", "immediate"]].concat();
     let mut old = EvNode::aggregator(&evm, &[&client[..], &chain, &theirs, &pace].concat()).await;
     old.start().await;
-    let key = baton_evm::dev::Key::new(baton_evm::dev::FIRST_KEY).expect("a constant is a key");
+    let key = baton_evm_engine::dev::Key::new(baton_evm_engine::dev::FIRST_KEY).expect("a constant is a key");
     let raw = key.transfer(31_337, 0, key.address(), alloy_primitives::U256::from(1), 10_000_000_000);
     geth.ask("eth_sendRawTransaction", json!([raw])).await.expect("ev-node reads the client's pool");
     let sent = async |geth: &Geth| {

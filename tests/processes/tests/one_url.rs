@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use futures::future::{join_all, select_all};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

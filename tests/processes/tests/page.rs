@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use alloy_consensus::TxLegacy;
 use alloy_primitives::TxKind;
-use baton_evm::dev::blocks::creation;
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::genesis::{self, dev_accounts};
+use baton_evm_engine::dev::blocks::creation;
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::genesis::{self, dev_accounts};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use sim::process::{Browser, Devnet, Follower, PATIENCE, Site, free_ports, pid};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, TxKind, U256};
-use baton_evm::admission;
+use baton_evm_engine::rules::admission;
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
 

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, U256};
-use baton_evm::pool::{Config, Fate, Order, PendingTx, Status};
-use baton_evm::tables::Account;
-use baton_evm::tx::Sent;
-use baton_evm::{execution, state};
+use baton_evm_engine::pool::{Config, Fate, Order, PendingTx, Status};
+use baton_evm_engine::rules::envelope::Sent;
+use baton_evm_engine::state::tables::Account;
+use baton_evm_engine::state::{self, records};
 use baton_messages::types::Hash;
 use baton_storage::{Backend, StoreError};
 use tokio::sync::broadcast;
@@ -61,7 +61,7 @@ impl Member {
         let earlier: Vec<_> =
             self.held(Some(tx.sender)).filter(|held| held.nonce < tx.nonce && !is_new(held)).collect();
         let state = self.boot.state();
-        let Ok(Some(head)) = execution::head(state.as_ref()) else { return false };
+        let Ok(Some(head)) = records::head(state.as_ref()) else { return false };
         let blocks = [head.number.saturating_sub(1), head.number];
         blocks.into_iter().all(|number| runs_after(state.as_ref(), number, &earlier, tx) == Ok(true))
     }
@@ -74,7 +74,7 @@ fn runs_after(
     earlier: &[Arc<PendingTx>],
     tx: &PendingTx,
 ) -> Result<bool, StoreError> {
-    let Some(block) = execution::block_record(state, number)? else { return Ok(false) };
+    let Some(block) = records::block_record(state, number)? else { return Ok(false) };
     let base_fee = u128::from(super::chain().next_base_fee(&block.header));
     let account = state::account_at(state, tx.sender, number)?.unwrap_or(Account::EMPTY);
     let txs = || earlier.iter().map(Arc::as_ref).filter(|earlier| earlier.nonce >= account.nonce).chain([tx]);
@@ -298,7 +298,7 @@ impl Fates {
     /// Returns the reason why it is not true that another transaction has used the nonce of `tx`.
     fn refutes_nonce_used(&self, tx: &PendingTx) -> Option<&'static str> {
         let states: Vec<_> = self.members.values().filter_map(|member| member.boot.opened()).collect();
-        if states.iter().any(|state| matches!(execution::place(state.as_ref(), &tx.hash), Ok(Some(_)))) {
+        if states.iter().any(|state| matches!(records::place(state.as_ref(), &tx.hash), Ok(Some(_)))) {
             return Some("it was mined");
         }
         // A state that cannot be read, because its node has crashed, proves nothing.

@@ -9,9 +9,10 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use baton_actors::engine::Execution;
-use baton_evm::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
-use baton_evm::tx::Refusal;
-use baton_evm::{EvmHandle, execution};
+use baton_evm_engine::EvmHandle;
+use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
+use baton_evm_engine::rules::tx::Refusal;
+use baton_evm_engine::state::records;
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::Backend;
@@ -196,9 +197,9 @@ impl Pools {
     /// blocks and states, so a result that was built but not committed has left no trace.
     fn check_same_blocks(&self, members: &[usize]) {
         let states: Vec<_> = members.iter().map(|node| self.boot(*node).state()).collect();
-        let head = |state: &Arc<dyn Backend>| execution::head(state.as_ref()).expect("it can be read");
+        let head = |state: &Arc<dyn Backend>| records::head(state.as_ref()).expect("it can be read");
         let Some(number) = states.iter().filter_map(head).map(|head| head.number).min() else { return };
-        let block = |state: &Arc<dyn Backend>| execution::block_record(state.as_ref(), number);
+        let block = |state: &Arc<dyn Backend>| records::block_record(state.as_ref(), number);
         let blocks = states.iter().filter_map(|state| block(state).expect("it can be read"));
         let hashes: BTreeSet<B256> = blocks.map(|block| block.hash).collect();
         assert_eq!(hashes.len(), 1, "P5: the members have {hashes:?} as Ethereum block {number}");

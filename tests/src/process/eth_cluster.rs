@@ -1,7 +1,7 @@
 //! Runs an Ethereum chain on a cluster of processes, and holds its blocks back on request.
 
 use alloy_primitives::{Address, B256, Bytes, U256, hex};
-use baton_evm::genesis::{self, Fund};
+use baton_evm_engine::rules::genesis::{self, Fund};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

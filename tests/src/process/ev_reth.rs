@@ -22,8 +22,9 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::post;
 use axum::{Json, Router};
-use baton_evm::ev_tx::SignedEvTx;
-use baton_evm::tx::{self, Senders};
+use baton_evm_engine::rules::ev_tx::SignedEvTx;
+use baton_evm_engine::rules::senders::Senders;
+use baton_evm_engine::rules::tx;
 use baton_messages::types::Hash;
 use serde_json::{Value, json};
 

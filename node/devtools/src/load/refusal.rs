@@ -39,7 +39,7 @@ pub(super) fn verdict(message: &str, is_retry: bool) -> Verdict {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::U256;
-    use baton_evm::tx::Refusal;
+    use baton_evm_engine::rules::tx::Refusal;
 
     use super::*;
 

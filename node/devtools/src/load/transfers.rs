@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use hdrhistogram::Histogram;
 use reqwest::Client;
 use serde::Serialize;

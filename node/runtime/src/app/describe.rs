@@ -24,9 +24,11 @@ pub fn is_ethereum(kind: &str) -> bool {
 pub fn describe(kind: &str, txs: &[&Tx]) -> Vec<Option<Ethereum>> {
     #[cfg(feature = "evm")]
     if is_ethereum(kind) {
-        use baton_evm::tx::{Rules, Senders};
-        let decoded = baton_evm::admission::read_all(&Senders::default().with_rules(Rules::EvReth), txs);
-        let names = |tx: baton_evm::pool::PendingTx| Ethereum {
+        use baton_evm_engine::rules::senders::Senders;
+        use baton_evm_engine::rules::tx::Rules;
+        let decoded =
+            baton_evm_engine::rules::admission::read_all(&Senders::default().with_rules(Rules::EvReth), txs);
+        let names = |tx: baton_evm_engine::pool::PendingTx| Ethereum {
             hash: format!("{:#x}", tx.hash),
             sender: format!("{:#x}", tx.sender),
             nonce: tx.nonce,

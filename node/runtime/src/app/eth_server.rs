@@ -1,8 +1,8 @@
 //! The settings and routes of the Ethereum JSON-RPC server that apply to both of its back ends.
 
 use axum::Router;
-use baton_evm::rpc::clients::{ClientLimits, Network};
-use baton_evm::rpc::{Config, Server, history};
+use baton_eth_rpc::clients::{ClientLimits, Network};
+use baton_eth_rpc::{Config, Server, history};
 
 use super::Intake;
 use crate::config::key::TypedKey;

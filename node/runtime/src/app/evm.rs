@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
 use baton_actors::world::Clock;
-use baton_evm::address_index::Scope;
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::pool::{Signatures, StoreLedger};
-use baton_evm::rpc::forward::{Forward, Member};
-use baton_evm::rpc::{self, Api, Submission, pending};
-use baton_evm::{Config, Evm, EvmHandle, OpenError, WrongRules, admission};
+use baton_eth_rpc::address_index::Scope;
+use baton_eth_rpc::forward::{Forward, Member};
+use baton_eth_rpc::{self as rpc, Api, Submission, pending};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::pool::{Signatures, StoreLedger};
+use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 
@@ -75,7 +75,7 @@ impl App for EvmApp {
         let mut shared = EvmHandle::new(Arc::clone(&chain));
         shared.senders = shared.senders.on_threads(pool::threads(settings));
         shared.pool = pool::configured(settings);
-        shared.clock = baton_evm::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
+        shared.clock = baton_evm_engine::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
         let signatures = match settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {
             true => Signatures::Any,
             false => Signatures::ReplayProtected,
@@ -93,7 +93,7 @@ impl App for EvmApp {
         if let Some(warning) = genesis::unused_recipient(settings, shared.fee_recipient()) {
             tracing::warn!(warning, "check the configuration");
         }
-        let oldest = baton_evm::execution::head(store.as_ref())?.map_or(0, |head| head.oldest);
+        let oldest = baton_evm_engine::state::records::head(store.as_ref())?.map_or(0, |head| head.oldest);
         if oldest > 0 && settings.value(table::NODE_ARCHIVE) {
             tracing::warn!(
                 oldest,
@@ -130,14 +130,15 @@ impl App for EvmApp {
         let admit: Admit = {
             let (shared, ledger, store) = (shared.clone(), ledger(), Arc::clone(store));
             Arc::new(move |tx| {
-                admission::precheck(&shared, &ledger, store.as_ref(), tx)
+                embedded::precheck(&shared, &ledger, store.as_ref(), tx)
                     .map_err(|refused| refused.to_string())
             })
         };
         let fees: BlockFees = {
             let (chain, store) = (Arc::clone(&chain), Arc::clone(store));
             Arc::new(move |block| {
-                let wei = baton_evm::fees::earned(&chain, store.as_ref(), block.height().0, block.txs())?;
+                let wei =
+                    baton_evm_engine::state::earned(&chain, store.as_ref(), block.height().0, block.txs())?;
                 Ok(wei.map(|wei| wei as f64 / WEI_PER_COIN))
             })
         };

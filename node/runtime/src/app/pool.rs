@@ -1,6 +1,6 @@
 //! The Ethereum transaction pool, which both Ethereum apps use.
 
-use baton_evm::pool::{self, Ledger, Order};
+use baton_evm_engine::pool::{self, Ledger, Order};
 use baton_web::pool::PoolGauges;
 pub use baton_wiring::mempool::actor;
 

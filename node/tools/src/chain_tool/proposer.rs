@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U64};
-use baton_evm::dev::Key;
-use baton_evm::proposer::{self, PRECOMPILE};
-use baton_evm::remote::client::Client;
+use baton_evm_engine::dev::Key;
+use baton_evm_engine::remote::client::Client;
+use baton_evm_engine::rules::proposer::{self, PRECOMPILE};
 use baton_messages::types::Hash;
 use serde::Deserialize;
 use serde_json::json;

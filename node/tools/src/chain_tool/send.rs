@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, keccak256};
-use baton_evm::dev::Key;
-use baton_evm::fees::abi;
-use baton_evm::remote::client::{CallError, Client};
+use baton_evm_engine::dev::Key;
+use baton_evm_engine::remote::client::{CallError, Client};
+use baton_evm_engine::rules::fees::abi;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{sleep, timeout};

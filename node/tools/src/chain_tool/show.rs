@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use baton_evm::fees::Report;
-use baton_evm::fees::units::format_fee;
-use baton_evm::remote::client::{CallError, Client, code};
+use baton_evm_engine::remote::client::{CallError, Client, code};
+use baton_evm_engine::rules::fees::Report;
+use baton_evm_engine::rules::fees::units::format_fee;
 
 use super::ChainArgs;
 use crate::config::value::reachable;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes, U256, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use sim::process::{Eth, EthCluster, Follower};
 
 use super::*;

@@ -1,7 +1,7 @@
 //! Lists, exports, imports and drops queued transactions, and merges the queues of surviving members.
 
 use alloy_primitives::{hex, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 
 use super::ethereum::{cluster, mined, transfer};
 use super::*;

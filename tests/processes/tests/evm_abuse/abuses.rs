@@ -9,7 +9,7 @@ use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use baton_messages::da::Namespace;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, EthError, quantity};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, TxKind};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use sim::process::EthCluster;
 
 /// Each group's numbers for [`Key::of`].

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Bytes, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::json;
 use sim::process::{Eth, EthCluster, Follower, PATIENCE, quantity};
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::json;
 use sim::process::{Eth, EthCluster, EthError};
 

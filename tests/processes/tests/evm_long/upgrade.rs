@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, TxKind};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use baton_messages::command::SHARED_VERSION;
 use serde_json::json;
 use sim::process::{EthCluster, Members, Wish};

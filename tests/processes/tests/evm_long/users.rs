@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
-use baton_evm::dev::Key;
+use baton_evm_engine::dev::Key;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, EthError, quantity};
 use tokio::task::JoinSet;

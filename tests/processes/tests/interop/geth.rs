@@ -10,9 +10,11 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use baton_actors::engine::Execution;
-use baton_evm::dev::blocks::{Blocks, CHAIN_ID, funds};
-use baton_evm::dev::evnode;
-use baton_evm::{Chain, Config, Evm, EvmHandle, execution, genesis};
+use baton_evm_engine::dev::blocks::{Blocks, CHAIN_ID, funds};
+use baton_evm_engine::dev::evnode;
+use baton_evm_engine::rules::genesis;
+use baton_evm_engine::state::records;
+use baton_evm_engine::{Chain, Config, Evm, EvmHandle};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::InitChain;
 use baton_messages::types::{Hash, Height, Timestamp, Tx};
@@ -24,7 +26,7 @@ use sim::skip;
 /// Number of blocks to compare.
 const BLOCKS: u64 = 120;
 
-/// Chain height at which the test sends the requests in `ANSWERS` to geth. The crate `baton-evm` tests its
+/// Chain height at which the test sends the requests in `ANSWERS` to geth. The crate `baton-eth-rpc` tests its
 /// own JSON-RPC against the responses recorded in `ANSWERS`.
 const REQUESTS_HEIGHT: u64 = 20;
 
@@ -203,7 +205,7 @@ async fn ev_nodes_genesis_makes_the_block_0_that_geth_makes() {
     let home = tempfile::tempdir().unwrap();
     let geth = Geth::start(program, home.path(), &with_blobs.to_string()).await;
     let theirs = geth.ask(&geth.eth, "eth_getBlockByNumber", json!(["0x0", false])).await.unwrap();
-    let ours = execution::block_record(&disk.attach(), 0).unwrap().unwrap();
+    let ours = records::block_record(&disk.attach(), 0).unwrap().unwrap();
     assert_eq!(theirs["stateRoot"], ours.header.state_root.to_string());
     assert_eq!(theirs["hash"], ours.hash.to_string());
     assert_eq!(theirs["hash"], evnode::GENESIS_HASH);
@@ -220,7 +222,7 @@ async fn the_evm_makes_the_blocks_that_geth_makes() {
     let geth = Geth::start(program, home.path(), &genesis).await;
     let (disk, mut engine) = begin(&genesis).await;
     let ours = |number| {
-        let block = execution::block_record(&disk.attach(), number).unwrap().unwrap();
+        let block = records::block_record(&disk.attach(), number).unwrap().unwrap();
         (block.hash.to_string(), block.included.len())
     };
 

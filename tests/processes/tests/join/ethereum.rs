@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use baton_evm::genesis;
+use baton_evm_engine::rules::genesis;
 use baton_messages::types::Hash;
 use serde_json::{Value, json};
 

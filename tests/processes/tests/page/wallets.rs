@@ -2,8 +2,8 @@
 
 use alloy_consensus::TxLegacy;
 use alloy_primitives::{Address, B256, TxKind, U256, keccak256};
-use baton_evm::dev::blocks::creation;
-use baton_evm::dev::{FIRST_KEY, Key};
+use baton_evm_engine::dev::blocks::creation;
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
 use sim::process::Browser;
 

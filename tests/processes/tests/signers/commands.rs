@@ -3,8 +3,8 @@
 use std::io::Write;
 
 use alloy_primitives::B256;
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::proposer::set_next_proposer;
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::proposer::set_next_proposer;
 use serde_json::Value;
 use sim::process::EthCluster;
 

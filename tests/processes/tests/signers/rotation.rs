@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::proposer::{PRECOMPILE, set_next_proposer};
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
 use baton_messages::types::{Hash, Tx};
 use serde_json::{Value, json};
 use signer_fixtures::SoftHsm;

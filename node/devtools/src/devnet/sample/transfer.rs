@@ -2,8 +2,8 @@
 //! to the second.
 
 use alloy_primitives::{Address, U256};
-use baton_evm::dev::{FIRST_KEY, Key};
-use baton_evm::genesis::dev_accounts;
+use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::genesis::dev_accounts;
 use reqwest::Client;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use baton_actors::world::Clock;
-use baton_evm::Chain;
-use baton_evm::chain::Reading;
+use baton_evm_engine::Chain;
+use baton_evm_engine::rules::chain::Reading;
 
 use crate::app::ChainFile;
 use crate::clock::SystemClock;
@@ -59,7 +59,7 @@ fn difference(own: &Chain, chain: &Chain, now: u64) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use baton_evm::genesis;
+    use baton_evm_engine::rules::genesis;
     use serde_json::{Value, json};
 
     use super::*;

@@ -16,8 +16,8 @@ mod tokens;
 mod transaction;
 
 use alloy_primitives::{Address, B256};
-use baton_evm::rpc::Api;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::Api;
+use baton_eth_rpc::error::RpcError;
 use baton_messages::chain::Block;
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Reader;

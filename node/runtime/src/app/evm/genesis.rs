@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use baton_actors::signer::files::{Overwrite, write_private};
-use baton_evm::chain::Reading;
-use baton_evm::{Chain, GenesisError, execution};
+use baton_evm_engine::rules::chain::Reading;
+use baton_evm_engine::state::records;
+use baton_evm_engine::{Chain, GenesisError};
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
@@ -56,7 +57,7 @@ pub(super) fn check(path: &Path, settings: &Settings) -> Result<(), ExitError> {
 /// Returns whether the store holds engine state or blocks. After a crash it can hold blocks only.
 fn has_chain(store: &dyn Backend) -> Result<bool, ExitError> {
     let all = (Bound::Unbounded, Bound::Unbounded);
-    Ok(execution::head(store)?.is_some()
+    Ok(records::head(store)?.is_some()
         || !store.scan(Family::Headers, all, Direction::Forward, 1)?.is_empty())
 }
 
@@ -178,7 +179,8 @@ mod tests {
     use std::sync::Arc;
 
     use baton_actors::engine::Execution;
-    use baton_evm::{Config, Evm, EvmHandle, genesis};
+    use baton_evm_engine::rules::genesis;
+    use baton_evm_engine::{Config, Evm, EvmHandle};
     use baton_messages::engine::InitChain;
     use baton_messages::types::{Height, Timestamp};
     use baton_storage::Batch;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use baton_actors::da::celestia::is_local;
 use baton_actors::da::credentials;
-use baton_evm::rpc::forward::{Member, NoAnswer, Posted};
-use baton_evm::rpc::server::FORWARDED;
+use baton_eth_rpc::forward::{Member, NoAnswer, Posted};
+use baton_eth_rpc::server::FORWARDED;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use baton_actors::signer::files::{read_public, utf8};
-use baton_evm::chain::ImportedAccounts;
-use baton_evm::fees::units::{GWEI, parse_address, parse_fee};
-use baton_evm::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
-use baton_evm::genesis::standard::{self, Contract};
-use baton_evm::genesis::{self, Fund};
+use baton_evm_engine::rules::chain::ImportedAccounts;
+use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
+use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
+use baton_evm_engine::rules::genesis::standard::{self, Contract};
+use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::types::Hash;
 use serde_json::{Map, Value, json};
 
@@ -195,8 +195,8 @@ fn install(alloc: &mut Value, Contract { name, address, account }: &Contract) {
 
 #[cfg(test)]
 mod tests {
-    use baton_evm::Chain;
-    use baton_evm::fees::FeeRules;
+    use baton_evm_engine::Chain;
+    use baton_evm_engine::rules::fees::FeeRules;
     use clap::Parser;
 
     use super::*;

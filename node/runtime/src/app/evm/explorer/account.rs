@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes, U64, U256, keccak256};
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
 use baton_messages::types::Height;
 use baton_storage::{Reader, StoreError};
 use serde_json::json;

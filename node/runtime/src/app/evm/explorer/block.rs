@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{B256, U64, U256};
-use baton_evm::ev_tx::hash_of;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
+use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::chain::Block;
 use baton_messages::types::Height;
 use serde_json::json;

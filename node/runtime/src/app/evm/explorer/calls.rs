@@ -1,7 +1,7 @@
 //! A transaction's calls, and the reason of its failure. Receipts have neither, so the transaction is traced.
 
 use alloy_primitives::B256;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
 use serde_json::{Value, json};
 
 use super::Accounts;

@@ -1,7 +1,7 @@
 //! Formats amounts, addresses, bytes and untrusted text.
 
 use alloy_primitives::{Address, B256, U256};
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
 
 use crate::explorer::{Cell, State, short};
 

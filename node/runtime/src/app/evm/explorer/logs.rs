@@ -1,7 +1,7 @@
 //! A transaction's token transfers and logs. Every topic and every byte of data can be reached.
 
 use alloy_primitives::B256;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
 use serde_json::json;
 
 use super::Accounts;

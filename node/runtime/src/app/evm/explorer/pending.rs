@@ -1,8 +1,8 @@
 //! Looks up a transaction by its Ethereum hash. If it is not mined, its sheet shows why it waits or was dropped.
 
 use alloy_primitives::B256;
-use baton_evm::ev_tx::hash_of;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
+use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::Height;
 use serde_json::json;
 

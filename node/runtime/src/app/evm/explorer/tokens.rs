@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, Bytes, U64, U256, hex};
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
 use serde_json::json;
 
 use super::Accounts;

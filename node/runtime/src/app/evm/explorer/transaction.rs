@@ -1,8 +1,8 @@
 //! The description of a transaction: its result first, then its content, its cost, and its logs.
 
 use alloy_primitives::{B256, U256};
-use baton_evm::ev_tx::hash_of;
-use baton_evm::rpc::error::RpcError;
+use baton_eth_rpc::error::RpcError;
+use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::{Height, Tx};
 use serde_json::json;
 
