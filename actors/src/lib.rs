@@ -2,7 +2,7 @@
 //!
 //! Each actor has its own module, and no actor imports another. Actors communicate only through the typed
 //! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides. Code that
-//! several actors need is in a module without an actor, such as `rules`. A test in `layering.rs` checks this.
+//! several actors need is in a module without an actor, such as `rules`. `tests/tests/layering.rs` checks this.
 
 pub mod barrier;
 mod blocking;
@@ -20,8 +20,6 @@ pub mod history;
 pub mod inbox;
 pub mod journal;
 pub mod key_tracker;
-#[cfg(test)]
-mod layering;
 pub mod log_throttle;
 pub mod members;
 pub mod notary;

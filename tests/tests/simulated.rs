@@ -9,6 +9,7 @@ mod engine_faults;
 mod evm;
 mod following;
 mod histories;
+mod layering;
 mod light;
 mod one_node;
 mod p2p;
