@@ -4,6 +4,8 @@
 //! never blocks, even if the process that reads stderr stalls. This matters on a leader. A blocked log call
 //! can stop block production while the heartbeats continue, and then no follower takes over (hazard E3).
 
+mod targets;
+
 use std::io::{self, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -97,53 +99,7 @@ pub fn directives(log: &Log) -> String {
         _ => "",
     };
     let filter = if log.filter.is_empty() { String::new() } else { format!(",{}", log.filter) };
-    by_crate(&format!("{level}{quiet}{filter}"))
-}
-
-/// The crate that contains each module. An operator can write `baton::<module>` in a directive, and this
-/// table gives the module's real crate.
-const MODULES_BY_CRATE: [(&str, &[&str]); 5] = [
-    ("baton_base", &["body", "exit", "logging"]),
-    (
-        "baton_core",
-        &[
-            "app",
-            "catch_up",
-            "config",
-            "disk",
-            "following",
-            "import",
-            "init",
-            "keys",
-            "namespaces",
-            "recover",
-            "run",
-            "store_tool",
-            "tls_tool",
-            "wiring",
-            "witness",
-        ],
-    ),
-    ("baton_transport", &["cluster", "p2p"]),
-    ("baton_web", &["admin", "explorer", "kv_http", "metrics", "reports", "rpc", "service", "status"]),
-    ("baton_devtools", &["dev_da", "devnet", "load"]),
-];
-
-/// Rewrites directives to use the modules' actual log targets.
-fn by_crate(directives: &str) -> String {
-    let named = |part: &str| {
-        let path = part.trim_start().strip_prefix("baton::")?;
-        let module = path.split([':', '=', '[']).next()?;
-        let (name, _) = MODULES_BY_CRATE.iter().find(|(_, modules)| modules.contains(&module))?;
-        Some(format!("{name}::{path}"))
-    };
-    // The `members` module used to be part of `raft`, so a directive for `raft` covers both modules.
-    let with_members = |part: &str| match part.trim_start().strip_prefix("baton_actors::raft") {
-        Some(rest) if !rest.starts_with("::") => format!("{part},baton_actors::members{rest}"),
-        Some(_) | None => part.to_owned(),
-    };
-    let parts = directives.split(',').map(|part| named(part).unwrap_or_else(|| with_members(part)));
-    parts.collect::<Vec<_>>().join(",")
+    targets::resolve(&format!("{level}{quiet}{filter}"))
 }
 
 /// Starts logging to stderr. Only the first call in a process has an effect.
@@ -278,15 +234,6 @@ mod tests {
         for (word, wrong) in [("verbose", "verbose"), ("", ""), ("info,", ""), ("info,loud", "loud")] {
             assert!(wanted(&configured, word).unwrap_err().starts_with(&format!("{wrong:?}")), "{word}");
         }
-    }
-
-    #[test]
-    fn log_directives_map_binary_module_paths_to_their_crates() {
-        let asked = "warn,baton::cluster::gate=debug,baton::run=trace,baton::dev_da[x]=info,baton=info";
-        let found = "warn,baton_transport::cluster::gate=debug,baton_core::run=trace,baton_devtools::dev_da[x]=info,baton=info";
-        assert_eq!(by_crate(asked), found);
-        let raft = "baton_actors::raft=debug,baton_actors::members=debug,baton_actors::raft::network=info";
-        assert_eq!(by_crate("baton_actors::raft=debug,baton_actors::raft::network=info"), raft);
     }
 
     #[test]
