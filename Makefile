@@ -3,7 +3,7 @@
 SEEDS ?= 200
 KIND = $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
-.PHONY: help run test nightly check fix sim replay shrink mutations bench bench-peers release packages
+.PHONY: help run quick test nightly check fix sim replay shrink mutations bench bench-peers release packages
 
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -17,8 +17,11 @@ release: ## Build the release binary target/dist/baton, with debug information i
 packages: ## Build tarballs, .deb files and images into target/packages (ARCHS="x86_64 aarch64", PROFILE=release)
 	@scripts/packages.sh
 
-test: ## Install missing tools, build and run every test
-	@scripts/test.sh
+quick: ## Run unit tests, scenarios, 20 histories and ten process tests, or any tests by name (T=kill::)
+	@scripts/test.sh --quick $(T)
+
+test: ## Install missing tools and peers, build and run every test (T=filter)
+	@scripts/test.sh $(T)
 
 nightly: ## Run the tests with many more seeds and kills; takes hours (STEPS="histories kills")
 	@scripts/nightly.sh $(STEPS)

@@ -36,12 +36,12 @@ deny() {
     cargo deny --locked --offline check bans licenses sources
 }
 
-docs() { RUSTDOCFLAGS="-D warnings" scripts/cargo.sh doc --locked --workspace --no-deps --profile ci --features failpoints; }
+docs() { RUSTDOC=$root/scripts/rustdoc-lint.sh scripts/cargo.sh ci test --doc --quiet; }
 
 # A file of tests that no program names would never run.
 tests_check() {
     local manifest package file name status=0
-    for manifest in ./*/Cargo.toml; do
+    for manifest in ./*/Cargo.toml tests/processes/Cargo.toml; do
         grep -q '^autotests = false' "$manifest" || continue
         package=$(dirname "$manifest")
         for file in "$package"/tests/*.rs "$package"/tests/*/mod.rs; do
@@ -53,6 +53,10 @@ tests_check() {
             status=1
         done
     done
+    # A renamed test would silently leave the quick tier.
+    while read -r name; do
+        grep -rq "fn $name(" tests/processes || { say "tests/quick.txt names $name, which does not exist" && status=1; }
+    done < <(sed -n 's/^processes: //p' tests/quick.txt | tr ' ' '\n')
     return "$status"
 }
 
@@ -61,7 +65,7 @@ outside_check() { (cd tests/outside && sha256sum ./*/* | sed 's|  \./|  |' | dif
 
 check "format" cargo fmt --all --check
 if [ "${1:-}" != --quick ]; then
-    check "clippy" scripts/cargo.sh clippy --locked --workspace --all-targets --profile ci --features failpoints -- -D warnings
+    check "clippy" deny_warnings
     check "docs" docs
 fi
 check "test files" tests_check

@@ -39,6 +39,16 @@ build_baton() {
     step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton "${@:3}"
 }
 
+# Builds every target, and fails on any warning of the compiler or of clippy, like `-D warnings`.
+deny_warnings() {
+    local messages
+    clippy-driver --version >/dev/null || { say "run 'rustup component add clippy'" && return 1; }
+    "$root/scripts/cargo.sh" ci build --all-targets || return
+    # Cargo repeats the warnings of crates that are up to date.
+    messages=$("$root/scripts/cargo.sh" ci build --all-targets --quiet --message-format json) || return
+    [[ $messages != *'"level":"warning"'* ]]
+}
+
 # Installs the peers of the external signers' tests, and exports their paths. A test whose peer is missing reports a skip.
 find_signers() {
     local path install=$root/scripts/signers.sh

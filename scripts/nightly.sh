@@ -16,11 +16,11 @@ night() { # name, command...
     step "$@" || failed+=("$1")
 }
 # Runs tests from one of the two test binaries, `simulated` or `processes`.
-run() { scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --test "$1" -- --nocapture "${@:2}"; }
+run() { scripts/cargo.sh ci build --bin baton && scripts/cargo.sh ci test --test "$1" -- --nocapture "${@:2}"; }
 
 BATON_SEEDS=${SEEDS:-1000} night histories run simulated histories::
 BATON_SEEDS=${SEEDS:-200} night seeds run simulated --skip histories:: --skip trust::
-night record scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib -- --ignored --nocapture record::search::
+night record scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::
 night mutations scripts/sim.sh mutations
 BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 night kills run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::
 night blue-green run processes control::blue_green:: --ignored
@@ -64,9 +64,9 @@ night chart scripts/chart.sh
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \
-    scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib chain::tests::fuzz -- --nocapture
+    scripts/cargo.sh ci test --lib chain::tests::fuzz -- --nocapture
 BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} night rpc \
-    scripts/cargo.sh test --locked --workspace --profile ci --features failpoints --lib tests::fuzz::mutated_requests -- --nocapture
+    scripts/cargo.sh ci test --lib tests::fuzz::mutated_requests -- --nocapture
 
 if ((${#failed[@]} > 0)); then
     say "failed: ${failed[*]}"

@@ -13,8 +13,9 @@ if [ "$profile" = release ]; then
     scripts/cargo.sh rustc --locked --release --package baton-sim --bin sim -- \
         -C strip=debuginfo -C link-arg=-Wl,--emit-relocs
     program=$(scripts/layout.sh "$program" traces --seeds 20..24)
+elif [ "$profile" = ci ]; then
+    scripts/cargo.sh ci build --bin sim
 else
-    # Use the same flags as the tests to reuse their build.
     scripts/cargo.sh build --locked --profile "$profile" --features failpoints --workspace --bin sim
 fi
 exec "$program" "$@"

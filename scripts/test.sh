@@ -1,24 +1,35 @@
 #!/usr/bin/env bash
-# Installs missing tools, builds everything with the `ci` profile and runs every test.
+# Installs missing tools, builds everything with the `ci` profile and runs the tests.
+#
+#     scripts/test.sh [--quick] [FILTER...]
+#
+# --quick installs no peers, and runs the selection in tests/quick.txt. A filter selects among all tests instead.
 #
 # A test that cannot run on this machine appends one line to the file $BATON_SKIPS:
 #     BATON-SKIP <check> <capability> <reason>
 # Skipped and ignored tests are listed at the end. A skip fails the run if tests/allowed-skips.txt does not list it,
 # or if this machine has the capability. The last line of output is `N passed, N failed, N skipped`.
 #
-# If BATON_LINT is set, the build also runs clippy on the workspace crates, and the doc tests also build the
-# documentation.
+# If BATON_LINT is set, a warning of the compiler, clippy or rustdoc fails the run.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 cd "$root"
 
 allowed=tests/allowed-skips.txt
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+work=$(realpath -m "${CARGO_TARGET_DIR:-target}/test-logs")
+rm -rf "$work"
+mkdir -p "$work"
 export BATON_SKIPS=$work/skips
 : >"$BATON_SKIPS"
-log=$work/log
+log=$work/all
+
+tier=all with_peers=true
+if [ "${1:-}" = --quick ]; then
+    shift
+    with_peers=false
+    (($# > 0)) || tier=quick
+fi
 
 step "tools" scripts/setup.sh
 exports=$(step "RocksDB" scripts/rocksdb.sh --quick)
@@ -27,34 +38,32 @@ eval "$exports"
 # A fixed seed makes property tests repeatable. Set another seed to try other cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 
-flags=(--locked --workspace --profile ci --features failpoints)
 status=0
 lint=0
-build() { step "$1" cargo test "${flags[@]}" --no-run "${@:2}"; }
+build() { scripts/cargo.sh ci test --no-run --message-format json-render-diagnostics >"$work/build.json"; }
+step "build tests" build || {
+    echo "the tests do not build"
+    echo "0 passed, 1 failed, 0 skipped"
+    exit 1
+}
 if [ -n "${BATON_LINT:-}" ]; then
-    export RUSTC_WORKSPACE_WRAPPER=$root/scripts/rustc-lint.sh RUSTDOC=$root/scripts/rustdoc-lint.sh
-    # Lint the benchmarks too. If clippy fails, the tests are still built and run.
-    build "clippy, build tests" --all-targets || { lint=1 && unset RUSTC_WORKSPACE_WRAPPER; }
+    step "clippy" deny_warnings || lint=1
+    export RUSTDOC=$root/scripts/rustdoc-lint.sh
 fi
-if [ -z "${RUSTC_WORKSPACE_WRAPPER:-}" ]; then
-    build "build tests" || {
-        echo "the tests do not build"
-        echo "0 passed, 1 failed, 0 skipped"
-        exit 1
-    }
+if "$with_peers"; then
+    # If crates.io is unreachable, the client's test is skipped.
+    if [ -z "${BATON_EV_CLIENT:-}" ] && client=$(step "ev-node's Rust client" scripts/ev-client.sh); then
+        export BATON_EV_CLIENT=$client
+    fi
+    # Use geth only if scripts/geth.sh has already built it.
+    if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
+    # Build the engines of docs/guides/any-language.md if Go, Python and their packages are available.
+    if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
+    if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
+    find_signers
 fi
-# If crates.io is unreachable, the client's test is skipped.
-if [ -z "${BATON_EV_CLIENT:-}" ] && client=$(unset RUSTC_WORKSPACE_WRAPPER && step "ev-node's Rust client" scripts/ev-client.sh); then
-    export BATON_EV_CLIENT=$client
-fi
-# Use geth only if scripts/geth.sh has already built it.
-if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
-# Build the engines of docs/guides/any-language.md if Go, Python and their packages are available.
-if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
-if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
-find_signers
-run_tests() { cargo test "${flags[@]}" --no-fail-fast "$@" 2>&1 | tee "$log"; }
-step "run tests" run_tests "$@" || status=$?
+step "run tests" scripts/run-tests.sh "$work" "$tier" "$@" || status=$?
+cat "$work"/*.log >"$log"
 
 # Succeeds if this machine has the capability. An unknown capability counts as present, so it never excuses a skip.
 has_capability() {
@@ -98,11 +107,9 @@ sort -u "$BATON_SKIPS" -o "$BATON_SKIPS"
 
 refused=0
 echo
-echo "Checks by test binary:"
-awk '
-    /^ +Running / { name = $NF; gsub(/.*\/|-[0-9a-f]+\)$/, "", name); name = name " (" $(NF - 1) ")" }
-    /^ +Doc-tests / { name = "doc tests of " $2 }
-    /^test result: / { printf "  %-60s %5d passed %5d failed\n", name, $4, $6 }' "$log"
+sed -nE 's/^test (.*) \.\.\. .*<([0-9.]+)s>$/\2 \1/p' "$log" | sort -rn >"$work/times.txt"
+echo "Slowest tests, in seconds (all: $work/times.txt):"
+sed -n '1,10s/^/  /p' "$work/times.txt"
 if [ -s "$BATON_SKIPS" ]; then
     echo "Skipped:"
     while read -r _ check capability reason; do
@@ -122,7 +129,7 @@ fi
 read -r passed failed <<<"$(awk '/^test result: / { passed += $4; failed += $6 } END { print passed + 0, failed + 0 }' "$log")"
 # A test binary that crashed reports no result of its own.
 if ((status != 0 && failed == 0)); then
-    echo "cargo test failed without naming a test: see above"
+    echo "a test binary failed without naming a test: see above"
     failed=1
 fi
 # A test that skips returns early, and cargo counts it as passed.

@@ -22,11 +22,11 @@ if [ ! -x "$old" ]; then
     cp "$place/target/ci/baton" "$old"
 fi
 version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMMAND_VERSION: u8 = \([0-9]*\);/\1/p')
-step "this version" scripts/cargo.sh build "${flags[@]}" --workspace --bins
-BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh test "${flags[@]}" --workspace \
+step "this version" scripts/cargo.sh ci build --bins
+BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh ci test \
     --test processes -- --nocapture an_upgrade_rolls_through_and_back_under_load
 # Version 4 brings the replicated queue and consistent reads.
 if ((version < 4)) && git cat-file -e "$commit:node/evm" 2>/dev/null; then
-    BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh test "${flags[@]}" --workspace \
+    BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh ci test \
         --test processes -- --nocapture --ignored --test-threads 1 evm_long::upgrade:: evm_abuse::an_old_release
 fi

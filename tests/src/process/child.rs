@@ -31,8 +31,7 @@ pub fn baton() -> PathBuf {
     let path = directory.join("baton");
     assert!(
         path.exists(),
-        "{} is missing: build it as the tests were, `cargo build -p baton --features failpoints` with the same \
-         profile, or name another one in BATON_BIN",
+        "{} is missing: run the test with `make quick T=NAME`, or name another binary in BATON_BIN",
         path.display()
     );
     path

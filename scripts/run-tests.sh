@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# Runs the test binaries that scripts/test.sh has built, and writes one log per binary.
+#
+#     scripts/run-tests.sh DIRECTORY all|quick [ARGUMENTS OF THE TESTS]
+#
+# DIRECTORY holds cargo's messages, `build.json`, and receives the logs. Tests in real time mostly wait, and tests in
+# virtual time only compute. So the two kinds run side by side, and the second yields the processor to the first.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+cd "$root"
+
+work=$1 tier=$2
+shift 2
+arguments=("$@")
+
+# Prints the name, the package directory and the path of each test binary, separated by tabs.
+binaries() {
+    grep '"test":true},"features"' "$work/build.json" | grep -vE '"kind":\["(bench|example)"\]' |
+        sed -E 's|.*"manifest_path":"(.*)/Cargo.toml".*"name":"([^"]*)".*"executable":"([^"]*)".*|\2\t\1\t\3|' | sort
+}
+
+# Runs a command, and prints its result in one line, or its failures.
+logged() { # log, title, command...
+    local log=$work/$1.log title=$2 status=0
+    "${@:3}" >"$log" 2>&1 </dev/null || status=$?
+    if ((status != 0)); then
+        grep -vE '^test .* \.\.\. ok' "$log" || true
+        echo "$title: FAILED ($status)"
+        touch "$work/failed"
+    else
+        awk -v title="$title" '/^test result: / { passed += $4; seconds += $NF }
+            END { if (passed) printf "  %-32s %5d passed in %4d s\n", title, passed, seconds }' "$log"
+    fi
+}
+
+# Runs the binaries whose names grep selects with these options.
+run() { # niceness, grep options...
+    local name directory binary selection options index
+    while IFS=$'\t' read -r name directory binary; do
+        grep -q "${@:2}" <<<"$name" || continue
+        selection=("")
+        if [ "$tier" = quick ] && grep -q "^$name:" tests/quick.txt; then
+            mapfile -t selection < <(sed -n "s/^$name: *//p" tests/quick.txt)
+        fi
+        for index in "${!selection[@]}"; do
+            read -r -a options <<<"${selection[index]}"
+            # The harness of a stable compiler reports times only with RUSTC_BOOTSTRAP.
+            logged "${binary##*/}-$index" "$name" env -C "$directory" RUSTC_BOOTSTRAP=1 nice -n "$1" \
+                "$binary" -Z unstable-options --report-time "${options[@]}" "${arguments[@]}"
+        done
+    done < <(binaries)
+}
+
+virtual='simulated|outside_.*'
+in_real_time() {
+    run 0 -vxE "$virtual|processes"
+    run 0 -x processes
+}
+in_virtual_time() {
+    run 10 -xE "$virtual"
+    if [ "$tier" = all ] && ((${#arguments[@]} == 0)); then
+        logged doc "doc tests" nice -n 10 scripts/cargo.sh ci test --doc --no-fail-fast
+    fi
+}
+
+# A pipeline, unlike a background job, ends with Ctrl-C.
+{ in_virtual_time >&3 | in_real_time; } 3>&1
+[ ! -e "$work/failed" ]
