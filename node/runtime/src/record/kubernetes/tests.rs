@@ -1,4 +1,4 @@
-//! Tests the replies that a real API server does not give on demand. `tests/tests/two_machines` uses a real one.
+//! Tests the replies that a real API server does not give on demand. `tests/processes/tests/two_machines` uses a real one.
 
 use std::path::Path;
 
