@@ -9,50 +9,39 @@ mod value;
 
 pub use value::Json;
 
-/// Declares messages. A field is `name: Type = [prost's attributes]`.
-macro_rules! messages {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty = [$($prost:tt)*],)* })*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, PartialEq, prost::Message, serde::Serialize, serde::Deserialize)]
-        #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
-        pub struct $name {
-            $(
-                #[prost($($prost)*)]
-                #[serde(with = "crate::wire::control::field")]
-                pub $field: $type,
-            )*
-        }
-    )*};
+use crate::control::Options;
+
+/// The messages of `baton.admin.v1.AdminService`.
+pub mod admin {
+    include!(concat!(env!("OUT_DIR"), "/baton.admin.v1.rs"));
 }
 
-/// Declares requests that also have the fields of a command's options.
-macro_rules! commands {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty = [$($prost:tt)*],)* })*) => {$(
-        messages! {
-            $(#[$doc])*
-            $name {
-                $($field: $type = [$($prost)*],)*
-                term: Option<u64> = [uint64, optional, tag = "100"],
-                idempotency_key: String = [string, tag = "101"],
-                reason: String = [string, tag = "102"],
-            }
-        }
+/// The messages of `evnode.admin.v1.ControlService`.
+pub mod evnode {
+    include!(concat!(env!("OUT_DIR"), "/evnode.admin.v1.rs"));
+}
 
-        impl $name {
+/// A request or response without fields.
+#[derive(Clone, PartialEq, prost::Message, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Nothing {}
+
+/// Implements `options` for requests that have the fields of a command's options.
+macro_rules! with_options {
+    ($($request:ident),*) => {$(
+        impl admin::$request {
             /// Returns the options of the command.
             #[must_use]
-            pub fn options(&self) -> crate::control::Options {
+            pub fn options(&self) -> Options {
                 let (idempotency_key, reason) = (self.idempotency_key.clone(), self.reason.clone());
-                crate::control::Options { term: self.term, idempotency_key, reason, ..Default::default() }
+                Options { term: self.term, idempotency_key, reason, ..Options::default() }
             }
         }
     )*};
 }
 
-pub mod admin;
-pub mod evnode;
-
-messages! {
-    /// A request or response without fields.
-    Nothing {}
+with_options! {
+    Request, HandOffRequest, StopRequest, LogLevelRequest, RepostRequest, ImportTransactionsRequest,
+    DropTransactionsRequest, AdoptSettingsRequest, AddRequest, PromoteRequest, MemberRequest,
+    ReplaceRequest, ExecuteRequest
 }

@@ -154,7 +154,7 @@ pub struct SignedData {
 }
 
 /// `google.protobuf.Timestamp`. RFC 3339 in JSON.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct Timestamp {
     /// Seconds since the Unix epoch; -62135596800 is Go's zero time.
     #[prost(int64, tag = "1")]
