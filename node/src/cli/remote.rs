@@ -161,8 +161,7 @@ impl Remote {
     ///
     /// A mutating command with an unknown outcome is sent again only if it has an idempotency key.
     pub(super) async fn send(&self, command: &Command, options: &Options) -> Result<Answer, ExitError> {
-        let is_for_any_member = command.is_cluster_wide() || matches!(command, Command::QueueImport { .. });
-        if command.is_mutating() && !is_for_any_member {
+        if command.is_mutating() && command.is_local() {
             self.require_one_url()?;
         }
         let is_keyed = command.is_mutating() && !options.idempotency_key.is_empty();

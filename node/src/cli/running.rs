@@ -67,8 +67,7 @@ impl RunningNodeArgs {
             idempotency_key.extend(ids.first().map(|id| format!("/{}", hex::encode(&id.0))));
         }
         // These commands have their own field, which nodes of earlier versions understand too.
-        let has_reason = matches!(command, Command::Pause { .. } | Command::QueueDrop { .. });
-        let reason = if has_reason { String::new() } else { self.reason.clone() };
+        let reason = if command.has_reason() { String::new() } else { self.reason.clone() };
         Options { forward: self.forward, term: self.term, idempotency_key, reason, ..Options::default() }
     }
 }

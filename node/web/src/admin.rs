@@ -11,6 +11,7 @@ pub mod answer;
 pub mod call;
 pub mod checkpoint;
 pub mod client;
+mod commands;
 mod fenced;
 pub mod history;
 mod idempotency;

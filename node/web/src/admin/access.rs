@@ -1,59 +1,13 @@
-//! The rules that classify commands: the required role, the use of `force`, and where a command runs.
+//! Checks a caller's role against the role that a command requires.
 
 use baton_messages::control::{AccessRole, Options, Principal};
 
 use crate::admin::protocol::{Command, Kind, Refusal};
 
-impl Command {
-    /// Returns whether the command overrides a safety check.
-    #[must_use]
-    pub const fn is_forced(&self) -> bool {
-        matches!(
-            self,
-            Self::Stop { force: true }
-                | Self::Change { force: true, .. }
-                | Self::AdoptSettings { force: true, .. }
-        )
-    }
-
-    /// Returns whether the command concerns the whole cluster, so that the leader runs it.
-    #[must_use]
-    pub const fn is_cluster_wide(&self) -> bool {
-        matches!(
-            self,
-            Self::HandOff { .. }
-                | Self::PrepareHandOff { .. }
-                | Self::CompleteHandOff { .. }
-                | Self::Start { .. }
-                | Self::Pause { .. }
-                | Self::Resume
-                | Self::Repost { .. }
-                | Self::QueueDrop { .. }
-                | Self::Change { .. }
-                | Self::AdoptSettings { .. }
-        )
-    }
-}
-
-/// Returns the lowest role that may run a command. A mutating command that is not listed requires `admin`.
+/// Returns the lowest role that may run a command with these options.
 #[must_use]
 pub const fn required_role(command: &Command, options: &Options) -> AccessRole {
-    match command {
-        _ if command.is_forced() || options.force => AccessRole::BreakGlass,
-        Command::HandOff { .. }
-        | Command::PrepareHandOff { .. }
-        | Command::CompleteHandOff { .. }
-        | Command::Start { .. }
-        | Command::Pause { .. }
-        | Command::Resume
-        | Command::LogLevel { to: Some(_) }
-        | Command::TakeSnapshot
-        | Command::QueueList { .. } => AccessRole::Operator,
-        // Even a dry run can make the leader dial an address of the caller's choice.
-        Command::Change { .. } => AccessRole::Admin,
-        _ if command.is_mutating() => AccessRole::Admin,
-        _ => AccessRole::Viewer,
-    }
+    if options.force { AccessRole::BreakGlass } else { command.role() }
 }
 
 /// Checks that a principal may run a command.

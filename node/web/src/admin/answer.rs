@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
 use crate::admin::keys::Keys;
-use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
+use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
@@ -261,32 +261,7 @@ where
 /// Checks the number and length of a command's strings. They are limited because they are written to audit
 /// events and to the Raft log.
 pub(super) fn check_limits(command: &Command) -> Result<(), Refusal> {
-    let texts: Vec<&String> = match command {
-        Command::Status
-        | Command::Settings
-        | Command::History
-        | Command::Keys
-        | Command::Timing { .. }
-        | Command::CanStop
-        | Command::Resume
-        | Command::Stop { .. }
-        | Command::Repost { .. }
-        | Command::TakeSnapshot => vec![],
-        Command::CompleteHandOff { .. } => vec![],
-        Command::Start { on } => vec![on],
-        Command::HandOff { to } | Command::PrepareHandOff { to } | Command::LogLevel { to } => {
-            to.iter().collect()
-        }
-        Command::Checkpoint | Command::QueueList { .. } | Command::QueueImport { .. } => vec![],
-        Command::Pause { reason } | Command::QueueDrop { reason, .. } => vec![reason],
-        Command::AdoptSettings { name, .. } => vec![name],
-        Command::Change { change, .. } => match change {
-            Change::Add { name, address } => vec![name, address],
-            Change::Promote { names } => names.iter().collect(),
-            Change::Demote { name } | Change::Remove { name } => vec![name],
-            Change::Replace { old, new } => vec![old, new],
-        },
-    };
+    let texts = command.texts();
     if texts.len() > MAX_NAMES {
         return Err(Refusal::new(Kind::BadRequest, format!("more than {MAX_NAMES} names")));
     }

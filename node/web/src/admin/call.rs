@@ -30,8 +30,7 @@ impl Call {
         let mut words = self.command.words();
         words.extend(term.map(|term| format!(" (term {term})")));
         words.extend(force.then_some(" by force"));
-        // These two commands already include their reason.
-        if !reason.is_empty() && !matches!(self.command, Command::Pause { .. } | Command::QueueDrop { .. }) {
+        if !reason.is_empty() && !self.command.has_reason() {
             words = format!("{words}: {reason}");
         }
         CommandAudited {

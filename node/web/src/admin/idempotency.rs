@@ -15,6 +15,7 @@ use tracing::warn;
 
 use crate::admin::answer::AdminService;
 use crate::admin::call::Call;
+use crate::admin::commands::Effect;
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 use crate::admin::routing::Control;
 
@@ -109,14 +110,12 @@ impl Drop for Running<'_> {
 
 /// Returns the key of a call in the log. Each caller has its own keys.
 fn key_of(call: &Call) -> Option<Hash> {
-    // Repeating these two is harmless, and their results do not belong in the log.
-    let is_exempt = matches!(call.command, Command::QueueImport { .. } | Command::Checkpoint);
     let key = &call.options.idempotency_key;
     let owner = match &call.principal {
         Principal::Local { uid, .. } => format!("uid {uid}"),
         Principal::Remote { certificate, .. } => format!("certificate {certificate}"),
     };
-    (!key.is_empty() && !is_exempt && call.command.is_mutating()).then(|| Hash::of(&json(&(owner, key))))
+    (!key.is_empty() && call.command.effect() == Effect::Mutation).then(|| Hash::of(&json(&(owner, key))))
 }
 
 fn json(value: &impl Serialize) -> Bytes {

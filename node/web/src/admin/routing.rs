@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::answer::{AdminService, ask};
 use crate::admin::call::Call;
-use crate::admin::protocol::{Answer, Command, Kind, Refusal};
+use crate::admin::commands::Route;
+use crate::admin::protocol::{Answer, Kind, Refusal};
 use crate::admin::status::leader;
 use crate::admin::tickets::Tickets;
 
@@ -109,15 +110,13 @@ impl AdminService {
 
     /// Runs a command on this member, or on the leader.
     pub(super) async fn route(&self, call: Call) -> Result<Answer, Refusal> {
-        let needs_leader_check =
-            matches!(call.command, Command::CompleteHandOff { .. } | Command::Start { .. });
+        let needs_leader_check = call.command.route() == Route::CheckedLeader;
         let is_guarded = call.options.term.is_some() || !call.options.idempotency_key.is_empty();
         let is_forwarded = call.options.forward && call.command.is_cluster_wide();
         if !needs_leader_check && !is_guarded && !is_forwarded {
             return self.execute(call.command).await;
         }
-        // Any member accepts a pause, also without `forward`.
-        let wants_leader = is_forwarded || matches!(call.command, Command::Pause { .. } | Command::Resume);
+        let wants_leader = is_forwarded || call.command.route() == Route::Relayed;
         match wants_leader && call.via.is_none() {
             true => until_led(|| self.route_once(&call, true)).await,
             false => self.route_once(&call, false).await,

@@ -166,7 +166,9 @@ async fn handle_connection(
             }
             Ok(Err(error)) => return Err(error),
         };
-        let answer = match read(&line) {
+        let request = read(&line);
+        let is_mutating = request.as_ref().is_ok_and(|request| request.command.is_mutating());
+        let answer = match request {
             Ok(Request { command, options, .. }) => {
                 desk.answer(Call { command, options, principal: principal.clone(), via: None }).await
             }
@@ -174,26 +176,8 @@ async fn handle_connection(
         };
         match &answer {
             Answer::Refused(_) => metrics.refused.inc(),
-            Answer::Status(_)
-            | Answer::Settings(_)
-            | Answer::History(_)
-            | Answer::Keys(_)
-            | Answer::Timing(_)
-            | Answer::CanStop
-            | Answer::Queue(_)
-            | Answer::LogLevel { .. }
-            | Answer::HandOffPrepared(_)
-            | Answer::WouldChange(_) => 0,
-            Answer::HandedOff { .. }
-            | Answer::Paused
-            | Answer::Resumed
-            | Answer::Stopping
-            | Answer::Reposting { .. }
-            | Answer::SnapshotBegun { .. }
-            | Answer::Checkpoint { .. }
-            | Answer::Outcomes(_)
-            | Answer::SettingsAdopted { .. }
-            | Answer::Changed { .. } => metrics.done.inc(),
+            Answer::LogLevel { .. } => 0,
+            _ => metrics.done.inc_by(u64::from(is_mutating)),
         };
         let stops = answer == Answer::Stopping;
         let written = write(&mut writing, answer, config.line_within).await;

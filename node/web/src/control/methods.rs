@@ -8,58 +8,30 @@ use bytes::Bytes;
 use connectrpc::ConnectError;
 use serde::Serialize;
 
-use super::dispatch::{Exchange, Method, Reply, bad_request, method_table, non_empty, unexpected};
+use super::dispatch::{Exchange, Method, Reply, bad_request, non_empty, unexpected};
 use crate::admin::protocol::{Answer, Change, Command};
 use crate::admin::queue::{Hex, Outcome, Position};
 
 /// Size of a page of the queue if the request names none.
 const DEFAULT_PAGE_TXS: usize = 100;
 
-pub(super) const METHODS: &[Method] = method_table! {
-    "GetCluster" => get_cluster,
-    "GetSettings" => get_settings,
-    "GetHistory" => get_history,
-    "GetKeys" => get_keys,
-    "CanStop" => can_stop,
-    "Stop" => stop,
-    "LogLevel" => log_level,
-    "HandOff" => hand_off,
-    "Pause" => pause,
-    "Resume" => resume,
-    "Repost" => repost,
-    "TakeSnapshot" => take_snapshot,
-    "WriteCheckpoint" => write_checkpoint,
-    "ListQueue" => list_queue,
-    "ImportTransactions" => import_transactions,
-    "DropTransactions" => drop_transactions,
-    "AdoptSettings" => adopt_settings,
-    "Add" => add,
-    "Promote" => promote,
-    "Demote" => demote,
-    "Remove" => remove,
-    "Replace" => replace,
-    "Execute" => execute,
-};
-
-/// Defines methods that run one command. Each line maps a request to its command.
-macro_rules! commands {
-    ($($method:ident($request:ident: $type:ident) => $command:expr;)*) => {$(
-        async fn $method(exchange: Exchange) -> Reply {
-            let $request: wire::$type = exchange.request()?;
-            let options = $request.options();
-            respond(&exchange, $command, options).await
-        }
-    )*};
-}
-
-/// Defines methods without arguments that change nothing.
-macro_rules! queries {
-    ($($method:ident => $command:expr;)*) => {$(
-        async fn $method(exchange: Exchange) -> Reply {
-            let Nothing {} = exchange.request()?;
-            respond(&exchange, $command, Options::default()).await
-        }
-    )*};
+/// Defines [`METHODS`]. A row maps a query without arguments or a request to its command, or names a function.
+macro_rules! methods {
+    (@run $exchange:ident () $command:expr) => {{
+        let Nothing {} = $exchange.request()?;
+        respond(&$exchange, $command, Options::default()).await
+    }};
+    (@run $exchange:ident (..) $function:expr) => { $function($exchange).await };
+    (@run $exchange:ident ($request:ident: $type:ident) $command:expr) => {{
+        let $request: wire::$type = $exchange.request()?;
+        let options = $request.options();
+        respond(&$exchange, $command, options).await
+    }};
+    ($($name:ident $request:tt => $target:expr;)*) => {
+        pub(super) const METHODS: &[Method] = &[$(
+            (stringify!($name), |exchange| Box::pin(async move { methods!(@run exchange $request $target) })),
+        )*];
+    };
 }
 
 /// Builds a membership change from the options in its request.
@@ -74,33 +46,32 @@ macro_rules! change {
     };
 }
 
-queries! {
-    get_cluster => Command::Status;
-    get_settings => Command::Settings;
-    get_history => Command::History;
-    get_keys => Command::Keys;
-    can_stop => Command::CanStop;
-}
-
-commands! {
-    stop(request: StopRequest) => Command::Stop { force: request.force };
-    log_level(request: LogLevelRequest) => Command::LogLevel { to: non_empty(request.to) };
-    hand_off(request: HandOffRequest) => Command::HandOff { to: non_empty(request.to) };
-    pause(request: Request) => Command::Pause { reason: request.reason };
-    resume(request: Request) => Command::Resume;
-    repost(request: RepostRequest) => Command::Repost { from: request.from, to: request.to };
-    take_snapshot(request: Request) => Command::TakeSnapshot;
-    write_checkpoint(request: Request) => Command::Checkpoint;
-    import_transactions(request: ImportTransactionsRequest) =>
+methods! {
+    GetCluster() => Command::Status;
+    GetSettings() => Command::Settings;
+    GetHistory() => Command::History;
+    GetKeys() => Command::Keys;
+    CanStop() => Command::CanStop;
+    Stop(request: StopRequest) => Command::Stop { force: request.force };
+    LogLevel(request: LogLevelRequest) => Command::LogLevel { to: non_empty(request.to) };
+    HandOff(request: HandOffRequest) => Command::HandOff { to: non_empty(request.to) };
+    Pause(request: Request) => Command::Pause { reason: request.reason };
+    Resume(request: Request) => Command::Resume;
+    Repost(request: RepostRequest) => Command::Repost { from: request.from, to: request.to };
+    TakeSnapshot(request: Request) => Command::TakeSnapshot;
+    WriteCheckpoint(request: Request) => Command::Checkpoint;
+    ListQueue(..) => list_queue;
+    ImportTransactions(request: ImportTransactionsRequest) =>
         Command::QueueImport { txs: hex_list(request.txs), since: request.since };
-    drop_transactions(request: DropTransactionsRequest) =>
+    DropTransactions(request: DropTransactionsRequest) =>
         Command::QueueDrop { ids: hex_list(request.ids), reason: request.reason };
-    adopt_settings(request: AdoptSettingsRequest) => Command::AdoptSettings { name: request.name, force: request.force };
-    add(request: AddRequest) => change!(request, Change::Add { name: request.name, address: request.address });
-    promote(request: PromoteRequest) => change!(request, Change::Promote { names: request.names });
-    demote(request: MemberRequest) => change!(request, Change::Demote { name: request.name });
-    remove(request: MemberRequest) => change!(request, Change::Remove { name: request.name });
-    replace(request: ReplaceRequest) => change!(request, Change::Replace { old: request.old, new: request.new });
+    AdoptSettings(request: AdoptSettingsRequest) => Command::AdoptSettings { name: request.name, force: request.force };
+    Add(request: AddRequest) => change!(request, Change::Add { name: request.name, address: request.address });
+    Promote(request: PromoteRequest) => change!(request, Change::Promote { names: request.names });
+    Demote(request: MemberRequest) => change!(request, Change::Demote { name: request.name });
+    Remove(request: MemberRequest) => change!(request, Change::Remove { name: request.name });
+    Replace(request: ReplaceRequest) => change!(request, Change::Replace { old: request.old, new: request.new });
+    Execute(..) => execute;
 }
 
 async fn list_queue(exchange: Exchange) -> Reply {
