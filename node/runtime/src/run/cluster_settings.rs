@@ -80,4 +80,45 @@ mod tests {
         assert_ne!(later.hash, never.hash);
         assert_eq!(never.difference(&later).unwrap().to_string(), "signer.data_key_from is 0 instead of 9");
     }
+
+    /// Members of different versions compare these hashes.
+    #[test]
+    fn the_hash_equals_that_of_earlier_versions() {
+        let all = [
+            ("da.data_namespace", "d"),
+            ("sequencer.replay_window", "7"),
+            ("engine.kv_roots", "testapp"),
+            ("da.forced_inclusion_namespace", "f"),
+            ("signer.data_key_from", "9"),
+        ];
+        for (flags, agreement, text) in [
+            (&all[..0], "", "n\nn\n1000"),
+            (&all[..0], "a", "n\nn\n1000\napp a"),
+            (&[("da.namespace", "")][..], "", "\n\n1000"),
+            (&all[3..4], "", "n\nn\n1000\nforced f"),
+            (&all[..], "a", "n\nd\n7\ntestapp\napp a\nforced f\ndata key 9"),
+        ] {
+            assert_eq!(hash(&config(flags), agreement), Hash::of(text.as_bytes()), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn the_record_equals_that_of_earlier_versions() {
+        let record = of(&config(&[]), None);
+        let values: Vec<_> = record.values.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(
+            values.join(" "),
+            "da.data_namespace=n da.forced_inclusion_namespace= da.namespace=n engine.kind=kv \
+             sequencer.replay_window=1000 signer.data_key_from=0 summary of the engine="
+        );
+        assert_eq!(record.rules.fixed, [("engine.kv_roots".to_owned(), "tree".to_owned())].into());
+        let stronger = config(&[("rpc.reads", "consistent"), ("sequencer.acknowledge", "quorum")]);
+        assert_eq!(of(&stronger, None), record);
+    }
+
+    fn config(flags: &[(&'static str, &str)]) -> Config {
+        let mut all = Flags([("da.namespace", "n".to_owned())].into());
+        all.0.extend(flags.iter().map(|(name, value)| (*name, (*value).to_owned())));
+        Config::without_file("/h".as_ref(), &all, &Env::default()).unwrap().0
+    }
 }
