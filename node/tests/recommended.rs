@@ -95,7 +95,7 @@ fn a_member_of_an_older_cluster_keeps_its_order_and_tip() {
     assert!(stderr.contains("eth.order is arrival, as in "), "{stderr}");
     assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
     let unset: Vec<_> = unset(&homes.settings("member")).map(|one| one.key).collect();
-    assert_eq!(unset, ["eth.order", "eth.min_tip", "da.batching_strategy", "da.batch_max_delay"]);
+    assert_eq!(unset, ["da.batching_strategy", "da.batch_max_delay", "eth.order", "eth.min_tip"]);
 }
 
 #[test]

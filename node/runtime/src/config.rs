@@ -17,6 +17,7 @@ pub mod recommended;
 mod record;
 pub mod reference;
 pub mod rules;
+pub(crate) mod scope;
 pub mod settings;
 #[doc(hidden)]
 pub mod signer;

@@ -22,6 +22,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::app;
 pub use crate::app::ChainFile;
+#[doc(hidden)]
+pub use crate::config::scope::Role;
 use crate::config::{Config, table};
 
 /// Maximum size of an engine's file, in bytes.
@@ -33,34 +35,6 @@ pub const MAX_FILE_BYTES: u64 = 1 << 30;
 pub fn chain_file(config: &Config) -> Option<&'static dyn ChainFile> {
     let app = app::find(&config.settings.value(table::ENGINE_KIND));
     app.filter(|_| Role::of(config).has_engine())?.chain_file()
-}
-
-/// The kind of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
-pub enum Role {
-    /// A member with an engine, or a single sequencer.
-    Member,
-    Witness,
-    Full,
-    Light,
-}
-
-impl Role {
-    #[doc(hidden)]
-    pub const fn of(config: &Config) -> Self {
-        match (config.node.aggregator, config.raft.witness, config.node.light) {
-            (true, true, _) => Self::Witness,
-            (true, false, _) => Self::Member,
-            (false, _, true) => Self::Light,
-            (false, _, false) => Self::Full,
-        }
-    }
-
-    #[doc(hidden)]
-    pub const fn has_engine(self) -> bool {
-        matches!(self, Self::Member | Self::Full)
-    }
 }
 
 /// The contents of a profile.

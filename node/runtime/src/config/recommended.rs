@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::config::scope::SharedKey;
 use crate::config::template::yaml;
 use crate::config::{Settings, table};
 
@@ -20,7 +21,7 @@ pub enum Scope {
 
 /// The nodes that use a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Nodes {
+pub(super) enum Nodes {
     All,
     /// The members that post to a public DA layer.
     Payers,
@@ -44,97 +45,24 @@ pub struct Recommendation {
 /// A DA layer with this block time or less is a development server, on which batching saves nothing.
 const DEV_DA_BLOCK_TIME: Duration = Duration::from_secs(1);
 
-const ETHEREUM: Nodes = Nodes::WithEngine(&["evm", "engine-api"]);
+pub(super) const ETHEREUM: Nodes = Nodes::WithEngine(&["evm", "engine-api"]);
 
 /// All recommendations.
-pub const RECOMMENDED: &[Recommendation] = &[
-    Recommendation {
-        key: table::ETH_ORDER.name,
-        value: "tip",
-        scope: Scope::Chain,
-        nodes: ETHEREUM,
-        reason: "a higher tip overtakes a flood of cheap transactions",
-    },
-    Recommendation {
-        key: table::ETH_MIN_TIP.name,
-        value: "1",
-        scope: Scope::Chain,
-        nodes: ETHEREUM,
-        reason: "transactions without a tip are refused, as in geth",
-    },
-    Recommendation {
-        key: table::ETH_SENDER_TXS.name,
-        value: "4096",
-        scope: Scope::Node,
-        nodes: ETHEREUM,
-        reason: "one account cannot fill the queue",
-    },
-    Recommendation {
-        key: table::ETH_CLIENT_RATE.name,
-        value: "1000",
-        scope: Scope::Node,
-        nodes: ETHEREUM,
-        reason: "one client cannot use up the server; behind a proxy, also set eth.proxies",
-    },
-    Recommendation {
-        key: table::ETH_CLIENT_CONCURRENCY.name,
-        value: "256",
-        scope: Scope::Node,
-        nodes: ETHEREUM,
-        reason: "one client's slow requests cannot delay the others",
-    },
-    Recommendation {
-        key: table::ETH_EXEMPT_CLIENTS.name,
-        value: "127.0.0.1,::1",
-        scope: Scope::Node,
-        nodes: ETHEREUM,
-        reason: "local tools are not limited; also list the full nodes that forward to this node",
-    },
-    Recommendation {
-        key: table::ETH_CLIENT_FILTERS.name,
-        value: "256",
-        scope: Scope::Node,
-        nodes: Nodes::WithEngine(&["evm"]),
-        reason: "one client cannot take all filters",
-    },
-    Recommendation {
-        key: table::SEQUENCER_ACKNOWLEDGE.name,
-        value: "quorum",
-        scope: Scope::Node,
-        nodes: Nodes::Members,
-        reason: "an acknowledged transaction survives the loss of this machine",
-    },
-    Recommendation {
-        key: table::RPC_READS.name,
-        value: "consistent",
-        scope: Scope::Node,
-        nodes: Nodes::Members,
-        reason: "no member answers from an older state than another has shown",
-    },
-    Recommendation {
-        key: table::DA_BATCHING_STRATEGY.name,
-        value: "adaptive",
-        scope: Scope::Chain,
-        nodes: Nodes::Payers,
-        reason: "blocks share the fixed cost of a DA submission",
-    },
-    Recommendation {
-        key: table::DA_BATCH_MAX_DELAY.name,
-        value: "30s",
-        scope: Scope::Chain,
-        nodes: Nodes::Payers,
-        reason: "a quiet chain pays for few DA submissions; finality takes that much longer",
-    },
-    Recommendation {
-        key: table::AUDIT_EMPTY_BLOCKS_PER_LINE.name,
-        value: "100",
-        scope: Scope::Node,
-        nodes: Nodes::All,
-        reason: "empty blocks do not fill the audit files",
-    },
-];
+pub const RECOMMENDED: &[Recommendation] = table::RECOMMENDED;
 
 impl Recommendation {
+    pub(super) const fn new(
+        key: &'static str,
+        value: &'static str,
+        nodes: Nodes,
+        reason: &'static str,
+    ) -> Self {
+        // A member may give its clients stronger guarantees than the other members do.
+        let is_guarantee = matches!(nodes, Nodes::Members);
+        let scope = if is_among(key, table::SHARED) && !is_guarantee { Scope::Chain } else { Scope::Node };
+        Self { key, value, scope, nodes, reason }
+    }
+
     /// Returns whether the node uses this setting.
     #[must_use]
     pub fn applies_to(&self, settings: &Settings) -> bool {
@@ -175,6 +103,17 @@ impl fmt::Display for Recommendation {
         let nodes = if self.scope == Scope::Chain { " on every node of the chain" } else { "" };
         write!(f, "{key} is not set: add `{}` under `{section}:`{nodes}, so that {reason}", self.line())
     }
+}
+
+const fn is_among(name: &str, mut keys: &[SharedKey]) -> bool {
+    while let [key, rest @ ..] = keys {
+        // Unlike `==`, this comparison is available in constants.
+        if key.name.eq_ignore_ascii_case(name) {
+            return true;
+        }
+        keys = rest;
+    }
+    false
 }
 
 /// Returns the recommendations for this node whose setting no flag, variable or file sets.
@@ -239,5 +178,12 @@ mod tests {
             assert_eq!(value, given(&[(one.key, one.value)]).get(one.key).value);
             assert_ne!(value, given(&[]).get(one.key).value, "{} is the default", one.key);
         }
+    }
+
+    #[test]
+    fn order_price_and_batching_belong_to_the_chain() {
+        let keys: Vec<_> =
+            RECOMMENDED.iter().filter(|one| one.scope == Scope::Chain).map(|one| one.key).collect();
+        assert_eq!(keys, ["da.batching_strategy", "da.batch_max_delay", "eth.order", "eth.min_tip"]);
     }
 }

@@ -8,6 +8,10 @@
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
 use crate::config::key::{Key, TypedKey};
+use crate::config::recommended::{ETHEREUM, Nodes, Recommendation};
+use crate::config::scope::Binding::{Fixed, Retention, Shared};
+use crate::config::scope::HashLine::{Always, UnlessDefault};
+use crate::config::scope::{EXECUTORS, PRODUCERS, READERS, SharedKey, VOTERS};
 use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
@@ -29,15 +33,24 @@ macro_rules! value_type {
 /// Defines [`KEYS`] and one [`TypedKey`] constant per row.
 ///
 /// A row has the form `CONSTANT = constructor(name, kind, default, ..).option(..);`, where the constructor and
-/// the options are functions of [`Key`].
+/// the options are functions of [`Key`]. Two optional columns follow: `scope(binding, roles).option(..)` defines a
+/// [`SharedKey`], and `recommended(value, nodes, reason)` a [`Recommendation`].
 macro_rules! settings {
     ($(
         $constant:ident = $constructor:ident($name:literal, $kind:ident, $($argument:tt)*)
-        $(.$option:ident($($value:tt)*))*;
+        $(.$option:ident($($value:tt)*))*
+        $(, scope($($scope:tt)*) $(.$scope_option:ident($($scope_value:tt)*))*)?
+        $(, recommended($($recommended:tt)*))?;
     )*) => {
         /// All keys, in the order of the documentation.
         pub const KEYS: &[Key] =
             &[$(Key::$constructor($name, Kind::$kind, $($argument)*)$(.$option($($value)*))*),*];
+
+        /// The keys that have a scope.
+        pub(crate) const SHARED: &[SharedKey] =
+            &[$($(SharedKey::new($name, $($scope)*)$(.$scope_option($($scope_value)*))*,)?)*];
+
+        pub(super) const RECOMMENDED: &[Recommendation] = &[$($(Recommendation::new($name, $($recommended)*),)?)*];
 
         $(
             #[doc = concat!("The key of `", $name, "`.")]
@@ -62,18 +75,22 @@ settings! {
         .doc("Take transactions from DA only.");
     NODE_LIGHT = same("node.light", Bool, "false")
         .doc("Follow headers only, from peers, DA or both: no engine, blocks or finality. Cannot be changed later in the same home.");
-    NODE_BLOCK_TIME = same("node.block_time", Duration, "1s").rule(Rule::Positive).doc("Time between two blocks.");
+    NODE_BLOCK_TIME = same("node.block_time", Duration, "1s").rule(Rule::Positive).doc("Time between two blocks."),
+        scope(Shared, READERS);
     NODE_MAX_PENDING_HEADERS_AND_DATA = translated(
         "node.max_pending_headers_and_data",
         Count,
         "0",
         "0 means no limit in ev-node",
     )
-    .doc("Maximum blocks waiting for DA; 0: 100000. Production pauses at the limit.");
-    NODE_LAZY_MODE = same("node.lazy_mode", Bool, "false").doc("Produce blocks only for transactions, or after `node.lazy_block_interval`.");
+    .doc("Maximum blocks waiting for DA; 0: 100000. Production pauses at the limit."),
+        scope(Shared, PRODUCERS);
+    NODE_LAZY_MODE = same("node.lazy_mode", Bool, "false").doc("Produce blocks only for transactions, or after `node.lazy_block_interval`."),
+        scope(Shared, READERS);
     NODE_LAZY_BLOCK_INTERVAL = same("node.lazy_block_interval", Duration, "60s")
         .rule(Rule::Positive)
-        .doc("Maximum time between two blocks in lazy mode.");
+        .doc("Maximum time between two blocks in lazy mode."),
+        scope(Shared, READERS);
     NODE_SCRAPE_INTERVAL = same("node.scrape_interval", Duration, "1s")
         .rule(Rule::Positive)
         .doc("Interval for polling an engine's own transaction pool.");
@@ -89,7 +106,8 @@ settings! {
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
-        .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay.");
+        .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay."),
+        scope(Retention, EXECUTORS);
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
         .doc("A full node is not ready if its last block is older than this; 0: no limit.");
     NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
@@ -105,13 +123,17 @@ settings! {
         .doc("Concurrent submissions per signing address. With more than one, most DA nodes send them in the wrong order.");
     DA_NAMESPACE = same("da.namespace", Text, "")
         .rule(Rule::Name)
-        .doc("Namespace of header blobs, same on every node. Required; `baton init` sets a random one.");
+        .doc("Namespace of header blobs, same on every node. Required; `baton init` sets a random one."),
+        scope(Fixed, READERS).recorded().hashed(Always(1));
     DA_DATA_NAMESPACE = same("da.data_namespace", Text, "")
-        .rule(Rule::Name).doc("Namespace of data blobs; empty: `da.namespace`.");
+        .rule(Rule::Name).doc("Namespace of data blobs; empty: `da.namespace`."),
+        scope(Fixed, EXECUTORS).recorded().hashed(Always(2));
     DA_FORCED_INCLUSION_NAMESPACE = same("da.forced_inclusion_namespace", Text, "")
         .rule(Rule::Name)
-        .doc("Namespace of transactions that the sequencer must include, same on every node; empty: off.");
-    DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The node logs a warning if it measures a different block time.");
+        .doc("Namespace of transactions that the sequencer must include, same on every node; empty: off."),
+        scope(Fixed, EXECUTORS).recorded().hashed(UnlessDefault(6, "forced "));
+    DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The node logs a warning if it measures a different block time."),
+        scope(Shared, READERS);
     DA_MEMPOOL_TTL = translated("da.mempool_ttl", Count, "0", "unused in ev-node")
         .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia. Use 1 with `baton da`, which has no pool.");
     DA_MAX_SUBMIT_ATTEMPTS = ignored(
@@ -129,18 +151,23 @@ settings! {
         "the default is `immediate`, not `time`, because blobs accumulate during each submission anyway. Every strategy posts once the backlog reaches half of `node.max_pending_headers_and_data`",
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
-    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is 1s or less.");
+    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is 1s or less."),
+        scope(Shared, PRODUCERS),
+        recommended("adaptive", Nodes::Payers, "blocks share the fixed cost of a DA submission");
     DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")
         .rule(Rule::Share)
         .doc("Batch size at which the strategies `size` and `adaptive` post, as a fraction of `da.max_blob_bytes`; 0: 0.8.");
     DA_BATCH_MAX_DELAY = same("da.batch_max_delay", Duration, "0s")
-        .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once. A longer time costs less, and delays finality.");
+        .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once. A longer time costs less, and delays finality."),
+        scope(Shared, PRODUCERS),
+        recommended("30s", Nodes::Payers, "a quiet chain pays for few DA submissions; finality takes that much longer");
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
         .doc("First DA height to read.");
     DA_MAX_BLOB_BYTES = own("da.max_blob_bytes", Bytes, "5242880")
         .rule(Rule::AtLeast(131_072))
-        .doc("The DA layer's size limit per blob and per submission, same on every node. A forced transaction is skipped unless it is 1 KiB below this limit and at most 48 MiB.");
+        .doc("The DA layer's size limit per blob and per submission, same on every node. A forced transaction is skipped unless it is 1 KiB below this limit and at most 48 MiB."),
+        scope(Shared, READERS);
     DA_MAX_RESPONSE_BYTES = own("da.max_response_bytes", Bytes, "201326592")
         .rule(Rule::AtLeast(1_048_576))
         .doc("Maximum size of a DA response. It must hold all blobs of one namespace in one DA block, which base64 makes a third larger.");
@@ -153,7 +180,9 @@ settings! {
     // rpc
     RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
     RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`. A wildcard host in `rpc.address` is replaced by the host of `raft.advertise`.");
-    RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`). `consistent` begins when every voter supports it.");
+    RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`). `consistent` begins when every voter supports it."),
+        scope(Shared, VOTERS),
+        recommended("consistent", Nodes::Members, "no member answers from an older state than another has shown");
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
     // control
@@ -169,60 +198,83 @@ settings! {
         .doc("HTTP address for `POST /tx` with any engine, and of the key-value app; empty: off. Also `--kv-endpoint`.");
     KV_ADVERTISE = own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`.");
     // engine
-    ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app.");
+    ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app."),
+        scope(Fixed, EXECUTORS).recorded();
     ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
-    ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp.");
-    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too.");
+    ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp."),
+        scope(Fixed, EXECUTORS).with(&["kv"]).hashed(UnlessDefault(4, ""));
+    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
+        scope(Shared, PRODUCERS).with(&["kv"]);
     ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down.");
     // eth
     ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
     ETH_PUBLIC_URL = own("eth.public_url", Text, "").rule(Rule::Url).doc("JSON-RPC URL that the page's *Add to wallet* publishes, with `evm`; empty: the page's host with the port of `eth.address`.");
-    ETH_COIN_SYMBOL = own("eth.coin_symbol", Text, "ETH").rule(Rule::NotEmpty).doc("Symbol of the native coin, for the explorer and *Add to wallet*, with `evm`.");
+    ETH_COIN_SYMBOL = own("eth.coin_symbol", Text, "ETH").rule(Rule::NotEmpty).doc("Symbol of the native coin, for the explorer and *Add to wallet*, with `evm`."),
+        scope(Shared, EXECUTORS).with(&["evm"]);
     ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
     ETH_NAMESPACES = own("eth.namespaces", List, "*").doc("Namespaces served at `eth.address`, such as `eth,net,web3`; `*`: all.");
-    ETH_CLIENT_RATE = own("eth.client_rate", Count, "0").doc("Requests per second from one client address, with bursts of ten seconds' worth; 0: no limit. Each request of a batch counts, and a search or a call counts as 5.");
-    ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "0").doc("Requests or batches in progress from one client address; 0: no limit.");
-    ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate` and `eth.client_concurrency` do not apply. List the full nodes that forward to this node.");
+    ETH_CLIENT_RATE = own("eth.client_rate", Count, "0").doc("Requests per second from one client address, with bursts of ten seconds' worth; 0: no limit. Each request of a batch counts, and a search or a call counts as 5."),
+        recommended("1000", ETHEREUM, "one client cannot use up the server; behind a proxy, also set eth.proxies");
+    ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "0").doc("Requests or batches in progress from one client address; 0: no limit."),
+        recommended("256", ETHEREUM, "one client's slow requests cannot delay the others");
+    ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate` and `eth.client_concurrency` do not apply. List the full nodes that forward to this node."),
+        recommended("127.0.0.1,::1", ETHEREUM, "local tools are not limited; also list the full nodes that forward to this node");
     ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted. Without it, all users of a proxy count as one client.");
     ETH_PROXY_HEADER = own("eth.proxy_header", Text, "X-Forwarded-For").rule(Rule::NotEmpty).doc("Header in which `eth.proxies` report the client's address.");
     ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("URLs of members' `eth.address`, tried in turn. A full node forwards signed transactions and requests for `pending` nonces there; empty: it refuses them. Members ignore this setting.");
-    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept.");
+    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept."),
+        scope(Retention, EXECUTORS).with(&["evm"]);
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
     ETH_CALL_TIMEOUT = own("eth.call_timeout", Duration, "5s").rule(Rule::Positive).doc("Time limit of a request that executes code, such as a call, an estimate or a trace.");
     ETH_CALL_MEMORY = own("eth.call_memory", Bytes, "100663296").rule(Rule::Positive).doc("Working memory of a request that executes code. Four run at a time.");
     ETH_THREADS = own("eth.threads", Count, "0").doc("Threads that share the signatures and the hashing of a large block; 0: one per core.");
     ETH_TRACE_BYTES = own("eth.trace_bytes", Bytes, "33554432").rule(Rule::Positive).doc("Maximum size of the result of a trace or simulation.");
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
-    ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one.");
-    ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero.");
-    ETH_ALLOW_UNPROTECTED_TXS = own("eth.allow_unprotected_txs", Bool, "false").doc("Accept transactions without a chain id, as keyless deployments use, with `evm` (geth's `--rpc.allow-unprotected-txs`); same on every node. Anyone can then replay such a transaction from another chain.");
-    ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit.");
+    ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one."),
+        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]),
+        recommended("tip", ETHEREUM, "a higher tip overtakes a flood of cheap transactions");
+    ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero."),
+        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]),
+        recommended("1", ETHEREUM, "transactions without a tip are refused, as in geth");
+    ETH_ALLOW_UNPROTECTED_TXS = own("eth.allow_unprotected_txs", Bool, "false").doc("Accept transactions without a chain id, as keyless deployments use, with `evm` (geth's `--rpc.allow-unprotected-txs`); same on every node. Anyone can then replay such a transaction from another chain."),
+        scope(Shared, EXECUTORS).with(&["evm"]);
+    ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit."),
+        recommended("4096", ETHEREUM, "one account cannot fill the queue");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
-    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit.");
+    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),
+        recommended("256", Nodes::WithEngine(&["evm"]), "one client cannot take all filters");
     ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
     ETH_ADDRESS_INDEX = own("eth.address_index", Text, "off").rule(Rule::OneOf(&["off", "transactions", "calls"])).doc("Index by address for Otterscan and `trace_filter`, with `evm`: `transactions` finds senders, recipients and emitters of logs; `calls` also finds internal calls, but begins at the oldest state. It is built in the background, and needs `eth.address`.");
     // evm
     EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");
     EVM_ENGINE_URL = own("evm.engine_url", Text, "http://localhost:8551").rule(Rule::Url).doc("Engine API URL of the Ethereum client.");
     EVM_JWT_SECRET_FILE = own("evm.jwt_secret_file", Text, "").doc("Secret file of the Engine API. Required with `engine-api`.");
-    EVM_GENESIS_HASH = own("evm.genesis_hash", Text, "").doc("Hash of the client's block 0. Required with `engine-api`.");
-    EVM_FEE_RECIPIENT = own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address. With `evm`, only `baton init` uses it, as the default of `--fee-recipient`.");
-    EVM_DIALECT = own("evm.dialect", Text, "evolve").rule(Rule::OneOf(&["evolve", "testing"])).doc("How the client gets transactions, same on every node: `evolve` (ev-reth) or `testing` (`testing_buildBlockV1` of geth, reth and others).");
+    EVM_GENESIS_HASH = own("evm.genesis_hash", Text, "").doc("Hash of the client's block 0. Required with `engine-api`."),
+        scope(Fixed, EXECUTORS).with(&["engine-api"]);
+    EVM_FEE_RECIPIENT = own("evm.fee_recipient", Text, "").doc("Account that receives fees, same on every node; empty: the zero address. With `evm`, only `baton init` uses it, as the default of `--fee-recipient`."),
+        scope(Fixed, EXECUTORS).with(&["engine-api"]);
+    EVM_DIALECT = own("evm.dialect", Text, "evolve").rule(Rule::OneOf(&["evolve", "testing"])).doc("How the client gets transactions, same on every node: `evolve` (ev-reth) or `testing` (`testing_buildBlockV1` of geth, reth and others)."),
+        scope(Fixed, EXECUTORS).with(&["engine-api"]);
     // queue, sequencer, block
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
-    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`). `quorum` begins when every voter supports it.");
-    SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions.");
+    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`). `quorum` begins when every voter supports it."),
+        scope(Shared, PRODUCERS),
+        recommended("quorum", Nodes::Members, "an acknowledged transaction survives the loss of this machine");
+    SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions."),
+        scope(Shared, EXECUTORS).recorded().hashed(Always(3));
     BLOCK_MAX_BYTES = own("block.max_bytes", Bytes, "4194304")
         .rule(Rule::Between(1024, MAX_BLOCK_BYTES as u64))
-        .doc("Maximum bytes of transactions per block.");
+        .doc("Maximum bytes of transactions per block."),
+        scope(Shared, READERS);
     // disk
     DISK_MIN_FREE = own("disk.min_free", Bytes, "268435456").doc("Production stops if the store's disk has less free space than this.");
     // snapshot
-    SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots; 0: only `baton snapshot create` takes one. New members and full nodes start from a snapshot. A snapshot is complete once its block is final.");
+    SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots; 0: only `baton snapshot create` takes one. New members and full nodes start from a snapshot. A snapshot is complete once its block is final."),
+        scope(Retention, EXECUTORS);
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
     SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
@@ -231,7 +283,8 @@ settings! {
     AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
     AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
     AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Number of renamed files to keep per audit file.");
-    AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "1").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files. `baton init` writes 100.");
+    AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "1").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files. `baton init` writes 100."),
+        recommended("100", Nodes::All, "empty blocks do not fill the audit files");
     // instrumentation
     INSTRUMENTATION_PROMETHEUS = translated(
         "instrumentation.prometheus",
@@ -264,7 +317,8 @@ settings! {
     SIGNER_MAX_UNSIGNED_BLOCKS = own("signer.max_unsigned_blocks", Count, "0").rule(Rule::Between(0, 1000))
         .doc("Committed blocks without a signature above which production pauses; 0: 4 if all keys are files, otherwise 100.");
     SIGNER_DATA_KEY_FROM = own("signer.data_key_from", Count, "0")
-        .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members; upgrade all full nodes first.");
+        .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members; upgrade all full nodes first."),
+        scope(Shared, PRODUCERS).recorded().hashed(UnlessDefault(7, "data key "));
     SIGNER_ROTATED_ADDRESS = own("signer.rotated_address", Text, "")
         .doc("Address of the configured key, in hex, if it became the proposer by a rotation; empty: it must be the genesis's.");
     SIGNER_KMS_PROVIDER = same("signer.kms.provider", Text, "").doc("`aws` or `gcp`.");
@@ -336,14 +390,19 @@ settings! {
         "default `250ms`, not `350ms`; also the base of the other Raft times",
     )
     .rule(Rule::Positive)
-    .doc("Time that a follower waits for the leader.");
+    .doc("Time that a follower waits for the leader."),
+        scope(Shared, VOTERS);
     RAFT_LEADER_LEASE_TIMEOUT = ignored("raft.leader_lease_timeout", Duration, "175ms", "the lease is `raft.election_timeout_max`").when(RAFT_ENABLE).doc("How long a leader leads without a quorum.");
     RAFT_ELECTION_TIMEOUT = ignored("raft.election_timeout", Duration, "1000ms", "candidates wait as long as followers").when(RAFT_ENABLE).doc("How long a candidate waits for votes.");
-    RAFT_SNAPSHOT_THRESHOLD = same("raft.snapshot_threshold", Count, "500").doc("Log entries between Raft snapshots; 0: 8192.");
+    RAFT_SNAPSHOT_THRESHOLD = same("raft.snapshot_threshold", Count, "500").doc("Log entries between Raft snapshots; 0: 8192."),
+        scope(Shared, VOTERS);
     RAFT_TRAILING_LOGS = same("raft.trailing_logs", Count, "200").doc("Log entries kept after a Raft snapshot; 0: 10240.");
-    RAFT_HEARTBEAT_INTERVAL = own("raft.heartbeat_interval", Duration, "0s").doc("Time between heartbeats; 0: 1/5 of `raft.heartbeat_timeout`.");
-    RAFT_ELECTION_TIMEOUT_MIN = own("raft.election_timeout_min", Duration, "0s").doc("Minimum election time-out; 0: 3/5 of `raft.heartbeat_timeout`.");
-    RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`.");
+    RAFT_HEARTBEAT_INTERVAL = own("raft.heartbeat_interval", Duration, "0s").doc("Time between heartbeats; 0: 1/5 of `raft.heartbeat_timeout`."),
+        scope(Shared, VOTERS);
+    RAFT_ELECTION_TIMEOUT_MIN = own("raft.election_timeout_min", Duration, "0s").doc("Minimum election time-out; 0: 3/5 of `raft.heartbeat_timeout`."),
+        scope(Shared, VOTERS);
+    RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`."),
+        scope(Shared, VOTERS);
     // raft.tls
     RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
     RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");

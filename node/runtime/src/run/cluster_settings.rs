@@ -1,12 +1,14 @@
 //! This member's values of the settings that the log records for the whole cluster.
 
-use baton_actors::engine::kv::Roots;
 use baton_messages::settings::{ClusterSettings, MAX_SETTING_BYTES, Rules};
 use baton_messages::types::Hash;
 
 use crate::app::Opened;
-use crate::config::signer::data_key_from;
+use crate::config::scope::HashLine;
 use crate::config::{Config, table};
+
+/// The position of the engine's summary among the lines of the hash.
+const AGREEMENT_POSITION: u8 = 5;
 
 /// Returns the settings that must be equal on all members. `app` is `None` for the key-value app.
 ///
@@ -15,25 +17,27 @@ use crate::config::{Config, table};
 /// exceed its own limit.
 pub(super) fn of(config: &Config, app: Option<&Opened>) -> ClusterSettings {
     let agreement = app.map_or("", |app| &app.agreement);
-    let values = [
-        (table::DA_NAMESPACE.name, config.da.namespace.clone()),
-        (table::DA_DATA_NAMESPACE.name, config.da.data_namespace.clone()),
-        (table::DA_FORCED_INCLUSION_NAMESPACE.name, config.da.forced_namespace.clone().unwrap_or_default()),
-        (table::SEQUENCER_REPLAY_WINDOW.name, config.replay_window.to_string()),
-        (table::ENGINE_KIND.name, config.settings.value(table::ENGINE_KIND)),
-        (table::SIGNER_DATA_KEY_FROM.name, config.settings.value(table::SIGNER_DATA_KEY_FROM).to_string()),
-        // Named so that it sorts after the settings that it may repeat.
-        ("summary of the engine", agreement.to_owned()),
-    ];
-    let rules = app.map_or_else(|| kv_rules(config.engine.kv_roots), |app| app.rules.clone());
-    let values = values.map(|(name, value)| (name.to_owned(), bounded(value))).into();
+    let values =
+        table::SHARED.iter().filter(|key| key.is_recorded).map(|key| (key.name, value(config, key.name)));
+    // Named so that it sorts after the settings that it may repeat.
+    let values = values.chain([("summary of the engine", agreement.to_owned())]);
+    let values = values.map(|(name, value)| (name.to_owned(), bounded(value))).collect();
+    let rules = app.map_or_else(|| kv_rules(config), |app| app.rules.clone());
     let fixed = rules.fixed.into_iter().map(|(name, value)| (name, bounded(value))).collect();
     ClusterSettings { hash: hash(config, agreement), values, rules: Rules { fixed, ..rules } }
 }
 
-fn kv_rules(roots: Roots) -> Rules {
-    let roots = if roots == Roots::Testapp { "testapp" } else { "tree" };
-    Rules { fixed: [(table::ENGINE_KV_ROOTS.name.to_owned(), roots.to_owned())].into(), ..Rules::default() }
+fn kv_rules(config: &Config) -> Rules {
+    let name = table::ENGINE_KV_ROOTS.name;
+    Rules { fixed: [(name.to_owned(), value(config, name))].into(), ..Rules::default() }
+}
+
+/// Returns the value in effect. An empty data namespace inherits the header namespace.
+fn value(config: &Config, name: &str) -> String {
+    match name == table::DA_DATA_NAMESPACE.name {
+        true => config.da.data_namespace.clone(),
+        false => config.settings.get(name).value.to_string(),
+    }
 }
 
 /// Replaces a value that is too long for the record by its hash.
@@ -43,26 +47,19 @@ fn bounded(value: String) -> String {
 
 /// Returns the hash that members report to each other. It must equal that of earlier versions.
 fn hash(config: &Config, agreement: &str) -> Hash {
-    let Config { da, replay_window, engine, .. } = config;
-    let mut text = format!("{}\n{}\n{replay_window}", da.namespace, da.data_namespace);
-    // Append the following values only if they differ from the default. With the defaults, the hash then
-    // stays the same as in older versions of Baton.
-    if engine.kv_roots == Roots::Testapp {
-        text.push_str("\ntestapp");
-    }
-    if !agreement.is_empty() {
-        text.push_str("\napp ");
-        text.push_str(agreement);
-    }
-    if let Some(namespace) = &da.forced_namespace {
-        text.push_str("\nforced ");
-        text.push_str(namespace);
-    }
-    if let Some(height) = data_key_from(&config.settings) {
-        text.push_str("\ndata key ");
-        text.push_str(&height.to_string());
-    }
-    Hash::of(text.as_bytes())
+    let lines = table::SHARED.iter().filter_map(|key| {
+        let (value, default) = (value(config, key.name), config.settings.get(key.name).key.default);
+        match key.hash_line? {
+            HashLine::Always(position) => Some((position, value)),
+            HashLine::UnlessDefault(position, prefix) => {
+                (value != default).then(|| (position, format!("{prefix}{value}")))
+            }
+        }
+    });
+    let app = (!agreement.is_empty()).then(|| (AGREEMENT_POSITION, format!("app {agreement}")));
+    let mut lines: Vec<_> = lines.chain(app).collect();
+    lines.sort();
+    Hash::of(lines.into_iter().map(|(_, line)| line).collect::<Vec<_>>().join("\n").as_bytes())
 }
 
 #[cfg(test)]

@@ -7,15 +7,7 @@ use crate::exit::ExitError;
 use crate::init::args::InitArgs;
 use crate::keys::layout;
 use crate::logging::note;
-
-/// The settings that select and configure the engine, and are fixed for a chain.
-const ENGINE_KEYS: [&str; 5] = [
-    table::ENGINE_KIND.name,
-    table::ENGINE_KV_ROOTS.name,
-    table::EVM_GENESIS_HASH.name,
-    table::EVM_FEE_RECIPIENT.name,
-    table::EVM_DIALECT.name,
-];
+use crate::profile::keys::{Binding, KEYS};
 
 /// Adds the engine settings and `signer.data_key_from`, unless they are given, from the files beside the genesis.
 pub(super) fn add_engine(
@@ -33,7 +25,9 @@ pub(super) fn add_engine(
         let differs =
             |name: &&str| !given.get(name).is_set() && chain.get(name).value != given.get(name).value;
         let data_key = given.value(table::NODE_AGGREGATOR).then_some(table::SIGNER_DATA_KEY_FROM.name);
-        for setting in ENGINE_KEYS.into_iter().chain(data_key).filter(differs).map(|name| chain.get(name)) {
+        let engine = KEYS.iter().filter(|key| key.binding == Binding::Fixed && !key.name.starts_with("da."));
+        for setting in engine.map(|key| key.name).chain(data_key).filter(differs).map(|name| chain.get(name))
+        {
             note(&format!("{} is {}, as in {}", setting.key.name, setting.value, path.display()));
             flags.0.insert(setting.key.name, setting.value.to_string());
         }
