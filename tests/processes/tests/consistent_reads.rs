@@ -1,5 +1,7 @@
 //! Tests consistent reads on a cluster of processes, as `baton init` configures it.
 
+use std::path::PathBuf;
+
 use alloy_primitives::{Address, U256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
@@ -94,4 +96,33 @@ async fn without_a_quorum_reads_fail_and_status_answers() {
         || async { members.answer(follower, "/health/ready").await.is_some_and(|(code, _)| code == 200) };
     members.until("a ready member", is_ready).await;
     assert_eq!(reply(get("/kv?key=k")).await, (200, "4".to_owned()));
+}
+
+/// With `BATON_OLD`, the first member runs that earlier release.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_weaker_member_shows_everywhere_and_can_lead() {
+    let program = std::env::var_os("BATON_OLD").map(PathBuf::from);
+    let mut members = Members::new(Wish { program, ..three_members() }).await;
+    members.set_program(1, None);
+    members.set_program(2, None);
+    members.set_flags(2, &["--rpc.reads=local", "--sequencer.acknowledge=local"]);
+    members.start_all().await;
+    for number in 0..members.count() {
+        let is_shown = || async {
+            let (_, page) = members.command(number, &["cluster", "status"]).await;
+            let shows =
+                |key| page.lines().any(|line| line.contains(key) && line.contains(r#""local" on n2"#));
+            shows("rpc.reads is")
+                && shows("sequencer.acknowledge is")
+                && !page.contains("n2 cannot take over")
+        };
+        members.until("the weaker member in `baton cluster status`", is_shown).await;
+    }
+    let leads = || async {
+        members.command(members.leader().await, &["handoff", "--to", "n2"]).await;
+        members.granted().await == Some(2)
+    };
+    members.until("the weaker member as leader", leads).await;
+    members.reach_everywhere(members.height().await + 5).await;
+    assert_eq!(members.complete_status(2).await["supervisor"]["eligible"], true);
 }

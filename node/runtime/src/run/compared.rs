@@ -2,51 +2,30 @@
 
 use baton_messages::cluster::MemberSettings;
 
-use crate::config::recommended::{RECOMMENDED, Scope};
+use crate::config::scope::{Binding, Role};
 use crate::config::{Settings, table};
 
-/// Settings that should be equal on all members. None of them is secret or specific to a machine.
-const EVERYWHERE: [&str; 5] = [
-    table::RAFT_HEARTBEAT_TIMEOUT.name,
-    table::RAFT_HEARTBEAT_INTERVAL.name,
-    table::RAFT_ELECTION_TIMEOUT_MIN.name,
-    table::RAFT_ELECTION_TIMEOUT_MAX.name,
-    table::RAFT_SNAPSHOT_THRESHOLD.name,
-];
-
-/// Settings that should be equal on all members that have an engine.
-const WITH_ENGINE: [&str; 16] = [
-    table::ENGINE_KIND.name,
-    table::ENGINE_KV_ROOTS.name,
-    table::ENGINE_KV_POOL.name,
-    table::SEQUENCER_REPLAY_WINDOW.name,
-    table::BLOCK_MAX_BYTES.name,
-    table::NODE_BLOCK_TIME.name,
-    table::NODE_LAZY_MODE.name,
-    table::NODE_LAZY_BLOCK_INTERVAL.name,
-    table::NODE_MAX_PENDING_HEADERS_AND_DATA.name,
-    table::DA_NAMESPACE.name,
-    table::DA_DATA_NAMESPACE.name,
-    table::DA_FORCED_INCLUSION_NAMESPACE.name,
-    table::DA_BLOCK_TIME.name,
-    table::DA_BATCHING_STRATEGY.name,
-    table::DA_MAX_BLOB_BYTES.name,
-    table::SIGNER_DATA_KEY_FROM.name,
-];
-
-/// Returns this node's values of the compared settings, and its version.
+/// Returns this node's values of the shared settings, and its version.
+///
+/// Members of earlier versions omit some of them, which does not count as a difference.
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
-    let with_engine = WITH_ENGINE.iter().filter(|_| !witness);
-    // Members of earlier versions omit these settings, which does not count as a difference. They are not part of
-    // the settings hash either, because any order, minimum tip and batch delay produce valid blocks.
-    let recommended = RECOMMENDED.iter().filter(|one| one.scope == Scope::Chain && one.applies_to(settings));
-    let names = EVERYWHERE.iter().chain(with_engine).chain(recommended.map(|one| &one.key));
-    let shown = names.map(|name| ((*name).to_owned(), settings.get(name).shown()));
+    let role = if witness { Role::Witness } else { Role::Member };
+    let engine = settings.value(table::ENGINE_KIND);
+    let shown = table::SHARED
+        .iter()
+        .filter(|key| key.binding != Binding::Retention)
+        // The settings of `kv` affect the hash and the reaper with any engine.
+        .filter(|key| key.applies_to(role, &engine) || key.applies_to(role, "kv"))
+        .map(|key| (key.name.to_owned(), settings.get(key.name).shown()));
     shown.chain([("version".to_owned(), crate::version())]).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use baton_web::admin::status::differences;
+
     use super::*;
     use crate::config::{Env, Flags};
 
@@ -67,7 +46,28 @@ mod tests {
             let all = settings(&Settings::gather(None, &flags, &Env::default()).unwrap(), false);
             all.into_keys().filter(|key| key.starts_with("eth.")).collect::<Vec<_>>()
         };
-        assert_eq!(reported("evm"), ["eth.min_tip", "eth.order"]);
+        assert_eq!(
+            reported("evm"),
+            ["eth.allow_unprotected_txs", "eth.coin_symbol", "eth.min_tip", "eth.order"]
+        );
         assert_eq!(reported("kv"), [""; 0]);
+    }
+
+    #[test]
+    fn weaker_guarantees_show_beside_an_earlier_version() {
+        let member = |reads: &str, acknowledge: &str| {
+            let flags =
+                Flags([("rpc.reads", reads.into()), ("sequencer.acknowledge", acknowledge.into())].into());
+            settings(&Settings::gather(None, &flags, &Env::default()).unwrap(), false)
+        };
+        let (strong, weak) = (member("consistent", "quorum"), member("local", "local"));
+        let (mut old, guarantees) = (strong.clone(), ["rpc.reads", "sequencer.acknowledge"]);
+        old.retain(|name, _| !guarantees.contains(&name.as_str()));
+        let mut all = BTreeMap::from([("old".to_owned(), old), ("strong".to_owned(), strong)]);
+        assert_eq!(differences(&all), []);
+        all.insert("weak".to_owned(), weak);
+        let found = differences(&all);
+        assert_eq!(found.iter().map(|one| one.key.as_str()).collect::<Vec<_>>(), guarantees);
+        assert!(found.iter().all(|one| one.values["local"] == ["weak"]), "{found:?}");
     }
 }
