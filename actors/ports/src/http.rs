@@ -1,10 +1,67 @@
-//! Rules for outgoing HTTP connections.
+//! The builder of all HTTP clients, with the rules for proxies and redirects.
 
-use reqwest::Url;
+use std::time::Duration;
+
+use reqwest::redirect::Policy;
+use reqwest::{ClientBuilder, Url};
+
+/// The use of the environment's proxy settings.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Proxy<'a> {
+    Never,
+    /// Applies them unless this URL points to this machine, as Go's HTTP client does.
+    UnlessLocal(&'a Url),
+}
+
+/// Starts a client that follows no redirect.
+///
+/// A redirect would turn a POST into a GET, or send its body to a host that was not configured.
+pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
+    let builder = ClientBuilder::new().redirect(Policy::none());
+    match proxy {
+        Proxy::UnlessLocal(url) if !is_local(url) => builder,
+        Proxy::UnlessLocal(_) | Proxy::Never => builder.no_proxy(),
+    }
+}
+
+/// Starts a tool's client for a node's public ports. It uses no proxy, and follows redirects.
+pub fn for_tool(timeout: Duration) -> ClientBuilder {
+    builder(Proxy::Never).redirect(Policy::default()).timeout(timeout)
+}
 
 /// Returns whether a URL points to this machine. Such URLs bypass the proxy.
 #[must_use]
 pub fn is_local(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_tool_follows_a_redirect() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Url::parse(&format!("http://{}/old", listener.local_addr().unwrap())).unwrap();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (mut stream, mut head) = (BufReader::new(stream), String::new());
+                while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+                let status = if head.starts_with("GET /old") { "302 Found" } else { "200 OK" };
+                let reply = format!("HTTP/1.1 {status}\r\nlocation: /new\r\nconnection: close\r\n\r\n");
+                stream.write_all(reply.as_bytes()).await.unwrap();
+            }
+        });
+        let tool = for_tool(Duration::from_secs(30));
+        for (client, status) in
+            [(builder(Proxy::Never), 302), (builder(Proxy::UnlessLocal(&url)), 302), (tool, 200)]
+        {
+            assert_eq!(client.build().unwrap().get(url.clone()).send().await.unwrap().status(), status);
+        }
+    }
 }

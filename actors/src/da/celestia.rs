@@ -14,10 +14,10 @@ use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace, blob_commitment};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 pub use baton_ports::http::is_local;
+use baton_ports::http::{self, Proxy};
 use baton_storage::Completion;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
-use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -308,11 +308,7 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     if let Some(authorization) = authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
-    // Do not follow redirects. A redirect would turn the POST into a GET, or send the blobs to a host that
-    // was not configured.
-    let builder = reqwest::Client::builder().default_headers(headers).redirect(Policy::none());
-    // Bypass the environment's proxy settings for local addresses, as Go's HTTP client does.
-    let builder = if is_local(url) { builder.no_proxy() } else { builder };
+    let builder = http::builder(Proxy::UnlessLocal(url)).default_headers(headers);
     // Close idle connections before the server does: a POST on a connection that the server just closed would
     // fail.
     let builder = builder.pool_idle_timeout(Duration::from_secs(10));

@@ -4,11 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use baton_ports::http::is_local;
+use baton_ports::http::{Proxy, builder};
 use bytes::Bytes;
 use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response, StatusCode};
-use reqwest::redirect::Policy;
 use reqwest::{Certificate, Url};
 use serde_json::Value;
 
@@ -32,13 +31,11 @@ impl Endpoint {
     /// Creates a client that trusts `roots`, or the system's roots if there are none.
     pub(crate) fn new(url: Url, roots: Vec<Certificate>) -> Result<Self, Error> {
         let is_tls = url.scheme() == "https";
-        let builder = reqwest::Client::builder()
-            .redirect(Policy::none())
+        // Without TLS, a proxy could read the credentials.
+        let builder = builder(if is_tls { Proxy::UnlessLocal(&url) } else { Proxy::Never })
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
             .tls_built_in_root_certs(is_tls && roots.is_empty());
-        // Without TLS, a proxy could read the credentials.
-        let builder = if is_tls && !is_local(&url) { builder } else { builder.no_proxy() };
         let client = roots.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate).build();
         let client = client
             .map_err(|error| Error::Settings(format!("cannot load the CA certificates: {}", cause(error))))?;

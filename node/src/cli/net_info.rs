@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use baton_messages::wire::rpc::{GetNetInfoResponse, GetPeerInfoResponse, NetInfo, PeerInfo};
+use baton_ports::http;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -86,8 +87,7 @@ async fn call<A: DeserializeOwned>(args: &NetInfoArgs, method: &str) -> Result<A
     let address = StoppedNode::of(&args.node)?.settings.value(table::RPC_ADDRESS);
     let base = format!("http://{}", reachable(&address));
     let failed = |reason: String| ExitError::retry_later(format!("{base}: {reason}"));
-    let client =
-        reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
+    let client = http::for_tool(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
     let url = format!("{base}{path}");
     let sent = client.post(url).json(&serde_json::json!({})).send().await;
     let answer = sent.map_err(|error| failed(format!("{error}; is the node running?")))?;

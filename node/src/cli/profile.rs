@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton_core::profile::Profile;
 use baton_messages::types::Hash;
+use baton_ports::http;
 use clap::Args;
 
 use crate::cli::place::{NodeArgs, StoppedNode};
@@ -51,8 +52,7 @@ async fn fetch_locally(args: &NodeArgs) -> Result<String, ExitError> {
     let address = StoppedNode::of(args)?.settings.value(table::RPC_ADDRESS);
     let url = format!("http://{}/profile", reachable(&address));
     let failed = |error| ExitError::retry_later(format!("{url}: {error}; is the node running?"));
-    let client =
-        reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
+    let client = http::for_tool(REQUEST_TIMEOUT).build().map_err(ExitError::other)?;
     let answer = client.get(&url).send().await.map_err(failed)?;
     let (status, text) = (answer.status(), answer.text().await.map_err(failed)?);
     if !status.is_success() {

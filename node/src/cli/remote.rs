@@ -6,6 +6,7 @@ use std::time::Duration;
 use baton_messages::control::Options;
 use baton_messages::wire::control::Json;
 use baton_messages::wire::control::admin::{ExecuteRequest, ExecuteResponse};
+use baton_ports::http::{self, Proxy};
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::{client_config, handshake_failure};
 use baton_web::control::{EXECUTE_PATH, REFUSAL_HEADER};
@@ -61,9 +62,8 @@ impl RemoteArgs {
             ExitError::usage("--remote needs a certificate: set --remote-tls or BATON_REMOTE_TLS to a directory from `baton tls client`")
         })?;
         let [ca, cert, key] = ["ca.pem", "client.pem", "client.key"].map(|name| directory.join(name));
-        let builder = Client::builder().use_preconfigured_tls(client_config(&Files { ca, cert, key })?);
-        let builder =
-            builder.no_proxy().redirect(reqwest::redirect::Policy::none()).pool_max_idle_per_host(0);
+        let tls = client_config(&Files { ca, cert, key })?;
+        let builder = http::builder(Proxy::Never).use_preconfigured_tls(tls).pool_max_idle_per_host(0);
         let client = builder.connect_timeout(CONNECT_TIMEOUT).build().map_err(ExitError::other)?;
         Ok(Some(Remote { urls, client }))
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_ports::http;
 use serde_json::{Value, json};
 
 use crate::devnet::plan::{Member, http_url};
@@ -41,7 +42,7 @@ pub struct Probe {
 impl Probe {
     /// Creates a client with a short timeout.
     pub fn new() -> reqwest::Result<Self> {
-        Ok(Self { client: reqwest::Client::builder().timeout(REQUEST_TIMEOUT).no_proxy().build()? })
+        Ok(Self { client: http::for_tool(REQUEST_TIMEOUT).build()? })
     }
 
     /// Requests a node's status. Returns `None` if the request fails or the reply is not JSON.

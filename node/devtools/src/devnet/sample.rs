@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use baton_ports::http;
 use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -50,7 +51,7 @@ pub enum Error {
 /// Posts the sample to a node and waits until its block is on the DA layer. The suggested command uses `front`,
 /// the URL of the whole devnet.
 pub async fn follow(node: Member, front: String) -> Result<Detail, Error> {
-    let client = Client::builder().no_proxy().timeout(EXECUTION_TIMEOUT).build()?;
+    let client = http::for_tool(EXECUTION_TIMEOUT).build()?;
     #[cfg(feature = "evm")]
     if let Some(eth) = node.ports.eth {
         return transfer::follow(&client, &node, &http_url(eth), &front).await;

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use baton_ports::http;
 use clap::ValueEnum;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -102,10 +103,8 @@ impl Target {
         };
         let nodes = args.url.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         let status = args.rpc.as_deref().map(|rpc| base("--rpc", rpc)).transpose()?;
-        let client = Client::builder()
+        let client = http::for_tool(REQUEST_TIMEOUT)
             .pool_max_idle_per_host(usize::try_from(args.connections).unwrap_or(usize::MAX))
-            .timeout(REQUEST_TIMEOUT)
-            .no_proxy()
             .build()
             .map_err(Error::Client)?;
         let status = status.map(|rpc| join(&rpc, "status"));

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_ports::http;
 use hdrhistogram::Histogram;
 use reqwest::Client;
 use serde::Serialize;
@@ -222,8 +223,7 @@ impl Chain {
 
 /// Sends transfers for the configured duration or until Ctrl-C.
 pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
-    let client =
-        Client::builder().no_proxy().timeout(Duration::from_secs(10)).build().map_err(Error::Client)?;
+    let client = http::for_tool(Duration::from_secs(10)).build().map_err(Error::Client)?;
     let mut chain = Chain {
         client,
         urls: args.eth.clone(),

@@ -16,6 +16,7 @@ use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::follow::Piece;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::http;
 use futures::stream::{self, Stream, StreamExt};
 use rustix::fs::FlockOperation;
 
@@ -81,11 +82,7 @@ pub enum Old {
 pub async fn old_sequencer(address: &str) -> Old {
     // Separate timeouts distinguish an unreachable server from one that accepts a connection but never
     // replies.
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .connect_timeout(REQUEST_WITHIN)
-        .timeout(REQUEST_WITHIN * 2)
-        .build();
+    let client = http::for_tool(REQUEST_WITHIN * 2).connect_timeout(REQUEST_WITHIN).build();
     let client = match client {
         Ok(client) => client,
         Err(error) => return Old::Unknown(error.to_string()),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_messages::engine::EngineError;
 use baton_ports::da::credentials;
+use baton_ports::http::{self, Proxy};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -155,9 +156,7 @@ impl Client {
     ///
     /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(url: &str, secret: Option<(Secret, Seconds)>, within: Duration) -> Result<Self, String> {
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
+        let http = http::builder(Proxy::Never)
             .connect_timeout(within.min(Duration::from_secs(3)))
             .timeout(within)
             .build();

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use baton_actors::da::celestia::is_local;
 use baton_actors::da::credentials;
 use baton_eth_rpc::forward::{Member, NoAnswer, Posted};
 use baton_eth_rpc::server::FORWARDED;
+use baton_ports::http::{self, Proxy};
 use reqwest::header::CONTENT_TYPE;
-use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 
 use crate::exit::ExitError;
@@ -37,12 +36,10 @@ impl Upstream {
         let refuse =
             |error: &dyn std::fmt::Display| ExitError::config(format!("eth.forward: {name}: {error}"));
         let url = Url::parse(address).map_err(|error| refuse(&error))?;
-        // Do not follow redirects, because a redirect would turn the POST into a GET.
-        let client = Client::builder().redirect(Policy::none()).connect_timeout(DIAL_WITHIN);
+        let client = http::builder(Proxy::UnlessLocal(&url)).connect_timeout(DIAL_WITHIN);
         // Close idle connections sooner than the server would. A request fails if it is sent on a connection
         // that the server has just closed.
         let client = client.timeout(ANSWER_WITHIN).pool_idle_timeout(DIAL_WITHIN);
-        let client = if is_local(&url) { client.no_proxy() } else { client };
         let client = client.build().map_err(|error| refuse(&error))?;
         Ok(Self { url, name, client })
     }

@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use baton_ports::http::{self, Proxy};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue};
-use reqwest::{Client, Url, redirect};
+use reqwest::{Client, Url};
 use zeroize::Zeroizing;
 
 use super::kubeconfig;
@@ -85,11 +86,9 @@ impl Access {
         if let Some(token) = &self.token {
             headers.insert(AUTHORIZATION, bearer(token)?);
         }
-        let mut builder = Client::builder()
+        let mut builder = http::builder(Proxy::Never)
             .default_headers(headers)
-            .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")))
-            .redirect(redirect::Policy::none())
-            .no_proxy();
+            .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")));
         if let Some(certificates) = &self.certificates {
             builder = builder.use_preconfigured_tls(certificates.client_config(b"http/1.1")?);
         }
