@@ -191,8 +191,15 @@ impl Candidates {
     /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to the
     /// actors that send pieces, which slows them down.
     #[must_use]
-    pub fn is_full(&self) -> bool {
+    pub fn is_half_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
+    }
+
+    /// The former name of [`Self::is_half_full`].
+    #[deprecated(note = "use `is_half_full`")]
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.is_half_full()
     }
 
     /// Adds a validated header above the tip.
@@ -329,7 +336,7 @@ impl Candidates {
         if !self.has_room(tip, height, bytes) {
             return self.drop_it(height, &from);
         }
-        if !self.has_place(height, &from, is_signed) {
+        if !self.evict_to_fit(height, &from, is_signed) {
             // Unsigned data from DA lacks a place only beside other copies from DA with the same transactions.
             let is_copy = !is_signed && from.da().is_some();
             return if is_copy { InsertOutcome::Known } else { self.drop_it(height, &from) };
@@ -341,9 +348,9 @@ impl Candidates {
         InsertOutcome::New
     }
 
-    /// Returns whether another data item may be buffered at this height. Signed data may evict unsigned
-    /// data, and any data from DA may evict a peer's.
-    fn has_place(&mut self, height: Height, from: &Origin, is_signed: bool) -> bool {
+    /// Makes room for another data item at this height, and returns whether that succeeded. Signed data may evict
+    /// unsigned data, and any data from DA may evict a peer's.
+    fn evict_to_fit(&mut self, height: Height, from: &Origin, is_signed: bool) -> bool {
         let Some(waiting) = self.data.get_mut(&height) else { return true };
         if from.da().is_none() && waiting.iter().any(|known| known.from == *from) {
             return false;

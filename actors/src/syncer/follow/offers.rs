@@ -62,7 +62,7 @@ impl Syncer {
     pub(in crate::syncer) fn make_room(&mut self) {
         let busy = self.busy && !self.in_trouble;
         let Some(follow) = &mut self.follow else { return };
-        if !busy || !follow.candidates.is_full() {
+        if !busy || !follow.candidates.is_half_full() {
             follow.release(busy);
         }
     }
