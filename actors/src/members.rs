@@ -18,6 +18,7 @@ pub(crate) mod process_voter;
 pub(crate) mod record;
 pub mod removal;
 pub(crate) mod shared;
+mod sources;
 pub mod validate;
 pub(crate) mod voter;
 pub mod wire;

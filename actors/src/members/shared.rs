@@ -475,6 +475,13 @@ impl ClusterState {
         !address.is_empty() && known.is_some_and(|known| known.address != *address)
     }
 
+    /// Returns the other members in the order of their ids, without the vote record.
+    pub(crate) fn others(&self) -> Vec<Member> {
+        let Some(view) = self.view() else { return vec![] };
+        let members = view.membership_config.membership().nodes().map(|(_, member)| member);
+        members.filter(|member| member.storage != self.own.storage && !member.is_record()).cloned().collect()
+    }
+
     /// Returns the addresses of the other members, the leader's first.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let Some(view) = self.view() else { return vec![] };

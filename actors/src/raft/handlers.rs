@@ -11,7 +11,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::sequencer::Receipt;
-use baton_messages::types::{LogIndex, Member};
+use baton_messages::types::LogIndex;
 use tracing::{debug, warn};
 
 use super::{Raft, change};
@@ -151,7 +151,7 @@ impl Handler<FetchBlocks> for Raft {
 async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<FetchedBlock>, FetchError> {
     let FetchBlocks { from, hash, max_bytes, down_to, attempt } = message;
     let max_bytes = max_bytes as u64;
-    for member in sources(shared, &message) {
+    for member in shared.ranked(shared.others(), attempt, |it| (it.first_body..=it.tip).contains(&from)) {
         let name = member.name.clone();
         let request = Request::Fetch { from, hash, max_bytes, down_to };
         // A reply contains at least one block, which may be very large. But a long timeout delays the
@@ -176,29 +176,4 @@ async fn fetch(shared: &Arc<ClusterState>, message: FetchBlocks) -> Result<Vec<F
         }
     }
     Err(FetchError::Nobody(from))
-}
-
-fn sources(shared: &ClusterState, message: &FetchBlocks) -> Vec<Member> {
-    let Some(view) = shared.view() else { return vec![] };
-    let conditions = shared.conditions();
-    let leader = view.current_leader;
-    let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
-    let mut ranked: Vec<_> = others
-        .map(|(id, member)| {
-            let report = conditions.get(id);
-            let has = report.is_some_and(|(condition, _)| {
-                condition.first_body <= message.from && condition.tip >= message.from
-            });
-            let age = report.map(|(_, age)| *age);
-            // For a member without a report, `age` is `None`, the lowest value. That member still sorts after
-            // the members that have the block, because `!has` is compared before `age`.
-            ((!has, leader == Some(*id), age), member.clone())
-        })
-        .collect();
-    ranked.sort_by_key(|(rank, _)| *rank);
-    let mut members: Vec<Member> = ranked.into_iter().map(|(_, member)| member).collect();
-    // Start with a different member on each attempt, because the previous attempt's result was unusable.
-    let turns = usize::try_from(message.attempt).unwrap_or(0).checked_rem(members.len());
-    members.rotate_left(turns.unwrap_or(0));
-    members
 }

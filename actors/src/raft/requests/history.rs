@@ -15,7 +15,6 @@ use baton_messages::types::{Member, MemberId};
 use futures::future::join_all;
 use tracing::debug;
 
-use super::snapshots::others;
 use crate::members::history::ServedHistory;
 use crate::members::shared::ClusterState;
 use crate::members::transport::Class;
@@ -42,7 +41,7 @@ fn sources(shared: &ClusterState, attempt: u32) -> Vec<Member> {
         let reported = conditions.get(&MemberId::of(member.storage));
         !member.witness && reported.is_some_and(|(condition, _)| condition.command_version >= SHARED_VERSION)
     };
-    others(shared, attempt).into_iter().filter(is_source).collect()
+    shared.ranked(shared.others().into_iter().filter(is_source).collect(), attempt, |_| true)
 }
 
 impl Handler<FetchHistory> for Raft {
@@ -56,11 +55,7 @@ impl Handler<FetchHistory> for Raft {
 
 async fn fetch(shared: &ClusterState, message: FetchHistory) -> Option<FetchedHistory> {
     let within = shared.times.request_timeout + transfer_time(MAX_SNAPSHOT_ANSWER);
-    let (request, mut members) = (Request::History(message.wanted), sources(shared, message.attempt));
-    // A lost member would cost a timeout in every round, so try it last.
-    let conditions = shared.conditions();
-    let age = |member: &Member| conditions.get(&MemberId::of(member.storage)).map(|(_, age)| *age);
-    members.sort_by_key(|member| age(member).is_none_or(|age| age > shared.times.election_max));
+    let (request, members) = (Request::History(message.wanted), sources(shared, message.attempt));
     for member in members {
         let name = member.name.clone();
         match shared.send_request(member, Class::Bulk, &request, within).await {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::snapshot::{FetchChunk, FindSnapshots, NoChunk, Offer};
-use baton_messages::types::{Hash, Height, Member};
+use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use futures::future::join_all;
 use tracing::{debug, warn};
@@ -22,20 +22,6 @@ use crate::raft::Raft;
 /// Maximum number of snapshots offered in one reply.
 const MAX_OFFERS: usize = 4;
 
-/// Returns the other members in the order to try them. Each attempt starts with a different member.
-pub(super) fn others(shared: &ClusterState, attempt: u32) -> Vec<Member> {
-    let Some(view) = shared.view() else { return vec![] };
-    let leader = view.current_leader;
-    let others = view.membership_config.membership().nodes().filter(|(id, _)| **id != shared.id());
-    let mut others: Vec<_> = others.map(|(id, member)| (leader == Some(*id), member.clone())).collect();
-    // Try the leader last, because it is the busiest member.
-    others.sort_by_key(|(leads, _)| *leads);
-    let mut others: Vec<Member> = others.into_iter().map(|(_, member)| member).collect();
-    let turns = usize::try_from(attempt).unwrap_or(0).checked_rem(others.len());
-    others.rotate_left(turns.unwrap_or(0));
-    others
-}
-
 impl Handler<FindSnapshots> for Raft {
     type Result = ResponseFuture<Vec<Offer>>;
 
@@ -46,20 +32,21 @@ impl Handler<FindSnapshots> for Raft {
 }
 
 async fn find(shared: &Arc<ClusterState>, from: Height) -> Vec<Offer> {
-    let pending = others(shared, 0).into_iter().map(|member| async move {
-        let name = member.name.clone();
-        match shared
-            .send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.request_timeout)
-            .await
-        {
-            Ok(Answer::Offers(offers)) => offers,
-            Ok(_) => vec![],
-            Err(error) => {
-                debug!(%name, %error, "a member offers no snapshots");
-                vec![]
+    let pending =
+        shared.ranked(shared.others(), 0, |report| !report.witness).into_iter().map(|member| async move {
+            let name = member.name.clone();
+            match shared
+                .send_request(member, Class::Bulk, &Request::Offers { from }, shared.times.request_timeout)
+                .await
+            {
+                Ok(Answer::Offers(offers)) => offers,
+                Ok(_) => vec![],
+                Err(error) => {
+                    debug!(%name, %error, "a member offers no snapshots");
+                    vec![]
+                }
             }
-        }
-    });
+        });
     join_all(pending).await.into_iter().flatten().collect()
 }
 
@@ -78,7 +65,7 @@ async fn fetch(shared: &Arc<ClusterState>, message: FetchChunk) -> Result<Bytes,
     // may be as large as a block.
     let expected = (2_usize << 20).saturating_mul(4_usize.saturating_pow(attempt.min(3)));
     let within = shared.times.request_timeout + transfer_time(expected);
-    for member in others(shared, attempt) {
+    for member in shared.ranked(shared.others(), attempt, |report| !report.witness) {
         let name = member.name.clone();
         let request = Request::Chunk { height, index, hash };
         match shared.send_request(member, Class::Bulk, &request, within).await {
