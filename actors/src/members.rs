@@ -1,9 +1,10 @@
 //! The protocol between cluster members: wire format, transport, admission, and the state that requests share.
 //!
-//! This module is the layer below the Raft actor and never imports it. A test in `layering.rs` checks this. The
-//! handlers of requests are in `raft::requests` and `raft::serve`.
+//! This module is the layer below the Raft actor and never imports it. A test in `layering.rs` checks this.
+//! `ask` sends requests, and `raft::serve` dispatches them on the receiver.
 
 pub mod admit;
+pub(crate) mod ask;
 pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
@@ -15,8 +16,10 @@ pub mod metrics;
 pub mod pausing;
 pub(crate) mod pledge;
 pub(crate) mod process_voter;
+pub(crate) mod question;
 pub(crate) mod record;
 pub mod removal;
+pub(crate) mod services;
 pub(crate) mod shared;
 mod sources;
 pub mod validate;

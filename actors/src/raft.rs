@@ -12,6 +12,7 @@
 pub mod bootstrap;
 mod change;
 mod coalescing;
+mod delegating;
 mod deposing;
 mod election_backoff;
 mod handlers;
@@ -71,6 +72,7 @@ pub use metrics::Metrics;
 
 use crate::members::process_voter::Calls;
 use crate::members::record::link::RecordLink;
+use crate::members::services::{Load, Registered, Services};
 use crate::members::shared::{ClusterState, Openraft, Times};
 use crate::members::transport::Transport;
 use network::{Network, Pulse};
@@ -166,6 +168,7 @@ pub struct Raft {
     metrics: Metrics,
     store: Store,
     shared: Arc<ClusterState>,
+    services: Arc<Services>,
     raft: Option<Openraft>,
     /// Token that shows whether a state machine is still alive. Each state machine holds a clone of the
     /// token.
@@ -202,8 +205,6 @@ pub struct Raft {
     maintenance: maintenance::Maintenance,
     /// Members that have not yet replied to this node's last status report.
     reports_in_flight: BTreeSet<MemberId>,
-    /// State of the hints that this node sends to other members' engines.
-    hints: requests::hints::Hints,
     /// State of the rounds that determine the commit index for reads.
     read_rounds: requests::read_index::ReadRounds,
     /// State of the record of the cluster's settings.
@@ -239,18 +240,9 @@ impl Raft {
         let (record, record_queue) = RecordLink::new(config.election_timeout_max);
         let shared = Arc::new(ClusterState::new(
             config.member.clone(),
-            config.settings.clone(),
             store.clone(),
             transport,
             metrics.clone(),
-            links.told.clone(),
-            links.forwarded.clone(),
-            links.admit.clone(),
-            links.accepted.clone(),
-            links.da_head.clone(),
-            links.da_reports.clone(),
-            links.hints.clone(),
-            links.snapshots.clone(),
             config.bootstrap.names(&config.member.name),
             Times {
                 heartbeat: config.heartbeat_interval,
@@ -259,6 +251,20 @@ impl Raft {
             },
             record,
         ));
+        let services = Arc::new(Services {
+            cluster: shared.clone(),
+            settings: config.settings.clone(),
+            status: links.told.clone(),
+            forwarded: links.forwarded.clone(),
+            admit: links.admit.clone(),
+            accepted: links.accepted.clone(),
+            da_head: links.da_head.clone(),
+            da_reports: links.da_reports.clone(),
+            hints: links.hints.clone(),
+            snapshots: links.snapshots.clone(),
+            registered: Registered::default(),
+            load: Load::default(),
+        });
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
         metrics.patience.set(1);
@@ -268,6 +274,7 @@ impl Raft {
             metrics,
             store,
             shared,
+            services,
             machine: Arc::default(),
             raft: None,
             trouble: None,
@@ -288,7 +295,6 @@ impl Raft {
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
-            hints: requests::hints::Hints::default(),
             read_rounds: requests::read_index::ReadRounds::default(),
             keeper: settings_record::Keeper::default(),
             record: third_vote::RecordKeeper::new(record_queue),
@@ -450,7 +456,7 @@ impl Actor for Raft {
         }
         let shared = Arc::downgrade(&self.shared);
         self.shared.transport.know(Some(Arc::new(move |storage| shared.upgrade()?.name_of(storage))));
-        self.shared.transport.serve(Some(serve::serve(&self.shared)));
+        self.shared.transport.serve(Some(serve::serve(&self.services)));
         self.shared.transport.watch(Some(succession::watch(&self.shared, ctx)));
         self.begin_open(ctx);
         ctx.run_interval(self.config.heartbeat_interval, |this, ctx| {

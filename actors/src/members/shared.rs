@@ -3,26 +3,14 @@
 //! The handlers use this state directly, so that requests do not pass through the actor's mailbox.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use actix::Recipient;
-use baton_messages::app_calls::AppHandler;
-use baton_messages::cluster::{
-    ClusterView, Condition, ConditionReceived, DiskSpace, ForwardedTxs, LeaderHint, MemberSettings,
-    MemberView,
-};
-use baton_messages::da::GetDaHead;
-use baton_messages::hint::{BuildHint, HintShared};
-use baton_messages::relay::AdmitPosts;
-use baton_messages::report::{DaReport, DaReported};
-use baton_messages::sequencer::CountAccepted;
+use baton_messages::cluster::{ClusterView, Condition, DiskSpace, LeaderHint, MemberView};
 use baton_messages::settings::ClusterSettings;
-use baton_messages::signer::GetSignerView;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
-use baton_storage::{LogIdRecord, Reader, Snapshots, StateMachine, Store};
+use baton_storage::{LogIdRecord, Reader, StateMachine, Store};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 use tokio::time::Instant;
@@ -34,16 +22,14 @@ use super::head_parts::{Assembly, HeadPart, PartError};
 use super::metrics::Metrics;
 use super::pledge::Pledges;
 use super::record::link::RecordLink;
-use super::transport::{CallError, Class, Transport};
-use super::wire::{self, Answer, Request};
+use super::transport::Transport;
+use super::wire;
 
 pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// The state needed to send and serve requests between members.
+/// This node's knowledge of the cluster, and its connection to the other members.
 pub struct ClusterState {
     pub(crate) own: Member,
-    /// This member's settings, served to operators for comparison.
-    pub(crate) settings: MemberSettings,
     /// This member's values of the settings that the log records. Unset on a witness.
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
     /// The time at which a post first waited for a voter's status report.
@@ -54,41 +40,11 @@ pub struct ClusterState {
     pub(crate) store: Store,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) metrics: Metrics,
-    pub(crate) status_link: Recipient<ConditionReceived>,
-    pub(crate) forwarded: Recipient<ForwardedTxs>,
-    pub(crate) admit: Recipient<AdmitPosts>,
-    pub(crate) accepted: Recipient<CountAccepted>,
-    /// Provides the current DA height. `None` on a witness.
-    pub(crate) da: Option<Recipient<GetDaHead>>,
-    /// The engine state snapshots that this node serves to other members.
-    pub(crate) snapshots: Option<Snapshots>,
-    /// The engine's history that this node serves to other members.
-    pub(crate) history: std::sync::OnceLock<super::history::ServedHistory>,
-    /// Reports this node's signing keys to other members.
-    pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
-    /// Allows one DA query at a time on behalf of other members.
-    pub(crate) da_query_permit: tokio::sync::Semaphore,
-    /// Local recipients of the members' reports about their DA submissions.
-    reports: Vec<Recipient<DaReported>>,
-    /// Receives the blocks that the leader's engine built.
-    hints: Option<Recipient<HintShared>>,
-    /// Serves the requests that other members delegate to the app's server.
-    pub(crate) app_handler: OnceLock<AppHandler>,
-    /// Serves the operators' commands that other members forward.
-    pub(crate) control_handler: OnceLock<AppHandler>,
-    /// Limits the DA reports in flight to other members.
-    pub(crate) reporting: Arc<tokio::sync::Semaphore>,
     /// The member names of the cluster that this node wants to form.
     pub(crate) forming: Vec<String>,
     /// Serialises membership changes.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// Allows one measurement of round trips and sync times at a time.
-    pub(crate) measuring: tokio::sync::Mutex<()>,
-    /// Limits concurrent disk reads on behalf of other members.
-    pub(crate) serving_blocks: Arc<tokio::sync::Semaphore>,
     pub(crate) times: Times,
-    /// Size of the largest block fetched from another member, in bytes.
-    pub(crate) largest_fetched: AtomicUsize,
     /// Detects members whose disk was rolled back.
     pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
@@ -97,9 +53,6 @@ pub struct ClusterState {
     pub(crate) pledges: Arc<Pledges>,
     state: Mutex<State>,
 }
-
-/// Maximum number of DA reports in flight. Further reports are dropped.
-const MAX_REPORTS_IN_FLIGHT: usize = 32;
 
 /// Timeouts for requests between members.
 #[derive(Clone, Copy, Debug)]
@@ -196,28 +149,17 @@ pub(crate) fn record(id: Option<LogId>) -> Option<LogIdRecord> {
 }
 
 impl ClusterState {
-    #[allow(clippy::too_many_arguments, reason = "made in one place")]
     pub(crate) fn new(
         own: Member,
-        settings: MemberSettings,
         store: Store,
         transport: Arc<dyn Transport>,
         metrics: Metrics,
-        status_link: Recipient<ConditionReceived>,
-        forwarded: Recipient<ForwardedTxs>,
-        admit: Recipient<AdmitPosts>,
-        accepted: Recipient<CountAccepted>,
-        da: Option<Recipient<GetDaHead>>,
-        reports: Vec<Recipient<DaReported>>,
-        hints: Option<Recipient<HintShared>>,
-        snapshots: Option<Snapshots>,
         forming: Vec<String>,
         times: Times,
         record: RecordLink,
     ) -> Self {
         Self {
             own,
-            settings,
             cluster_settings: OnceLock::new(),
             awaits_reports_since: OnceLock::new(),
             record_address: OnceLock::new(),
@@ -225,26 +167,9 @@ impl ClusterState {
             store,
             transport,
             metrics,
-            status_link,
-            forwarded,
-            admit,
-            accepted,
-            da,
-            snapshots,
-            history: std::sync::OnceLock::new(),
-            keys: OnceLock::new(),
-            da_query_permit: tokio::sync::Semaphore::new(1),
-            reports,
-            hints,
-            app_handler: OnceLock::new(),
-            control_handler: OnceLock::new(),
-            reporting: Arc::new(tokio::sync::Semaphore::new(MAX_REPORTS_IN_FLIGHT)),
             forming,
             changing: tokio::sync::Mutex::default(),
-            measuring: tokio::sync::Mutex::default(),
-            serving_blocks: Arc::new(tokio::sync::Semaphore::new(2)),
             times,
-            largest_fetched: AtomicUsize::new(0),
             rollbacks: Arc::default(),
             moved: Arc::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
@@ -346,6 +271,11 @@ impl ClusterState {
         self.state().conditions.get(&member).map(|(_, at)| at.elapsed())
     }
 
+    /// Returns the newest command version that a member supports, according to its latest status report.
+    pub(crate) fn reported_version(&self, member: MemberId) -> Option<u8> {
+        self.state().conditions.get(&member).map(|(report, _)| report.command_version)
+    }
+
     /// Returns whether this node has reported that it is shutting down.
     pub(crate) fn is_closing(&self) -> bool {
         self.is_stopping(self.id())
@@ -362,24 +292,10 @@ impl ClusterState {
         (self.live_leader(view) == Some(by) && term == view.current_term).then_some(trouble)
     }
 
-    /// Stores the DA problem in the leader's report, and forwards any member's report to the local recipients.
-    /// The report is dropped if a recipient is busy.
-    pub(crate) fn reported(&self, by: MemberId, report: DaReport) {
+    /// Stores the DA problem that a member reports, if that member is the leader.
+    pub(crate) fn set_da_trouble(&self, by: MemberId, trouble: Option<String>) {
         if let Some(view) = self.view().filter(|view| view.current_leader == Some(by)) {
-            self.state().da_trouble = report.trouble.clone().map(|trouble| (by, view.current_term, trouble));
-        }
-        for link in &self.reports {
-            let _ = link.try_send(DaReported { by, report: report.clone() });
-        }
-    }
-
-    /// Forwards the leader's build hint to the engine. The hint is dropped if its sender is not the leader or
-    /// the engine is busy.
-    pub(crate) fn hinted(&self, by: MemberId, hint: BuildHint) {
-        if let Some(link) = &self.hints
-            && self.is_active_leader(by)
-        {
-            let _ = link.try_send(HintShared(hint));
+            self.state().da_trouble = trouble.map(|trouble| (by, view.current_term, trouble));
         }
     }
 
@@ -484,16 +400,9 @@ impl ClusterState {
 
     /// Returns the addresses of the other members, the leader's first.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let Some(view) = self.view() else { return vec![] };
-        let (own, leader) = (self.id(), view.current_leader);
-        let others = view
-            .membership_config
-            .membership()
-            .nodes()
-            .filter(|(id, member)| **id != own && !member.is_record());
-        let mut others: Vec<_> = others.map(|(id, member)| (leader != Some(*id), &member.address)).collect();
-        others.sort_unstable();
-        others.into_iter().map(|(_, address)| address.clone()).collect()
+        let (leader, mut others) = (self.view().and_then(|view| view.current_leader), self.others());
+        others.sort_by_key(|member| (leader != Some(MemberId::of(member.storage)), member.address.clone()));
+        others.into_iter().map(|member| member.address).collect()
     }
 
     /// Returns the current leader, if known.
@@ -575,41 +484,6 @@ impl ClusterState {
             record_trouble: self.record.trouble(),
             record_asked: self.record.is_asked(),
         }
-    }
-
-    /// Sends a request to a member and decodes the reply.
-    pub(crate) async fn send_request(
-        &self,
-        member: Member,
-        class: Class,
-        request: &Request,
-        within: Duration,
-    ) -> Result<Answer, CallError> {
-        if member.is_record() {
-            return Err(CallError::Unreachable("the vote record serves no requests".to_owned()));
-        }
-        let bytes = wire::encode(request);
-        let limit = self.transport.limit(class);
-        if bytes.len() > limit {
-            return Err(CallError::TooLarge { bytes: bytes.len(), limit });
-        }
-        let member = self.moved.find(member);
-        // Use the address as the name if only the node's address is known.
-        let name = if member.name.is_empty() { member.address.clone() } else { member.name.clone() };
-        let (_, answer) = self
-            .transport
-            .call(member, class, bytes, within)
-            .await
-            .inspect_err(|error| self.metrics.call_failed(&name, class, error))?;
-        let answer =
-            wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")));
-        match &answer {
-            Ok(Answer::Denied { reason, .. }) => {
-                self.metrics.call_failed(&name, class, &CallError::Denied(reason.clone()));
-            }
-            Ok(_) | Err(_) => self.metrics.record_contact(&name),
-        }
-        answer
     }
 }
 

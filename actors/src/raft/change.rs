@@ -18,9 +18,10 @@ use super::Openraft;
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
 use crate::members::denial::Denial;
 use crate::members::legacy;
+use crate::members::question;
 use crate::members::shared::{self, ClusterState, View};
-use crate::members::transport::{CallError, Class};
-use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
+use crate::members::transport::CallError;
+use crate::members::wire::{Identity, JoinRefusal};
 
 /// A validated change, with the Raft state that it was validated against.
 struct Prepared {
@@ -131,17 +132,8 @@ pub(crate) fn leading(shared: &ClusterState) -> Result<(Openraft, View), ChangeE
 }
 
 async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, ChangeError> {
-    let reply = shared.send_request(
-        shared::unidentified(address),
-        Class::Bulk,
-        &Request::Identify,
-        shared.times.request_timeout,
-    );
-    match reply.await {
-        Ok(Answer::Identity(identity)) => Ok(identity),
-        Ok(other) => Err(ChangeError::Refused(format!("unexpected reply from {address}: {other:?}"))),
-        Err(error) => Err(ChangeError::Refused(format!("cannot add the node at {address}: {error}"))),
-    }
+    let reply = shared.ask(&shared::unidentified(address), &question::identify()).await;
+    reply.map_err(|error| ChangeError::Refused(format!("cannot add the node at {address}: {error}")))
 }
 
 /// Refuses a new node whose release cannot read the log. Such a node would wait for the log for ever.
@@ -156,7 +148,7 @@ async fn check_version(shared: &ClusterState, node: &Member) -> Result<(), Chang
     }
     // A node that requests to join waits for the reply meanwhile.
     let within = shared.times.request_timeout / 2;
-    match shared.send_request(node.clone(), Class::Bulk, &Request::ClusterSettings, within).await {
+    match shared.ask(node, &question::cluster_settings().within(within)).await {
         Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => {
             Err(ChangeError::Refused(format!(
                 "{} runs a release that cannot read log entries of version {SHARED_VERSION}: upgrade it",
@@ -216,11 +208,9 @@ async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
         return None;
     }
     let within = shared.times.request_timeout.min(Duration::from_secs(1));
-    let reply = shared.send_request(member.clone(), Class::Bulk, &Request::Accepted, within).await;
-    Some(match reply {
-        Ok(Answer::Accepted(Some(count))) => QueueLength::Known(count),
-        Ok(Answer::Accepted(None)) => QueueLength::Unknown("its queue cannot be read now".to_owned()),
-        Ok(other) => QueueLength::Unknown(format!("unexpected reply: {other:?}")),
+    Some(match shared.ask(member, &question::accepted().within(within)).await {
+        Ok(Some(count)) => QueueLength::Known(count),
+        Ok(None) => QueueLength::Unknown("its queue cannot be read now".to_owned()),
         Err(error @ CallError::Denied(_)) => QueueLength::Unknown(error.to_string()),
         Err(error) if is_responsive(shared, &shared.view()?, *id) => QueueLength::Unknown(error.to_string()),
         Err(_) => return None,

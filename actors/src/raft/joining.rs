@@ -15,9 +15,10 @@ use tracing::{info, warn};
 use uuid::Uuid;
 
 use crate::log_throttle::LogThrottle;
+use crate::members::question;
 use crate::members::shared::{self, ClusterState};
-use crate::members::transport::{CallError, Class};
-use crate::members::wire::{Answer, Identity, JoinRefusal, Request};
+use crate::members::transport::CallError;
+use crate::members::wire::{Identity, JoinRefusal};
 use crate::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
 use crate::raft::{Openraft, Raft};
 
@@ -97,9 +98,8 @@ async fn round(
 
 async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, String> {
     let within = shared.times.request_timeout.min(Duration::from_secs(1));
-    match shared.send_request(shared::unidentified(address), Class::Bulk, &Request::Identify, within).await {
-        Ok(Answer::Identity(identity)) => Ok(identity),
-        Ok(other) => Err(format!("unexpected reply: {other:?}")),
+    match shared.ask(&shared::unidentified(address), &question::identify().within(within)).await {
+        Ok(identity) => Ok(identity),
         // Strip the address, because the caller adds it again.
         Err(CallError::Unreachable(reason)) => {
             Err(reason.strip_prefix(&format!("{address}: ")).map(str::to_owned).unwrap_or(reason))
@@ -141,7 +141,7 @@ async fn join(shared: &ClusterState, addresses: Vec<String>) -> Result<(), Strin
 }
 
 async fn request_join(shared: &ClusterState, addresses: Vec<String>) -> Result<(), String> {
-    let request = Request::Join { member: shared.own.clone() };
+    let question = question::join(shared.own.clone());
     let mut next: Vec<String> = addresses.into_iter().rev().collect();
     let mut tried = vec![];
     let mut reason = "no other member is known".to_owned();
@@ -151,18 +151,14 @@ async fn request_join(shared: &ClusterState, addresses: Vec<String>) -> Result<(
         if tried.contains(&address) || address == shared.own.address {
             continue;
         }
-        let answer = shared
-            .send_request(shared::unidentified(&address), Class::Bulk, &request, shared.times.request_timeout)
-            .await;
-        match answer {
-            Ok(Answer::Join(Ok(()))) => return Ok(()),
-            Ok(Answer::Join(Err(JoinRefusal::NotLeader(hint)))) => {
+        match shared.ask(&shared::unidentified(&address), &question).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(JoinRefusal::NotLeader(hint))) => {
                 reason = WaitReason::NoLeader.to_string();
                 next.extend(hint.map(|hint| hint.address));
             }
-            Ok(Answer::Join(Err(JoinRefusal::Later(later)))) => reason = later,
-            Ok(Answer::Join(Err(JoinRefusal::Refused(refused)))) => return Err(refused),
-            Ok(other) => reason = format!("{address}: unexpected reply: {other:?}"),
+            Ok(Err(JoinRefusal::Later(later))) => reason = later,
+            Ok(Err(JoinRefusal::Refused(refused))) => return Err(refused),
             Err(error) => reason = format!("{address}: {error}"),
         }
         tried.push(address);

@@ -34,9 +34,10 @@ use super::{Raft, change};
 use crate::members::admit::Denial;
 use crate::members::legacy;
 use crate::members::metrics::Metrics;
+use crate::members::question;
+use crate::members::services::reporting;
 use crate::members::shared::View;
 use crate::members::transport::CallError;
-use crate::members::wire::{Answer, Request};
 
 /// Age at which a status report is ignored, in heartbeat intervals.
 const REPORT_MAX_AGE_BEATS: u32 = 100;
@@ -108,7 +109,7 @@ impl Raft {
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);
             self.begin_announcing(&view, ctx);
-            self.repeat_da_trouble(&view, ctx);
+            reporting::repeat_trouble(&self.services, &view);
             let leads = view.state == ServerState::Leader;
             let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);
             if leads && self.notified_term == Some(Term(view.current_term)) && unfinished {
@@ -271,19 +272,11 @@ impl Raft {
                 continue;
             }
             let (shared, member, id) = (self.shared.clone(), member.clone(), *id);
-            let request = match self.shared.reader().command_version() >= SHARED_VERSION {
-                true => Request::Status(condition.clone(), condition.space),
-                false => Request::Condition(condition.clone()),
-            };
+            let is_typed = self.shared.reader().command_version() >= SHARED_VERSION;
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
-            let sent = async move {
-                let name = member.name.clone();
-                // No retry is needed, because the next report supersedes this one.
-                let answer = shared
-                    .send_request(member, crate::members::transport::Class::Urgent, &request, within)
-                    .await;
-                (name, answer)
-            };
+            let question = question::status(condition.clone(), is_typed).within(within);
+            // No retry is needed, because the next report supersedes this one.
+            let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
                 this.reports_in_flight.remove(&id);
                 this.on_status_reply(id, &name, answer);
@@ -293,10 +286,15 @@ impl Raft {
 }
 
 impl Raft {
-    fn on_status_reply(&mut self, id: MemberId, name: &str, answer: Result<Answer, CallError>) {
+    fn on_status_reply(
+        &mut self,
+        id: MemberId,
+        name: &str,
+        answer: Result<Option<(Denial, String)>, CallError>,
+    ) {
         let (denial, reason) = match answer {
-            Ok(Answer::Denied { denial, reason }) => (Some(denial), CallError::Denied(reason).to_string()),
-            Ok(_) => (None, String::new()),
+            Ok(Some((denial, reason))) => (Some(denial), CallError::Denied(reason).to_string()),
+            Ok(None) => (None, String::new()),
             Err(error @ CallError::Outlived(_)) => (Some(Denial::Reverted), error.to_string()),
             Err(CallError::Denied(reason)) => match legacy::denial(&reason) {
                 Some(denial) => (Some(denial), CallError::Denied(reason).to_string()),

@@ -2,6 +2,7 @@
 //! its grant has ended.
 
 use actix::{Context, Handler, ResponseFuture};
+use baton_messages::cluster::ChangeError;
 use baton_messages::command::{BlockEntry, Command, Verdict};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError, Record, Settle};
@@ -12,7 +13,7 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use tracing::{debug, error};
 
-use super::{Openraft, Raft};
+use super::{ClusterState, Openraft, Raft};
 
 impl Raft {
     pub(crate) fn write(
@@ -53,6 +54,19 @@ pub(crate) async fn write(
     let reply = reply.map_err(|error| propose_error(&raft, error))?;
     fail::fail_point!("raft.after_write");
     Ok((LogIndex(reply.log_id.index), reply.data))
+}
+
+/// Waits for a write on an operator's behalf, for at most the request timeout.
+pub(crate) async fn confirmed<T>(
+    shared: &ClusterState,
+    written: impl Future<Output = Result<T, ProposeError>>,
+) -> Result<T, ChangeError> {
+    let within = shared.times.request_timeout;
+    match tokio::time::timeout(within, written).await {
+        Ok(Err(ProposeError::NotLeader { .. })) => Err(ChangeError::NotLeader(shared.hint())),
+        Ok(written) => written.map_err(|error| ChangeError::Unconfirmed(error.to_string())),
+        Err(_) => Err(ChangeError::Unconfirmed(format!("no quorum stored it within {within:?}"))),
+    }
 }
 
 impl Handler<ProposeBlock> for Raft {

@@ -3,58 +3,51 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::cluster::{
-    ConditionReceived, FetchError, FetchedBlock, ForwardError, ForwardedTxs, MemberChange,
-};
+use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
-use baton_messages::types::{Hash, Height, Member, MemberId, Term, Tx};
+use baton_messages::types::{Member, Term};
 use baton_storage::raft_types::{LogId, TypeConfig};
-use baton_storage::{Completion, Head, Reader, Snapshot, StoreError, VoteRecord};
+use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-use super::requests::da_heads;
-use super::requests::history;
-use super::requests::pausing;
-use super::requests::read_index;
-use super::requests::relaying;
-use super::requests::snapshots;
-use super::requests::timing;
+use super::requests::{pausing, read_index, relaying};
 use super::settings_record;
 use crate::members::admit::{self, Denial, MemberStatus};
+use crate::members::services::{
+    Services, app_calls, blocks, da_heads, forwarding, hints, history, keys, reporting, snapshots, timing,
+};
 use crate::members::shared::{ClusterState, View, record};
-use crate::members::transport::{Caller, Class, Serve};
+use crate::members::transport::{Caller, Serve};
 use crate::members::validate::{self, Known};
 use crate::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
 use crate::raft::change;
 use crate::raft::succession;
 
-/// Maximum size of the blocks in one reply, in bytes, regardless of the requested limit.
-const MAX_FETCH: u64 = 4 << 20;
-
 /// Returns the transport's request handler.
 ///
 /// The handler holds only a weak reference, because `ClusterState` owns the transport and the transport owns the
 /// handler. With a reference cycle, a node that ends without `Shutdown` would never release its store.
-pub(crate) fn serve(shared: &Arc<ClusterState>) -> Serve {
-    let shared = Arc::downgrade(shared);
+pub(crate) fn serve(services: &Arc<Services>) -> Serve {
+    let services = Arc::downgrade(services);
     Arc::new(move |caller, class, bytes| {
-        let shared = shared.upgrade();
+        let services = services.upgrade();
         Box::pin(async move {
-            let shared = shared.ok_or_else(|| Denial::Stopped.to_string())?;
+            let services = services.ok_or_else(|| Denial::Stopped.to_string())?;
             let name = caller.name.clone();
             let request = wire::request(&bytes).map_err(malformed);
             let is_typed = matches!(&request, Ok(Request::Condition(report)) if report.command_version >= SHARED_VERSION);
-            let Refusal { denial, reason } = match async { answer(&shared, &caller, request?).await }.await {
+            let Refusal { denial, reason } = match async { answer(&services, &caller, request?).await }.await
+            {
                 Ok(answer) => return Ok(wire::encode(&answer)),
                 Err(refusal) => refusal,
             };
             if let Some(denial) = denial {
-                shared.metrics.deny(denial);
+                services.cluster.metrics.deny(denial);
             }
             debug!(%name, class = class.name(), %reason, "denied a call");
             match denial.filter(|_| is_typed) {
@@ -97,7 +90,8 @@ fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
 
-async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
+async fn answer(services: &Services, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
+    let shared = &services.cluster;
     let (here, view) = shared.here();
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, caller_status, &request)?;
@@ -124,15 +118,19 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
             shared.record_status(condition.clone());
             let leads = shared.is_active_leader(caller.id);
             // A dropped report is harmless, because the next one arrives within a heartbeat interval.
-            if shared.status_link.try_send(ConditionReceived { condition, leads }).is_err() {
+            if services.status.try_send(ConditionReceived { condition, leads }).is_err() {
                 shared.metrics.conditions_dropped.inc();
             }
             Ok(Answer::Taken)
         }
-        Request::Forward { txs, checked } => forwarded(shared, caller.id, here.leads, txs, checked).await,
-        Request::Admit(posts) => Ok(Answer::Admit(relaying::admit(shared, posts).await)),
+        Request::Forward { txs, checked } => {
+            let batch = ForwardedTxs { from: caller.id, txs, checked };
+            Ok(Answer::Forward(forwarding::answer(services, here.leads, batch).await))
+        }
+        Request::Admit(posts) => Ok(Answer::Admit(relaying::admit(services, posts).await)),
         Request::Fetch { from, hash, max_bytes, down_to } => {
-            fetch(shared, from, hash, max_bytes, down_to).await
+            let read = blocks::answer(services, from, hash, max_bytes, down_to).await?;
+            read.map(Answer::Fetch).map_err(unreadable)
         }
         Request::Peer { address } if address.len() > MAX_ADDRESS => {
             Err(malformed(format!("its address has {} bytes", address.len())))
@@ -144,31 +142,35 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
         // A non-member's request gets this far only if this node has no membership. Reply without querying
         // the DA layer.
         Request::DaHead if caller_status == MemberStatus::Stranger => Ok(Answer::DaHead(None)),
-        Request::DaHead => Ok(Answer::DaHead(da_heads::answer(shared).await)),
+        Request::DaHead => Ok(Answer::DaHead(da_heads::answer(services).await)),
         Request::Report(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
         Request::Report(report) => {
-            shared.reported(caller.id, report);
+            reporting::receive(services, caller.id, &report);
             Ok(Answer::Taken)
         }
         Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
-        Request::App(request) => Ok(super::requests::app_calls::answer(shared, request).await?),
+        Request::App(request) => {
+            Ok(Answer::App(app_calls::answer(services.registered.app.get(), request).await?))
+        }
         Request::Control(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
-        Request::Control(request) => Ok(super::requests::control::answer(shared, request).await?),
+        Request::Control(request) => {
+            Ok(Answer::Control(app_calls::answer(services.registered.control.get(), request).await?))
+        }
         Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
         Request::Timing { millis } => {
-            Ok(Answer::Timing(timing::answer(shared, Duration::from_millis(millis)).await))
+            Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
         // `wire::request` never returns `Status`.
         Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
-            shared.hinted(caller.id, hint);
+            hints::receive(services, caller.id, hint);
             Ok(Answer::Taken)
         }
         Request::Settings | Request::ClusterSettings if caller_status == MemberStatus::Stranger => {
             Err(Denial::Stranger.into())
         }
-        Request::Settings => Ok(Answer::Settings(shared.settings.clone())),
-        Request::ClusterSettings => Ok(settings_record::answer(shared)),
+        Request::Settings => Ok(Answer::Settings(services.settings.clone())),
+        Request::ClusterSettings => Ok(Answer::ClusterSettings(settings_record::answer(shared))),
         // While Raft is stopped, this node does not know whether it has a membership. Deny the request, so
         // that the caller does not mistake this node for an empty one.
         Request::Identify if view.is_none() => Err(Denial::Stopped.into()),
@@ -176,15 +178,20 @@ async fn answer(shared: &Arc<ClusterState>, caller: &Caller, request: Request) -
         Request::Join { member } => Ok(Answer::Join(join(shared, caller, member, here.leads).await)),
         Request::Pause { reason } => {
             info!(from = %caller.name, ?reason, "a member forwarded an operator's command to pause or resume production");
-            Ok(Answer::Pause(pausing::record(shared, reason).await))
+            Ok(Answer::Pause(pausing::record(shared, None, reason).await))
         }
-        Request::Offers { from } => Ok(snapshots::offers(shared, from).await?),
-        Request::Chunk { height, index, hash } => Ok(snapshots::chunk(shared, height, index, hash).await?),
-        Request::History(wanted) => Ok(history::read(shared, wanted).await),
-        Request::HistoryView => Ok(Answer::HistoryView(history::view(shared).await)),
-        Request::Keys => Ok(super::requests::keys::answer(shared).await),
+        Request::Offers { from } => Ok(Answer::Offers(snapshots::offers(services, from).await?)),
+        Request::Chunk { height, index, hash } => {
+            Ok(Answer::Chunk(snapshots::chunk(services, height, index, hash).await?))
+        }
+        Request::History(wanted) => Ok(Answer::History(history::read(services, wanted).await)),
+        Request::HistoryView => Ok(Answer::HistoryView(history::view(services).await)),
+        Request::Keys => {
+            let (keys, known) = keys::answer(services).await;
+            Ok(Answer::Keys { keys, known })
+        }
         Request::Accepted => {
-            let count = shared.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
+            let count = services.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
         }
     }
@@ -378,94 +385,6 @@ async fn adopt(shared: &ClusterState, cluster: Uuid) -> Result<(), Refusal> {
     info!(%cluster, "this node now belongs to a cluster");
     shared.transport.belongs_to(cluster);
     Ok(())
-}
-
-async fn forwarded(
-    shared: &ClusterState,
-    from: MemberId,
-    leads: bool,
-    txs: Vec<Tx>,
-    checked: Height,
-) -> Result<Answer, Refusal> {
-    if !leads {
-        let leader = shared
-            .hint()
-            .map_or_else(|| "no leader is known".to_owned(), |hint| format!("the leader is {}", hint.name));
-        let refused = ForwardError::NoLeader(format!("{} is not the leader: {leader}", shared.own.name));
-        return Ok(Answer::Forward(Err(refused)));
-    }
-    let count = txs.len() as u64;
-    let taken = shared.forwarded.send(ForwardedTxs { from, txs, checked });
-    let taken = match taken.timeout(shared.times.request_timeout).await {
-        Ok(taken) => taken,
-        Err(error) => Err(ForwardError::NoLeader(format!("the leader's sequencer: {error}"))),
-    };
-    if taken.is_ok() {
-        shared.metrics.forwarded_here.inc_by(count);
-    }
-    Ok(Answer::Forward(taken))
-}
-
-/// Serves a block fetch. The blocks are read on a blocking thread, so that a slow disk does not delay
-/// heartbeats.
-async fn fetch(
-    shared: &ClusterState,
-    from: Height,
-    hash: Hash,
-    max_bytes: u64,
-    down_to: Height,
-) -> Result<Answer, Refusal> {
-    let permit = shared.serving_blocks.clone().try_acquire_owned().map_err(|_| Denial::Busy)?;
-    // Reserve space for the rest of the reply.
-    let limit = shared.transport.limit(Class::Bulk) as u64;
-    let budget = max_bytes.min(MAX_FETCH).min(limit.saturating_sub(64 << 10));
-    let reader = shared.reader();
-    let read = move || {
-        // Hold the permit until the read ends, even if the request is cancelled.
-        let _permit = permit;
-        read_down(&reader, from, hash, budget, down_to)
-    };
-    let stopped = |reason: String| Refusal { denial: Some(Denial::Stopped), reason };
-    let read = match shared.store.completion() {
-        Completion::Inline => read(),
-        #[allow(clippy::disallowed_methods, reason = "a simulation does not come here")]
-        Completion::Thread => {
-            tokio::task::spawn_blocking(read).await.map_err(|failed| stopped(failed.to_string()))?
-        }
-    };
-    let fetched = read.map_err(|error| stopped(error.to_string()))?;
-    if let Ok(blocks) = &fetched {
-        shared.metrics.blocks_served.inc_by(blocks.len() as u64);
-    }
-    Ok(Answer::Fetch(fetched))
-}
-
-/// Reads blocks in descending order, starting at the block with the given height and hash. Stops at the byte
-/// budget, but always includes the first block.
-fn read_down(
-    reader: &Reader,
-    from: Height,
-    hash: Hash,
-    budget: u64,
-    down_to: Height,
-) -> Result<Result<Vec<FetchedBlock>, FetchError>, StoreError> {
-    if reader.hash(from)? != Some(hash) {
-        return Ok(Err(FetchError::Missing(from)));
-    }
-    let mut bytes = 0;
-    let mut blocks = vec![];
-    let mut height = from;
-    while height >= down_to && height > Height(0) {
-        let Some(block) = reader.block(height)? else { break };
-        bytes += block.tx_bytes() as u64 + 1024;
-        if bytes > budget && !blocks.is_empty() {
-            break;
-        }
-        let (signature, da) = (reader.signature(height)?, reader.da_heights(height)?);
-        blocks.push(FetchedBlock { block, signature, da });
-        height = height.previous();
-    }
-    if blocks.is_empty() { Ok(Err(FetchError::Missing(from))) } else { Ok(Ok(blocks)) }
 }
 
 /// Serves a request to join as a learner. Adding a learner does not affect the quorum.

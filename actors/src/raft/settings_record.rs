@@ -9,19 +9,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{ChangeError, Condition};
 use baton_messages::command::{Command, SHARED_VERSION, Verdict};
-use baton_messages::raft::ProposeError;
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Conflict, SettingsEntry, SettingsRecord};
 use baton_messages::types::{Hash, Member, MemberId, Term, Timestamp, Tip};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tracing::{debug, info};
 
+use crate::members::question;
 use crate::members::shared::{ClusterState, View};
-use crate::members::transport::Class;
-use crate::members::wire::{Answer, Request};
-use crate::raft::proposing::write;
+use crate::raft::proposing::{confirmed, write};
 use crate::raft::{Raft, change};
 use crate::tally::{self, Tally};
 
@@ -204,52 +202,32 @@ async fn fetch(shared: &ClusterState, member: Member) -> Result<ClusterSettings,
     let refused = |reason: &dyn std::fmt::Display| ChangeError::Refused(format!("{name}: {reason}"));
     let answer = match MemberId::of(member.storage) == shared.id() {
         true => Ok(answer(shared)),
-        false => shared.send_request(member, Class::Bulk, &Request::ClusterSettings, REQUEST_TIMEOUT).await,
+        false => shared.ask(&member, &question::cluster_settings().within(REQUEST_TIMEOUT)).await,
     };
     match answer.map_err(|error| refused(&error))? {
-        Answer::ClusterSettings(Some(settings)) if settings.is_bounded() => Ok(settings),
-        Answer::ClusterSettings(None) => Err(refused(&"a witness has none of the cluster's settings")),
+        Some(settings) if settings.is_bounded() => Ok(settings),
+        None => Err(refused(&"a witness has none of the cluster's settings")),
         _ => Err(refused(&"unexpected reply")),
     }
 }
 
 /// Returns the reply to `Request::ClusterSettings`.
-pub(crate) fn answer(shared: &ClusterState) -> Answer {
-    Answer::ClusterSettings(shared.cluster_settings.get().map(|own| ClusterSettings::clone(own)))
+pub(crate) fn answer(shared: &ClusterState) -> Option<ClusterSettings> {
+    shared.cluster_settings.get().map(|own| ClusterSettings::clone(own))
 }
 
 /// Appends an entry, and returns its revision once it is applied.
 async fn append(shared: &ClusterState, term: Term, entry: SettingsEntry) -> Result<u64, ChangeError> {
     let (raft, _) = change::leading(shared)?;
-    let (record, within) = (entry.record.clone(), shared.times.request_timeout);
-    match timeout(within, write(raft, term, Command::Settings(entry))).await {
-        Ok(Ok((_, Verdict::Recorded))) => {
-            info!(revision = record.revision, settings = ?record.settings.named(), "recorded the cluster's settings");
-            Ok(record.revision)
-        }
-        Ok(Ok(_)) => {
-            Err(ChangeError::Refused("the record or the chain has changed meanwhile: try again".into()))
-        }
-        Ok(Err(ProposeError::NotLeader { .. })) => Err(ChangeError::NotLeader(shared.hint())),
-        Ok(Err(error)) => Err(ChangeError::Unconfirmed(error.to_string())),
-        Err(_) => Err(ChangeError::Unconfirmed(format!("no quorum stored it within {within:?}"))),
-    }
+    let record = entry.record.clone();
+    let (_, Verdict::Recorded) = confirmed(shared, write(raft, term, Command::Settings(entry))).await? else {
+        return Err(ChangeError::Refused("the record or the chain has changed meanwhile: try again".into()));
+    };
+    info!(revision = record.revision, settings = ?record.settings.named(), "recorded the cluster's settings");
+    Ok(record.revision)
 }
 
-impl Handler<AdoptSettings> for Raft {
-    type Result = ResponseFuture<Result<u64, ChangeError>>;
-
-    fn handle(&mut self, message: AdoptSettings, _: &mut Context<Self>) -> Self::Result {
-        let (shared, heartbeat) = (self.shared.clone(), self.config.heartbeat_interval);
-        Box::pin(async move { adopt(&shared, &message, heartbeat).await })
-    }
-}
-
-async fn adopt(
-    shared: &ClusterState,
-    order: &AdoptSettings,
-    heartbeat: Duration,
-) -> Result<u64, ChangeError> {
+pub(super) async fn adopt(shared: &ClusterState, order: &AdoptSettings) -> Result<u64, ChangeError> {
     let AdoptSettings { name, force } = order;
     let refuse = |reason: String| Err(ChangeError::Refused(reason));
     let ((_, view), reader) = (change::leading(shared)?, shared.reader());
@@ -260,7 +238,7 @@ async fn adopt(
              every voter"
         ));
     }
-    let voters = voters(shared, &view, heartbeat);
+    let voters = voters(shared, &view, shared.times.heartbeat);
     let Some(voter) = voters.iter().find(|voter| voter.member.name == *name) else {
         return refuse(format!("{name} is not a voter with an engine"));
     };

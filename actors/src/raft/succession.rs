@@ -29,9 +29,10 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::{Openraft, Raft};
+use crate::members::question;
 use crate::members::shared::{ClusterState, View};
-use crate::members::transport::{Class, Gone};
-use crate::members::wire::{Answer, Ballot, Call, RaftCall, Request};
+use crate::members::transport::Gone;
+use crate::members::wire::Ballot;
 
 /// Delay between the early elections of successive voters, so that the first one usually has no rival.
 const STAGGER: Duration = Duration::from_millis(10);
@@ -239,10 +240,8 @@ impl Succession {
             return self.record_pre_vote(member, ballot, within).await;
         }
         let Some(cluster) = self.shared.store.cluster() else { return false };
-        let request = Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) });
-        let answer = self.shared.send_request(member.clone(), Class::Urgent, &request, within).await;
-        let answer = answer.inspect_err(|error| debug!(name = member.name, %error, "no reply to a pre-vote"));
-        matches!(answer, Ok(Answer::Vote { granted: true, .. }))
+        let granted = self.shared.ask(member, &question::pre_vote(cluster, ballot).within(within)).await;
+        granted.inspect_err(|error| debug!(name = member.name, %error, "no reply to a pre-vote")) == Ok(true)
     }
 }
 

@@ -3,78 +3,43 @@
 //! Any member accepts the command and forwards it to the leader. A pause stays in effect across leader
 //! changes, until another log entry resumes production.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Context, Handler, ResponseFuture};
-use baton_messages::cluster::{ChangeError, Pause, Resume};
+use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, PAUSE_VERSION, Verdict};
-use baton_messages::raft::ProposeError;
 use baton_messages::types::{LogIndex, Term};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
+use crate::members::ask::LeaderError;
 use crate::members::pausing::{Refusal, check};
+use crate::members::question;
 use crate::members::shared::{ClusterState, View};
-use crate::members::transport::{CallError, Class};
-use crate::members::wire::{Answer, Request};
-use crate::raft::Raft;
+use crate::members::transport::CallError;
 use crate::raft::change;
-use crate::raft::proposing::write;
+use crate::raft::proposing::{confirmed, write};
 
 /// Interval between checks for missing status reports.
 const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-impl Handler<Pause> for Raft {
-    type Result = ResponseFuture<Result<LogIndex, ChangeError>>;
-
-    fn handle(&mut self, message: Pause, _: &mut Context<Self>) -> Self::Result {
-        let shared = self.shared.clone();
-        Box::pin(async move { send_request(&shared, Some(message.reason)).await })
-    }
-}
-
-impl Handler<Resume> for Raft {
-    type Result = ResponseFuture<Result<LogIndex, ChangeError>>;
-
-    fn handle(&mut self, _: Resume, _: &mut Context<Self>) -> Self::Result {
-        let shared = self.shared.clone();
-        Box::pin(async move { send_request(&shared, None).await })
-    }
-}
-
 /// Records the command if this node is the leader, and forwards it otherwise. A `reason` of `None` means
 /// resume.
-async fn send_request(shared: &Arc<ClusterState>, reason: Option<String>) -> Result<LogIndex, ChangeError> {
-    let elsewhere = shared.leader().filter(|(_, hint)| hint.id != shared.id());
-    let Some((leader, hint)) = elsewhere else { return record(shared, reason).await };
+pub(crate) async fn send(shared: &ClusterState, reason: Option<String>) -> Result<LogIndex, ChangeError> {
     // Wait longer than the leader's own timeout, so that its reply arrives first.
-    let within = shared.times.request_timeout * 2;
-    match shared.send_request(leader, Class::Bulk, &Request::Pause { reason }, within).await {
-        Ok(Answer::Pause(recorded)) => recorded,
-        Ok(other) => Err(ChangeError::Unconfirmed(format!("{}: unexpected reply: {other:?}", hint.name))),
-        Err(
-            error @ (CallError::Denied(_)
-            | CallError::Refused(_)
-            | CallError::Outlived(_)
-            | CallError::TooLarge { .. }),
-        ) => Err(ChangeError::Refused(format!("{}: {error}", hint.name))),
-        Err(error @ (CallError::Unreachable(_) | CallError::TimedOut(_))) => {
-            Err(ChangeError::Unconfirmed(format!("{}: {error}", hint.name)))
+    let question = question::pause(reason.clone()).within(shared.times.request_timeout * 2);
+    match shared.ask_leader(None, &question).await {
+        Ok(recorded) => recorded,
+        Err(LeaderError::Unknown | LeaderError::Local) => record(shared, None, reason).await,
+        Err(error @ LeaderError::Call(_, CallError::Unreachable(_) | CallError::TimedOut(_))) => {
+            Err(ChangeError::Unconfirmed(error.to_string()))
         }
+        Err(error) => Err(ChangeError::Refused(error.to_string())),
     }
 }
 
-/// Appends a pause entry, or a resume entry if `reason` is `None`. This node must be the leader.
+/// Appends a pause entry, or a resume entry if `reason` is `None`. This node must be the leader, in the `expected`
+/// term if there is one.
 pub(crate) async fn record(
-    shared: &Arc<ClusterState>,
-    reason: Option<String>,
-) -> Result<LogIndex, ChangeError> {
-    record_in(shared, None, reason).await
-}
-
-/// Like [`record`], but only in the `expected` term, if there is one.
-pub(crate) async fn record_in(
-    shared: &Arc<ClusterState>,
+    shared: &ClusterState,
     expected: Option<Term>,
     reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
@@ -96,15 +61,11 @@ pub(crate) async fn record_in(
         }
         write(raft, term, Command::Pause(reason)).await
     };
-    let within = shared.times.request_timeout;
-    match timeout(within, written).await {
-        Ok(Ok((index, Verdict::Recorded))) => Ok(index),
-        Ok(Ok((index, verdict))) => {
+    match confirmed(shared, written).await? {
+        (index, Verdict::Recorded) => Ok(index),
+        (index, verdict) => {
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))
         }
-        Ok(Err(ProposeError::NotLeader { .. })) => Err(ChangeError::NotLeader(shared.hint())),
-        Ok(Err(error)) => Err(ChangeError::Unconfirmed(error.to_string())),
-        Err(_) => Err(ChangeError::Unconfirmed(format!("no quorum stored it within {within:?}"))),
     }
 }
 
@@ -121,8 +82,7 @@ pub(super) async fn supported_version(shared: &ClusterState, view: &View) -> Res
         }
         sleep(REPORT_POLL_INTERVAL).await;
     }
-    let reports = shared.conditions();
     let others = view.membership_config.membership().voter_ids().filter(|id| *id != shared.id());
-    let versions = others.map(|id| reports.get(&id).map_or(0, |(report, _)| report.command_version));
+    let versions = others.map(|id| shared.reported_version(id).unwrap_or(0));
     Ok(versions.fold(shared.store.known_command_version(), u8::min))
 }

@@ -3,16 +3,18 @@
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verdict};
 use baton_messages::raft::ProposeError;
-use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError, SendToLeader};
+use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError};
 use baton_messages::types::Term;
 use hashbrown::HashSet;
 use openraft::ServerState;
 use tokio::time::{Instant, timeout};
 
 use super::pausing::supported_version;
+use crate::members::ask::LeaderError;
+use crate::members::question;
+use crate::members::services::Services;
 use crate::members::shared::ClusterState;
-use crate::members::transport::{CallError, Class};
-use crate::members::wire::{Answer, Request};
+use crate::members::transport::CallError;
 use crate::raft::Raft;
 use crate::raft::proposing::write;
 
@@ -59,41 +61,27 @@ impl Raft {
     }
 }
 
-impl Handler<SendToLeader> for Raft {
-    type Result = ResponseFuture<Result<Admitted, RelayError>>;
-
-    fn handle(&mut self, SendToLeader(posts): SendToLeader, _: &mut Context<Self>) -> Self::Result {
-        let shared = self.shared.clone();
-        Box::pin(async move { send(&shared, posts).await })
-    }
-}
-
 fn no_leader(reason: impl ToString) -> RelayError {
     RelayError::NoLeader(reason.to_string())
 }
 
-async fn send(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    let shared = &*services.cluster;
     let is_active = shared.reader().command_version() >= SHARED_VERSION;
     if !is_active && has_old_voter(shared) {
         return Err(RelayError::Unsupported);
     }
-    let (leader, hint) = shared.leader().ok_or_else(|| no_leader("no leader is known"))?;
-    let supports = || {
-        shared.conditions().get(&hint.id).is_some_and(|(report, _)| report.command_version >= SHARED_VERSION)
-    };
-    if !is_active && hint.id != shared.id() && !supports() {
+    let leader = shared.hint().ok_or_else(|| no_leader(LeaderError::Unknown))?.id;
+    if leader == shared.id() {
+        return admit(services, posts).await;
+    }
+    if !is_active && shared.reported_version(leader) < Some(SHARED_VERSION) {
         return Err(no_leader(ACTIVATING));
     }
-    if hint.id == shared.id() {
-        return admit(shared, posts).await;
-    }
-    match shared.send_request(leader, Class::Bulk, &Request::Admit(posts), shared.times.request_timeout).await
-    {
-        Ok(Answer::Admit(admitted)) => admitted,
-        Ok(other) => Err(no_leader(format!("{}: unexpected reply: {other:?}", hint.name))),
-        Err(CallError::TooLarge { bytes, limit }) => Err(RelayError::TooLarge { bytes, limit }),
-        Err(error) => Err(no_leader(format!("{}: {error}", hint.name))),
-    }
+    shared.ask_leader(Some(leader), &question::admit(posts)).await.map_err(|error| match error {
+        LeaderError::Call(_, CallError::TooLarge { bytes, limit }) => RelayError::TooLarge { bytes, limit },
+        error => no_leader(error),
+    })?
 }
 
 const ACTIVATING: &str = "the shared queue is not active on this member yet";
@@ -118,7 +106,8 @@ fn has_old_voter(shared: &ClusterState) -> bool {
 }
 
 /// Admits posts on the leader. Transactions that the reply reports as accepted are in committed entries.
-pub(crate) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    let shared = &*services.cluster;
     let led_term = || {
         let view = shared.view().filter(|view| view.state == ServerState::Leader);
         view.map(|view| Term(view.current_term))
@@ -141,7 +130,7 @@ pub(crate) async fn admit(shared: &ClusterState, posts: AdmitPosts) -> Result<Ad
     if reader.shared_queue_term() != term {
         append(Command::Queue(QueueEntry::default())).await?;
     }
-    let results = shared.admit.send(posts).timeout(within).await;
+    let results = services.admit.send(posts).timeout(within).await;
     let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;
     // Such a sequencer writes to its local queue again once it has lost the lead.
     if led_term()? != term {

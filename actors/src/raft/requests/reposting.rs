@@ -1,29 +1,17 @@
 //! Records in the log that the DA layer has lost blocks. The current leader or a later leader then posts
 //! those blocks again.
 
-use std::sync::Arc;
-
-use actix::{Context, Handler, ResponseFuture};
 use baton_messages::cluster::{ChangeError, Repost};
 use baton_messages::command::{Command, DaNote, Lane, Submitted, Verdict};
 use baton_messages::types::{Height, Term};
 use tokio::time::timeout;
 
 use crate::members::shared::ClusterState;
+use crate::raft::change;
 use crate::raft::proposing::write;
-use crate::raft::{Raft, change};
 
-impl Handler<Repost> for Raft {
-    type Result = ResponseFuture<Result<(Height, Height), ChangeError>>;
-
-    fn handle(&mut self, message: Repost, _: &mut Context<Self>) -> Self::Result {
-        let shared = self.shared.clone();
-        Box::pin(async move { note(&shared, message).await })
-    }
-}
-
-async fn note(
-    shared: &Arc<ClusterState>,
+pub(crate) async fn note(
+    shared: &ClusterState,
     Repost { from, to }: Repost,
 ) -> Result<(Height, Height), ChangeError> {
     let (raft, view) = change::leading(shared)?;

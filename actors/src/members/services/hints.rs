@@ -5,17 +5,18 @@
 //! that member for a while.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, WrapFuture};
-use baton_messages::hint::ShareHint;
-use baton_messages::types::{MemberId, Role};
+use baton_messages::hint::{BuildHint, HintShared};
+use baton_messages::types::MemberId;
+use openraft::ServerState;
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::members::transport::{CallError, Class};
-use crate::members::wire::Request;
-use crate::raft::Raft;
+use super::Services;
+use crate::members::question;
+use crate::members::transport::CallError;
 
 /// Timeout for sending a hint. A hint that arrives later is useless.
 const HINT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,7 +28,7 @@ const SKIP_AFTER_DENIAL: Duration = Duration::from_secs(30);
 
 /// The number of hints in flight, and the members that recently denied a hint.
 #[derive(Debug, Default)]
-pub(crate) struct Hints {
+pub(super) struct Hints {
     in_flight: usize,
     refused: BTreeMap<MemberId, Instant>,
 }
@@ -48,30 +49,35 @@ impl Hints {
     }
 }
 
-impl Handler<ShareHint> for Raft {
-    type Result = ();
+fn state(services: &Services) -> MutexGuard<'_, Hints> {
+    services.load.hints.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-    fn handle(&mut self, ShareHint(hint): ShareHint, ctx: &mut Context<Self>) {
-        if self.notified_leadership.as_ref().is_none_or(|notified| notified.role != Role::Leader) {
-            return;
+pub(crate) fn share(services: &Arc<Services>, hint: BuildHint) {
+    let (shared, others) = (&services.cluster, services.cluster.others());
+    if others.is_empty() || shared.view().is_none_or(|view| view.state != ServerState::Leader) {
+        return;
+    }
+    let notice = question::hint(hint).within(HINT_TIMEOUT);
+    for member in others {
+        let (services, id) = (services.clone(), MemberId::of(member.storage));
+        if !state(&services).begins(id, Instant::now()) {
+            continue;
         }
-        let (Some(view), own) = (self.shared.view(), self.shared.id()) else { return };
-        let request = Request::Hint(hint);
-        for (id, member) in view.membership_config.membership().nodes().filter(|(id, _)| **id != own) {
-            if !self.hints.begins(*id, Instant::now()) {
-                continue;
+        shared.notify(member, &notice, move |answer| {
+            let refused = matches!(answer, Err(CallError::Denied(_)));
+            if refused {
+                debug!(member = %id, ?answer, "a member takes no hints");
             }
-            let (shared, id, member, request) = (self.shared.clone(), *id, member.clone(), request.clone());
-            let sent =
-                async move { shared.send_request(member, Class::Urgent, &request, HINT_TIMEOUT).await };
-            ctx.spawn(sent.into_actor(self).map(move |answer, this, _| {
-                let refused = matches!(answer, Err(CallError::Denied(_)));
-                if refused {
-                    debug!(member = %id, ?answer, "a member takes no hints");
-                }
-                this.hints.ended(id, refused, Instant::now());
-            }));
-        }
+            state(&services).ended(id, refused, Instant::now());
+        });
+    }
+}
+
+/// Forwards a hint to the engine. The hint is dropped if its sender is not the leader or the engine is busy.
+pub(crate) fn receive(services: &Services, by: MemberId, hint: BuildHint) {
+    if let Some(link) = services.hints.as_ref().filter(|_| services.cluster.is_active_leader(by)) {
+        let _ = link.try_send(HintShared(hint));
     }
 }
 

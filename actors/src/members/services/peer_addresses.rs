@@ -4,38 +4,23 @@
 //! For example, an ev-node full node connects to just two of its configured peers. The followers must
 //! therefore relay the leader's blocks (P7).
 
-use actix::{AsyncContext, Context, Handler, MessageResult, WrapFuture};
-use baton_messages::p2p::{ExchangePeerAddresses, MAX_ADDRESS};
+use std::sync::Arc;
 
-use crate::members::transport::Class;
-use crate::members::wire::Request;
-use crate::raft::Raft;
+use baton_messages::p2p::MAX_ADDRESS;
+use baton_messages::types::MemberId;
 
-impl Handler<ExchangePeerAddresses> for Raft {
-    type Result = MessageResult<ExchangePeerAddresses>;
+use crate::members::question;
+use crate::members::shared::ClusterState;
 
-    fn handle(&mut self, message: ExchangePeerAddresses, ctx: &mut Context<Self>) -> Self::Result {
-        let Some(view) = self.shared.view() else { return MessageResult(vec![]) };
-        let membership = view.membership_config.membership();
-        let own = self.shared.id();
-        if let Some(address) = best(&message.own, &self.shared.own.address) {
-            let request = Request::Peer { address: address.to_owned() };
-            for (_, member) in membership.nodes().filter(|(id, _)| **id != own) {
-                let (shared, member, request) = (self.shared.clone(), member.clone(), request.clone());
-                let sent = async move {
-                    // Ignore failures, such as a denial by a member with an older version. The next
-                    // `ExchangePeerAddresses` sends the address again.
-                    let _ = shared
-                        .send_request(member, Class::Bulk, &request, shared.times.request_timeout)
-                        .await;
-                };
-                ctx.spawn(sent.into_actor(self));
-            }
-        }
-        let mut peers = self.shared.peers();
-        peers.retain(|id, _| *id != own && membership.get_node(id).is_some());
-        MessageResult(peers.into_values().collect())
+/// Announces one of this node's listen addresses, and returns the addresses that other members have announced.
+pub(crate) fn exchange(shared: &Arc<ClusterState>, listens: &[String]) -> Vec<String> {
+    let (others, mut peers) = (shared.others(), shared.peers());
+    if let Some(address) = best(listens, &shared.own.address) {
+        let notice = question::peer_address(address.to_owned());
+        // Ignore failures, such as a denial by a member with an older version. The next exchange repeats the address.
+        others.iter().for_each(|member| shared.notify(member.clone(), &notice, drop));
     }
+    others.iter().filter_map(|member| peers.remove(&MemberId::of(member.storage))).collect()
 }
 
 /// Chooses the listen address that other members should dial. The first choice is an address on the same host

@@ -4,23 +4,21 @@
 //! `Request::Identify` to every other one over the connection that carries heartbeats. Members of every version
 //! reply to that request from memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::SHARED_VERSION;
-use baton_messages::timing::{
-    DURATIONS, Latency, MeasureTiming, Measurement, MemberTiming, Outcome, Probe, TimingError,
-};
+use baton_messages::timing::{DURATIONS, Latency, Measurement, MemberTiming, Outcome, Probe, TimingError};
 use baton_messages::types::{Member, MemberId};
 use baton_storage::raft_types::TypeConfig;
 use futures::future::{join, join_all};
 use openraft::type_config::TypeConfigExt;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::Services;
+use crate::members::question;
 use crate::members::shared::{ClusterState, View, is_initialised};
-use crate::members::transport::Class;
-use crate::members::wire::{Answer, Request};
-use crate::raft::Raft;
 
 /// Minimum time between the starts of two attempts.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -29,24 +27,22 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time by which a member's reply may exceed the duration of the measurement. It is less than `OVERTIME`.
 const REPLY_OVERTIME: Duration = Duration::from_secs(5);
 
-impl Handler<MeasureTiming> for Raft {
-    type Result = ResponseFuture<Result<Vec<MemberTiming>, TimingError>>;
-
-    fn handle(&mut self, MeasureTiming { duration }: MeasureTiming, _: &mut Context<Self>) -> Self::Result {
-        let shared = self.shared.clone();
-        // On the actors' thread, the time that other actors take would count as latency.
-        let task = TypeConfig::spawn(async move { collect(&shared, duration).await });
-        Box::pin(async move { task.await.unwrap_or(Err(TimingError::NoCluster)) })
-    }
+pub(crate) async fn run(
+    services: Arc<Services>,
+    duration: Duration,
+) -> Result<Vec<MemberTiming>, TimingError> {
+    // On the actors' thread, the time that other actors take would count as latency.
+    let task = TypeConfig::spawn(async move { collect(&services, duration).await });
+    task.await.unwrap_or(Err(TimingError::NoCluster))
 }
 
 /// Lets all members measure at the same time, and returns their results.
-async fn collect(shared: &ClusterState, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
-    let (view, _permit) = begin(shared, duration)?;
-    let (view, membership) = (&view, view.membership_config.membership());
+async fn collect(services: &Services, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
+    let (view, _permit) = begin(services, duration)?;
+    let (shared, membership) = (&*services.cluster, view.membership_config.membership());
     let pending = membership.nodes().map(|(id, member)| async move {
         let outcome = match *id == shared.id() {
-            true => Outcome::Measured(measure(shared, view, duration).await),
+            true => Outcome::Measured(measure(shared, duration).await),
             false => request(shared, *id, member, duration).await,
         };
         let voter = membership.voter_ids().any(|voter| voter == *id);
@@ -58,20 +54,17 @@ async fn collect(shared: &ClusterState, duration: Duration) -> Result<Vec<Member
 }
 
 /// Serves another member's request to measure.
-pub(crate) async fn answer(shared: &ClusterState, duration: Duration) -> Result<Measurement, TimingError> {
-    let (view, _permit) = begin(shared, duration)?;
-    Ok(measure(shared, &view, duration).await)
+pub(crate) async fn answer(services: &Services, duration: Duration) -> Result<Measurement, TimingError> {
+    let (_, _permit) = begin(services, duration)?;
+    Ok(measure(&services.cluster, duration).await)
 }
 
-fn begin(
-    shared: &ClusterState,
-    duration: Duration,
-) -> Result<(View, tokio::sync::MutexGuard<'_, ()>), TimingError> {
+fn begin(services: &Services, duration: Duration) -> Result<(View, OwnedSemaphorePermit), TimingError> {
     if !DURATIONS.contains(&duration) {
         return Err(TimingError::Duration);
     }
-    let view = shared.view().filter(is_initialised).ok_or(TimingError::NoCluster)?;
-    Ok((view, shared.measuring.try_lock().map_err(|_| TimingError::InProgress)?))
+    let view = services.cluster.view().filter(is_initialised).ok_or(TimingError::NoCluster)?;
+    Ok((view, services.load.measurements.take().ok_or(TimingError::InProgress)?))
 }
 
 /// Asks another member to measure, if its version and the cluster's allow that.
@@ -79,28 +72,22 @@ async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration:
     if member.is_record() {
         return Outcome::Record;
     }
-    if shared.conditions().get(&id).is_some_and(|(report, _)| report.command_version < SHARED_VERSION) {
+    if shared.reported_version(id).is_some_and(|version| version < SHARED_VERSION) {
         return Outcome::EarlierVersion;
     }
     if shared.reader().command_version() < SHARED_VERSION {
         return Outcome::AwaitsUpgrade;
     }
-    let request = Request::Timing { millis: millis(duration) };
-    match shared.send_request(member.clone(), Class::Bulk, &request, duration + REPLY_OVERTIME).await {
-        Ok(Answer::Timing(Ok(measurement))) => Outcome::Measured(measurement),
-        Ok(Answer::Timing(Err(error))) => Outcome::Failed(error.to_string()),
-        Ok(_) => Outcome::Failed("it replied to another request".to_owned()),
+    match shared.ask(member, &question::timing(millis(duration)).within(duration + REPLY_OVERTIME)).await {
+        Ok(Ok(measurement)) => Outcome::Measured(measurement),
+        Ok(Err(error)) => Outcome::Failed(error.to_string()),
         Err(error) => Outcome::Failed(error.to_string()),
     }
 }
 
-async fn measure(shared: &ClusterState, view: &View, duration: Duration) -> Measurement {
-    let others = view
-        .membership_config
-        .membership()
-        .nodes()
-        .filter(|(id, member)| **id != shared.id() && !member.is_record());
-    let round_trips: Vec<_> = others.map(|(_, member)| round_trip(shared, member, duration)).collect();
+async fn measure(shared: &ClusterState, duration: Duration) -> Measurement {
+    let others = shared.others();
+    let round_trips: Vec<_> = others.iter().map(|member| round_trip(shared, member, duration)).collect();
     let sync = repeat(duration, || async { shared.store.probe_sync().await.map_err(|it| it.to_string()) });
     let (sync, round_trips) = join(sync, join_all(round_trips)).await;
     Measurement {
@@ -112,10 +99,8 @@ async fn measure(shared: &ClusterState, view: &View, duration: Duration) -> Meas
 }
 
 async fn round_trip(shared: &ClusterState, member: &Member, duration: Duration) -> (String, Probe) {
-    let ping = || async {
-        let reply = shared.send_request(member.clone(), Class::Urgent, &Request::Identify, ATTEMPT_TIMEOUT);
-        reply.await.map(drop).map_err(|error| error.to_string())
-    };
+    let question = question::ping().within(ATTEMPT_TIMEOUT);
+    let ping = || async { shared.ask(member, &question).await.map_err(|error| error.to_string()) };
     (member.name.clone(), repeat(duration, ping).await)
 }
 

@@ -1,0 +1,113 @@
+//! The table that ties each request to its traffic class and to the type of its reply.
+
+use std::time::Duration;
+
+use baton_messages::chain::Signer;
+use baton_messages::cluster::{
+    ChangeError, Condition, FetchError, FetchedBlock, ForwardError, MemberSettings,
+};
+use baton_messages::hint::BuildHint;
+use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
+use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
+use baton_messages::report::DaReport;
+use baton_messages::sequencer::Receipt;
+use baton_messages::settings::ClusterSettings;
+use baton_messages::signer::KeyView;
+use baton_messages::snapshot::Offer;
+use baton_messages::timing::{Measurement, TimingError};
+use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::denial::Denial;
+use super::transport::Class;
+use super::wire::{self, Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
+
+/// An encoded request whose reply is an `R`.
+#[derive(Clone)]
+pub(crate) struct Question<R> {
+    pub(super) request: Bytes,
+    pub(super) class: Class,
+    /// The timeout, if it differs from `Times::request_timeout`.
+    pub(super) within: Option<Duration>,
+    /// Returns `None` for the reply to another kind of request.
+    pub(super) reply: fn(Answer) -> Option<R>,
+}
+
+impl<R> Question<R> {
+    pub(crate) fn within(self, timeout: Duration) -> Self {
+        Self { within: Some(timeout), ..self }
+    }
+}
+
+/// Declares one constructor per row: `name(arguments) -> Reply = Class(request), answer => reply;`.
+macro_rules! questions {
+    ($($name:ident($($arguments:tt)*) -> $reply:ty = $class:ident($request:expr) $(, $answer:pat => $value:expr)+;)*) => {$(
+        pub(crate) fn $name($($arguments)*) -> Question<$reply> {
+            let reply = |answer| match answer {
+                $($answer => Some($value),)+
+                _ => None,
+            };
+            Question { request: wire::encode(&$request), class: Class::$class, within: None, reply }
+        }
+    )*};
+}
+
+questions! {
+    // Membership and elections.
+    identify() -> Identity = Bulk(Request::Identify), Answer::Identity(it) => it;
+    join(member: Member) -> Result<(), JoinRefusal> = Bulk(Request::Join { member }), Answer::Join(it) => it;
+    status(report: Condition, is_typed: bool) -> Option<(Denial, String)> =
+        Urgent(if is_typed { Request::Status(report.clone(), report.space) } else { Request::Condition(report) }),
+        Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
+    pre_vote(cluster: Uuid, ballot: Ballot) -> bool =
+        Urgent(Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) })),
+        Answer::Vote { granted, .. } => granted;
+    cluster_settings() -> Option<ClusterSettings> =
+        Bulk(Request::ClusterSettings), Answer::ClusterSettings(it) => it;
+
+    // Transactions and the app.
+    forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
+        Bulk(Request::Forward { txs, checked }), Answer::Forward(it) => it;
+    admit(posts: AdmitPosts) -> Result<Admitted, RelayError> = Bulk(Request::Admit(posts)), Answer::Admit(it) => it;
+    accepted() -> Option<u64> = Bulk(Request::Accepted), Answer::Accepted(it) => it;
+    hint(hint: BuildHint) -> () = Urgent(Request::Hint(hint)), Answer::Taken => ();
+    app(request: Bytes) -> Bytes = Bulk(Request::App(request)), Answer::App(it) => it;
+
+    // Catching up.
+    blocks(from: Height, hash: Hash, max_bytes: u64, down_to: Height) -> Result<Vec<FetchedBlock>, FetchError> =
+        Bulk(Request::Fetch { from, hash, max_bytes, down_to }), Answer::Fetch(it) => it;
+    offers(from: Height) -> Vec<Offer> = Bulk(Request::Offers { from }), Answer::Offers(it) => it;
+    chunk(height: Height, index: u32, hash: Hash) -> Option<Bytes> =
+        Bulk(Request::Chunk { height, index, hash }), Answer::Chunk(it) => it;
+    history(wanted: ReadHistory) -> Vec<HistoryItem> = Bulk(Request::History(wanted)), Answer::History(it) => it;
+
+    // DA and peers.
+    da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(it) => it;
+    da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
+    peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
+
+    // Operators' commands.
+    control(request: Bytes) -> Bytes = Bulk(Request::Control(request)), Answer::Control(it) => it;
+    pause(reason: Option<String>) -> Result<LogIndex, ChangeError> =
+        Bulk(Request::Pause { reason }), Answer::Pause(it) => it;
+    settings() -> MemberSettings = Bulk(Request::Settings), Answer::Settings(it) => it;
+    history_view() -> Option<HistoryView> = Bulk(Request::HistoryView), Answer::HistoryView(it) => it;
+    keys() -> (Option<Vec<KeyView>>, Vec<Signer>) = Bulk(Request::Keys), Answer::Keys { keys, known } => (keys, known);
+    timing(millis: u64) -> Result<Measurement, TimingError> =
+        Bulk(Request::Timing { millis }), Answer::Timing(it) => it;
+    ping() -> () = Urgent(Request::Identify), Answer::Identity(_) => ();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_accepts_only_its_own_kind_of_reply() {
+        let (question, body) = (control("a".into()), Bytes::from("b"));
+        assert_eq!(wire::request(&question.request), Ok(Request::Control("a".into())));
+        assert_eq!((question.reply)(Answer::App(body.clone())), None);
+        assert_eq!((question.reply)(Answer::Control(body.clone())), Some(body));
+    }
+}

@@ -1,0 +1,112 @@
+//! The traffic between members that is not consensus, one kind per module.
+//!
+//! Each module has the function that sends a local actor's request, and the one that serves it on the receiver.
+
+pub(crate) mod app_calls;
+pub(crate) mod blocks;
+pub(crate) mod compare_settings;
+pub(crate) mod da_heads;
+pub(crate) mod forwarding;
+pub(crate) mod hints;
+pub(crate) mod history;
+pub(crate) mod keys;
+pub(crate) mod peer_addresses;
+pub(crate) mod reporting;
+pub(crate) mod snapshots;
+pub(crate) mod timing;
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use actix::Recipient;
+use baton_messages::app_calls::AppHandler;
+use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
+use baton_messages::da::GetDaHead;
+use baton_messages::hint::HintShared;
+use baton_messages::relay::AdmitPosts;
+use baton_messages::report::DaReported;
+use baton_messages::sequencer::CountAccepted;
+use baton_messages::signer::GetSignerView;
+use baton_storage::{Completion, Snapshots};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::denial::Denial;
+use super::history::ServedHistory;
+use super::shared::ClusterState;
+
+/// The parts of this node that other members can reach. `raft::Links` describes the recipients.
+pub(crate) struct Services {
+    pub(crate) cluster: Arc<ClusterState>,
+    pub(crate) settings: MemberSettings,
+    pub(crate) status: Recipient<ConditionReceived>,
+    pub(crate) forwarded: Recipient<ForwardedTxs>,
+    pub(crate) admit: Recipient<AdmitPosts>,
+    pub(crate) accepted: Recipient<CountAccepted>,
+    pub(crate) da_head: Option<Recipient<GetDaHead>>,
+    pub(crate) da_reports: Vec<Recipient<DaReported>>,
+    pub(crate) hints: Option<Recipient<HintShared>>,
+    pub(crate) snapshots: Option<Snapshots>,
+    pub(crate) registered: Registered,
+    pub(crate) load: Load,
+}
+
+/// The servers that register after the Raft actor's creation.
+#[derive(Default)]
+pub(crate) struct Registered {
+    pub(crate) history: OnceLock<ServedHistory>,
+    pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
+    pub(crate) app: OnceLock<AppHandler>,
+    pub(crate) control: OnceLock<AppHandler>,
+}
+
+/// The bounds on the work in flight. Work beyond them is denied or dropped.
+#[derive(Default)]
+pub(crate) struct Load {
+    da_queries: Slots<1>,
+    da_reports: Slots<32>,
+    disk_reads: Slots<2>,
+    measurements: Slots<1>,
+    hints: Mutex<hints::Hints>,
+    /// Size of the largest block fetched from another member, in bytes.
+    largest_fetched: AtomicUsize,
+}
+
+struct Slots<const N: usize>(Arc<Semaphore>);
+
+impl<const N: usize> Default for Slots<N> {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(N)))
+    }
+}
+
+impl<const N: usize> Slots<N> {
+    fn take(&self) -> Option<OwnedSemaphorePermit> {
+        self.0.clone().try_acquire_owned().ok()
+    }
+}
+
+impl Services {
+    /// Reads for another member on a blocking thread, so that a slow disk does not delay heartbeats.
+    async fn read_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Denial> {
+        let slot = self.load.disk_reads.take().ok_or(Denial::Busy)?;
+        let read = move || {
+            // Hold the slot until the read ends, even if the request is cancelled.
+            let _slot = slot;
+            read()
+        };
+        match self.cluster.store.completion() {
+            Completion::Inline => Ok(read()),
+            #[allow(clippy::disallowed_methods, reason = "a simulation does not come here")]
+            Completion::Thread => tokio::task::spawn_blocking(read).await.map_err(|_| Denial::Stopped),
+        }
+    }
+}
+
+impl std::fmt::Debug for Services {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Services").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,41 @@
+//! Collects the DA height that each voter sees.
+//!
+//! The leader requests the heights only when its blocks do not reach the DA layer. A member whose version
+//! does not support the request is omitted from the result.
+
+use std::collections::BTreeMap;
+
+use baton_messages::da::GetDaHead;
+use baton_messages::types::{DaHeight, MemberId};
+
+use super::Services;
+use crate::members::question;
+
+pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaHeight> {
+    let shared = &services.cluster;
+    let (Some(view), mut voters) = (shared.view(), shared.others()) else { return BTreeMap::new() };
+    voters.retain(|it| {
+        view.membership_config.membership().voter_ids().any(|id| id == MemberId::of(it.storage))
+    });
+    let replies = shared.ask_all(voters, &question::da_head()).await;
+    let mut heads: BTreeMap<_, _> =
+        replies.filter_map(|(it, head)| Some((MemberId::of(it.storage), head?))).collect();
+    // Query this node's DA height last. A DA outage that affects all members may end while the requests are
+    // running. An earlier query could return a height from during the outage. This node would then wrongly
+    // seem to be behind the other members.
+    heads.extend(own(services).await.map(|head| (shared.id(), head)));
+    heads
+}
+
+/// Serves another member's request for the DA height. Returns `None` if this node is already serving such a
+/// request.
+pub(crate) async fn answer(services: &Services) -> Option<DaHeight> {
+    let _slot = services.load.da_queries.take()?;
+    own(services).await
+}
+
+async fn own(services: &Services) -> Option<DaHeight> {
+    // The query must end before the requesting member's timeout.
+    let within = services.cluster.times.request_timeout / 2;
+    Some(services.da_head.as_ref()?.send(GetDaHead).timeout(within).await.ok()?.ok()?.height)
+}

@@ -1,0 +1,104 @@
+//! The messages that are addressed to the Raft actor, but need none of its state. Each goes to one function.
+
+use actix::{Context, Handler, Message, MessageResult, Recipient, ResponseFuture};
+use baton_messages::app_calls::{CallApp, ServeApp};
+use baton_messages::cluster::{
+    ChangeMembers, CollectDaHeads, CompareSettings, FetchBlocks, ForwardTxs, Pause, PlanChange, Repost,
+    Resume, SurveyKeys,
+};
+use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
+use baton_messages::hint::ShareHint;
+use baton_messages::history::{CompareHistory, FetchHistory};
+use baton_messages::p2p::ExchangePeerAddresses;
+use baton_messages::relay::SendToLeader;
+use baton_messages::report::DaReport;
+use baton_messages::settings::AdoptSettings;
+use baton_messages::signer::GetSignerView;
+use baton_messages::snapshot::{FetchChunk, FindSnapshots};
+use baton_messages::timing::MeasureTiming;
+
+use super::requests::{control, pausing, relaying, reposting};
+use super::{Raft, change, settings_record};
+use crate::members::history::ServedHistory;
+use crate::members::services::{
+    app_calls, blocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
+    reporting, snapshots, timing,
+};
+
+/// Implements one handler per row: `Message => |field of Raft, message| call;`.
+macro_rules! delegate {
+    (async: $($type:ty => |$field:ident, $message:pat_param| $call:expr;)*) => {$(
+        impl Handler<$type> for Raft {
+            type Result = ResponseFuture<<$type as Message>::Result>;
+
+            fn handle(&mut self, $message: $type, _: &mut Context<Self>) -> Self::Result {
+                let $field = self.$field.clone();
+                Box::pin(async move { $call.await })
+            }
+        }
+    )*};
+    ($result:ty: $($type:ty => |$field:ident, $message:pat_param| $call:expr;)*) => {$(
+        impl Handler<$type> for Raft {
+            type Result = $result;
+
+            fn handle(&mut self, $message: $type, _: &mut Context<Self>) -> Self::Result {
+                let $field = &self.$field;
+                $call
+            }
+        }
+    )*};
+}
+
+delegate! { async:
+    // Requests that end in a log entry.
+    AdoptSettings => |shared, it| settings_record::adopt(&shared, &it);
+    ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
+    PlanChange => |shared, it| change::plan(&shared, &it.0);
+    Pause => |shared, it| pausing::send(&shared, Some(it.reason));
+    PauseInTerm => |shared, it| pausing::record(&shared, Some(it.term), it.reason);
+    Resume => |shared, _| pausing::send(&shared, None);
+    Repost => |shared, it| reposting::note(&shared, it);
+    SendToLeader => |services, it| relaying::send(&services, it.0);
+    WriteKey => |shared, it| control::write_key(&shared, it.0);
+
+    // Other parts' traffic.
+    CallApp => |shared, it| app_calls::call_app(&shared, it);
+    CallControl => |shared, it| app_calls::call_control(&shared, it);
+    CollectDaHeads => |services, _| da_heads::collect(&services);
+    CompareHistory => |services, _| history::compare(&services);
+    CompareSettings => |services, _| compare_settings::collect(&services);
+    FetchBlocks => |services, it| blocks::fetch(&services, it);
+    FetchChunk => |shared, it| snapshots::fetch(&shared, it);
+    FetchHistory => |shared, it| history::fetch(&shared, it);
+    FindSnapshots => |shared, it| snapshots::find(&shared, it.from);
+    ForwardTxs => |shared, it| forwarding::send(&shared, it);
+    MeasureTiming => |services, it| timing::run(services, it.duration);
+    SurveyKeys => |services, _| keys::survey(&services);
+}
+
+delegate! { ():
+    DaReport => |services, it| reporting::broadcast(services, it);
+    ServeApp => |services, it| drop(services.registered.app.set(it.0));
+    ServeControl => |services, it| drop(services.registered.control.set(it.0));
+    ShareHint => |services, it| hints::share(services, it.0);
+}
+
+delegate! { MessageResult<ExchangePeerAddresses>:
+    ExchangePeerAddresses => |shared, it| MessageResult(peer_addresses::exchange(shared, &it.own));
+}
+
+impl Raft {
+    /// Enables serving this node's history to other members.
+    #[must_use]
+    pub fn serving_history(self, history: ServedHistory) -> Self {
+        self.services.registered.history.get_or_init(|| history);
+        self
+    }
+
+    /// Enables reporting this node's keys to other members.
+    #[must_use]
+    pub fn serving_keys(self, view: Recipient<GetSignerView>) -> Self {
+        self.services.registered.keys.get_or_init(|| view);
+        self
+    }
+}
