@@ -456,7 +456,7 @@ impl DaSubmitter {
         let seconds = i64::try_from(self.world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
         self.metrics.last_failure.get_or_create(&label).set(seconds);
         self.metrics.resends.inc();
-        let is_of_da = matches!(error, Error::Da(_) | Error::NoReply { callee: "DA layer", .. });
+        let is_of_da = matches!(error, Error::Da(_) | Error::NoReply { callee: Error::DA_LAYER, .. });
         if is_of_da {
             self.report_failure(lane, error, *sent);
         }

@@ -87,6 +87,13 @@ impl Part {
         }
     }
 
+    /// Decodes the component of an ineligibility reason, which status reports carry as `name: description`.
+    #[must_use]
+    pub fn of_reason(reason: &str) -> Option<Self> {
+        let name = reason.split(':').next()?;
+        Self::ALL.into_iter().find(|part| part.name() == name)
+    }
+
     /// Returns whether a problem with this component ends a grant.
     ///
     /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
@@ -102,5 +109,5 @@ impl Part {
 /// differing settings is not preferred as leader, but can still take over (hazard D11).
 #[must_use]
 pub fn is_advisory(reason: &str) -> bool {
-    reason.split(':').next() == Some(Part::Settings.name())
+    Part::of_reason(reason) == Some(Part::Settings)
 }

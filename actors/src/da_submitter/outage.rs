@@ -72,7 +72,7 @@ impl Outage {
 fn is_of_da(error: &Error) -> bool {
     match error {
         Error::Da(error) => !matches!(error, DaError::StaleGrant(_)),
-        Error::NoReply { callee, .. } => *callee == "DA layer",
+        Error::NoReply { callee, .. } => *callee == Error::DA_LAYER,
         Error::Sign(_) | Error::Record(_) | Error::Engine(_) | Error::Store(_) => false,
     }
 }
@@ -84,7 +84,7 @@ pub(super) fn reason(error: &Error) -> String {
         Error::Da(DaError::NotSent(_) | DaError::Unavailable(_)) if text.contains("Connection refused") => {
             "DA refuses connections".to_owned()
         }
-        Error::NoReply { callee: "DA layer", .. } => "DA does not respond".to_owned(),
+        Error::NoReply { callee: Error::DA_LAYER, .. } => "DA does not respond".to_owned(),
         _ => text,
     }
 }

@@ -47,6 +47,9 @@ pub enum Error {
 }
 
 impl Error {
+    /// The `callee` whose silence counts as a DA outage.
+    pub(super) const DA_LAYER: &str = "DA layer";
+
     /// Returns the `reason` label for the failure metrics.
     #[must_use]
     pub fn reason(&self) -> &'static str {
@@ -206,7 +209,8 @@ impl Posting {
                 let submit = SubmitBlobs { grant: self.grant, blobs };
                 fail::fail_point!("da.before_submit");
                 let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
-                let taken = taken.map_err(|source| failed(Error::NoReply { callee: "DA layer", source }))?;
+                let taken =
+                    taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
                 taken.map_err(|error| failed(Error::Da(error)))?
             }
         };
@@ -248,7 +252,7 @@ impl Posting {
 
     pub(super) async fn head(&self) -> Result<DaHead, Error> {
         let head = self.links.head.send(GetDaHead).timeout(self.config.submit_within).await;
-        Ok(head.map_err(|source| Error::NoReply { callee: "DA layer", source })??)
+        Ok(head.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })??)
     }
 
     pub(super) fn namespace(&self) -> Namespace {

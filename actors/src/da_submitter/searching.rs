@@ -93,7 +93,7 @@ impl Posting {
         loop {
             let get = GetBlobs { height, namespaces: vec![self.namespace()] };
             let blobs = self.links.get.send(get).timeout(self.config.submit_within).await;
-            match blobs.map_err(|source| Error::NoReply { callee: "DA layer", source })? {
+            match blobs.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })? {
                 Ok(blobs) => return Ok(Some(blobs)),
                 Err(DaError::FromTheFuture(_)) => return Ok(None),
                 // Log at debug level: after a long downtime, many blocks may have been pruned.
@@ -190,7 +190,7 @@ impl Posting {
             Ok(Err(DaError::FromTheFuture(_))) if went_back => Ok(Some(false)),
             Ok(Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_)))) => Err(Error::Da(error)),
             Ok(Err(_)) => Ok(None),
-            Err(source) => Err(Error::NoReply { callee: "DA layer", source }),
+            Err(source) => Err(Error::NoReply { callee: Error::DA_LAYER, source }),
         }
     }
 }

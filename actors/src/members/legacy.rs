@@ -1,6 +1,4 @@
 //! Recovers typed reasons from the texts that members send before command version 4 is active.
-//!
-//! No other module decides by the text of a message.
 
 use baton_messages::cluster::DiskSpace;
 use baton_messages::supervisor::LOW_DISK_MARKER;

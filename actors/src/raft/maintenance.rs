@@ -22,6 +22,7 @@ use baton_messages::cluster::{Condition, MembershipDenialChanged};
 use baton_messages::command::{Command, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{MemberId, Term};
+use baton_ports::health::NOT_A_VOTER;
 use baton_storage::raft_types::TypeConfig;
 use openraft::ServerState;
 use openraft::errors::Fatal;
@@ -45,6 +46,8 @@ const REPORT_MAX_AGE_BEATS: u32 = 100;
 const MAINTENANCE_INTERVAL_BEATS: u32 = 16;
 /// Maximum number of pending commits tracked for the apply latency histogram.
 const MAX_MEASURED: usize = 64;
+/// The log target for changes of this node's role. Operators' log filters name it.
+const ROLE_LOG: &str = "baton_actors::supervisor::handlers";
 
 /// State carried between maintenance runs.
 #[derive(Debug, Default)]
@@ -322,16 +325,29 @@ impl Raft {
 
     fn notify_denial(&mut self, leads: bool) {
         let led_by = self.shared.last_leader_contact();
-        let by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
+        let removed_by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
         // A member may also reject this node because its disk has lost acknowledged entries. Treat that like
         // a rejection as a non-member, until this node has caught up.
         let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;
         let is_recent = |(_, received_at): &&(String, Instant)| received_at.elapsed() < max_age;
-        let by = by.or(self.maintenance.reverted.values().find(is_recent).map(|(reason, _)| reason.as_str()));
+        let by = removed_by.or(self
+            .maintenance
+            .reverted
+            .values()
+            .find(is_recent)
+            .map(|(reason, _)| reason.as_str()));
         let denial = MembershipDenialChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
         // Notify only when this node starts or stops being rejected. It does not matter which member rejects
         // it.
         if denial.stranger_to.is_some() != self.notified_denial.stranger_to.is_some() {
+            match &denial.stranger_to {
+                _ if self.shared.is_closing() => {}
+                Some(by) if removed_by.is_some() => {
+                    warn!(target: ROLE_LOG, according_to = by, "removed from the cluster: stop this node")
+                }
+                Some(rollback) => warn!(target: ROLE_LOG, "{NOT_A_VOTER}: stop it. {rollback}"),
+                None => info!(target: ROLE_LOG, "this node is a member of the cluster again"),
+            }
             self.notified_denial = denial.clone();
             for link in &self.links.standing {
                 link.do_send(denial.clone());

@@ -16,14 +16,14 @@ use baton_messages::supervisor::{
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::{Member, MemberId, Role};
 use tokio::sync::oneshot;
-use tracing::{Span, debug, info, info_span, warn};
+use tracing::{Span, debug, info, info_span};
 
+use super::Supervisor;
 use super::handoff::Why;
 use super::metrics::ByCause;
 use super::peers::Unfit;
 use super::plan::{Halt, Part};
 use super::timeline::Cause;
-use super::{NOT_A_VOTER, Supervisor};
 
 impl Supervisor {
     /// Determines the cause of a leader change.
@@ -353,14 +353,6 @@ impl Handler<MembershipDenialChanged> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: MembershipDenialChanged, _: &mut Context<Self>) {
-        match &message.stranger_to {
-            _ if self.closing => {}
-            // Normally `by` is only the name of the member that rejects this node. If this node's disk was
-            // rolled back, `by` has the form `name: reason`.
-            Some(by) if by.contains(": ") => warn!("{NOT_A_VOTER}: stop it. {by}"),
-            Some(by) => warn!(according_to = by, "removed from the cluster: stop this node"),
-            None => info!("this node is a member of the cluster again"),
-        }
         self.stranger_to = message.stranger_to;
     }
 }

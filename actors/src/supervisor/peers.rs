@@ -7,7 +7,7 @@ use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
-use super::plan::Part;
+use super::plan::{Part, is_advisory};
 use crate::tally::Tally;
 
 /// A point in time, measured from the start of the supervisor.
@@ -445,16 +445,13 @@ const MAX_CAUGHT_UP_LAG: u64 = 64;
 /// Returns whether a member is eligible apart from its settings.
 #[must_use]
 pub fn differs_in_settings_only(condition: &Condition) -> bool {
-    let prefix = Part::Settings.name();
-    let mut reasons = condition.reasons.iter();
-    !condition.witness && !condition.closing && reasons.all(|reason| reason.split(':').next() == Some(prefix))
+    !condition.witness && !condition.closing && condition.reasons.iter().all(|reason| is_advisory(reason))
 }
 
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.
 #[must_use]
 pub fn hangs(condition: &Condition) -> bool {
-    let prefix = Part::Storage.name();
-    condition.reasons.iter().any(|reason| reason.split(':').next() == Some(prefix))
+    condition.reasons.iter().any(|reason| Part::of_reason(reason) == Some(Part::Storage))
 }
 
 #[cfg(test)]

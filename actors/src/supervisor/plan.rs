@@ -390,6 +390,15 @@ mod tests {
     }
 
     #[test]
+    fn every_part_is_decoded_from_its_reason() {
+        for part in Part::ALL {
+            let reason = Halt::Trouble { part, trouble: "disk: full".to_owned() }.to_string();
+            assert_eq!(Part::of_reason(&reason), Some(part));
+        }
+        assert_eq!(Part::of_reason("keyboard: missing"), None);
+    }
+
+    #[test]
     fn a_leader_waits_for_its_own_entry_before_it_produces() {
         let plan = leading(3, 5);
         assert_eq!(plan.grant(), Some(Grant { term: Term(3) }));

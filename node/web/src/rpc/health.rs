@@ -127,13 +127,12 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
         return reasons;
     };
     let unfit = &supervisor.eligibility.reasons;
-    let of = |part: Part| move |reason: &&String| reason.split(':').next() == Some(part.name());
     // A witness has no engine or key by design, so their absence does not affect its readiness.
-    let is_witness = unfit.iter().any(|reason| of(Part::Witness)(&reason));
-    let counts = |reason: &&String| {
-        !is_advisory(reason)
-            && !of(Part::Key)(reason)
-            && (!is_witness || !(of(Part::Witness)(reason) || of(Part::Execution)(reason)))
+    let is_witness = unfit.iter().any(|reason| Part::of_reason(reason) == Some(Part::Witness));
+    let counts = |reason: &&String| match Part::of_reason(reason) {
+        Some(Part::Key) => false,
+        Some(Part::Witness | Part::Execution) => !is_witness,
+        Some(_) | None => !is_advisory(reason),
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {
