@@ -5,6 +5,7 @@
 mod cli;
 mod config;
 mod da;
+mod deprecated;
 #[cfg(feature = "kms")]
 mod keys;
 mod member;

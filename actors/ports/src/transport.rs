@@ -82,6 +82,21 @@ pub enum CallError {
     },
 }
 
+impl CallError {
+    /// A part of the text of [`Self::Outlived`].
+    #[deprecated(note = "match `CallError::Outlived`")]
+    pub const OUTLIVED: &str = "it knows another life of this storage";
+
+    /// Returns whether the remote node considers this node's disk copied or rolled back.
+    #[deprecated(note = "match `CallError::Outlived`")]
+    #[allow(deprecated, reason = "earlier transports report this cause as text")]
+    #[must_use]
+    pub fn is_outlived(&self) -> bool {
+        matches!(self, Self::Outlived(_))
+            || matches!(self, Self::Refused(text) if text.contains(Self::OUTLIVED))
+    }
+}
+
 /// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
 ///
 /// Callers add this time to their timeouts, so that a large block can arrive in time. A block that times out

@@ -298,7 +298,8 @@ impl Raft {
         let (denial, reason) = match answer {
             Ok(Some((denial, reason))) => (Some(denial), CallError::Denied(reason).to_string()),
             Ok(None) => (None, String::new()),
-            Err(error @ CallError::Outlived(_)) => (Some(Denial::Reverted), error.to_string()),
+            #[allow(deprecated, reason = "a custom transport may still report this cause as text")]
+            Err(error) if error.is_outlived() => (Some(Denial::Reverted), error.to_string()),
             Err(CallError::Denied(reason)) => match legacy::denial(&reason) {
                 Some(denial) => (Some(denial), CallError::Denied(reason).to_string()),
                 None => return,

@@ -95,6 +95,21 @@ pub struct Timeouts {
 #[doc(hidden)]
 pub use self::Timeouts as Patience;
 
+/// The process at the other end of the admin socket.
+#[deprecated(note = "use `Principal::Local`")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Peer {
+    pub uid: u32,
+    pub pid: Option<i32>,
+}
+
+#[allow(deprecated, reason = "the conversion to its replacement")]
+impl From<Peer> for baton_messages::control::Principal {
+    fn from(Peer { uid, pid }: Peer) -> Self {
+        Self::Local { uid, pid }
+    }
+}
+
 impl Default for Timeouts {
     fn default() -> Self {
         Self { look: Duration::from_secs(3), change: Duration::from_secs(60) }
