@@ -91,13 +91,6 @@ struct Sums {
     store: Arc<dyn Backend>,
 }
 
-fn failed(error: StoreError) -> EngineError {
-    match error {
-        StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
-        StoreError::Corrupt(reason) | StoreError::Newer(reason) => EngineError::Corrupt(reason),
-    }
-}
-
 fn number(tx: &Tx) -> Option<u64> {
     std::str::from_utf8(&tx.0).ok()?.trim().parse().ok()
 }
@@ -119,7 +112,7 @@ impl Execution for Sums {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let (height, hash) = (block.height(), block.hash());
-        let last = last(self.store.as_ref()).map_err(failed)?;
+        let last = last(self.store.as_ref())?;
         if height.0 == last.height && hash != last.hash {
             return Err(EngineError::OtherBlock { height, executed: last.hash, asked: hash });
         }
@@ -143,7 +136,7 @@ impl Execution for Sums {
         }
         let mut batch = Batch::default();
         next.write(&mut batch);
-        self.store.write(batch).map_err(failed)?;
+        self.store.write(batch)?;
         Ok(Executed { height, hash, root: next.root(), results: Arc::new(results) })
     }
 
@@ -156,7 +149,7 @@ impl Execution for Sums {
     }
 
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
-        let last = last(self.store.as_ref()).map_err(failed)?;
+        let last = last(self.store.as_ref())?;
         let hash = (last.height > 0).then_some(last.hash);
         Ok(EnginePosition {
             height: Height(last.height),
@@ -169,11 +162,11 @@ impl Execution for Sums {
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
         let record = match height.0 {
             0 => Record::default(),
-            height => Record::read(self.store.as_ref(), height).map_err(failed)?,
+            height => Record::read(self.store.as_ref(), height)?,
         };
         let mut batch = Batch::default();
         record.write(&mut batch);
-        self.store.write(batch).map_err(failed)?;
+        self.store.write(batch)?;
         self.position().await
     }
 

@@ -4,6 +4,7 @@
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 
+use baton_messages::engine::EngineError;
 use bytes::Bytes;
 
 /// The column families.
@@ -138,6 +139,15 @@ pub enum StoreError {
     /// upgraded.
     #[error("a newer version of baton is required: {0}")]
     Newer(String),
+}
+
+impl From<StoreError> for EngineError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Io(_) | StoreError::Full(_) => Self::Unavailable(error.to_string()),
+            StoreError::Corrupt(reason) | StoreError::Newer(reason) => Self::Corrupt(reason),
+        }
+    }
 }
 
 /// Error message while the backend is closed for reopening.

@@ -11,7 +11,7 @@
 use baton_messages::engine::{EngineError, EnginePosition};
 use baton_messages::snapshot::{ImportError, Manifest};
 use baton_messages::types::Hash;
-use baton_storage::backend::{Backend, Batch, StoreError};
+use baton_storage::backend::{Backend, Batch};
 use baton_storage::staging::Replacement;
 use baton_storage::state::records_in;
 use baton_storage::{Record, Staging};
@@ -54,16 +54,9 @@ pub fn import_records(store: &dyn Backend, step: ImportStep) -> Result<ImportPro
         ImportStep::Records(records) => {
             let mut batch = Batch::default();
             records.into_iter().for_each(|record| batch.put(record.family, record.key, record.value));
-            store.write(batch).map_err(failed)?;
+            store.write(batch).map_err(EngineError::from)?;
             Ok(ImportProgress::More)
         }
-    }
-}
-
-fn failed(error: StoreError) -> EngineError {
-    match error {
-        StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
-        StoreError::Corrupt(reason) | StoreError::Newer(reason) => EngineError::Corrupt(reason),
     }
 }
 
@@ -111,7 +104,7 @@ impl Importer {
         staging: Staging,
         manifest: Manifest,
     ) -> Result<Self, ImportError> {
-        let staged = staging.begin().map_err(failed)?;
+        let staged = staging.begin().map_err(EngineError::from)?;
         engine.import_state(&*staged, ImportStep::Begin).await?;
         Ok(Self { staging, manifest, staged, chunks: 0, stage: Stage::Filling })
     }
@@ -128,7 +121,7 @@ impl Importer {
             return Err(ImportError::Refused(format!("chunk {} does not match the manifest", self.chunks)));
         }
         self.chunks += 1;
-        let records = records_in(chunk).map_err(failed).map_err(refused)?;
+        let records = records_in(chunk).map_err(EngineError::from).map_err(refused)?;
         engine.import_state(&*self.staged, ImportStep::Records(records)).await.map(drop).map_err(refused)
     }
 
@@ -143,7 +136,7 @@ impl Importer {
         engine: &mut dyn Execution,
     ) -> Result<Option<EnginePosition>, ImportError> {
         let left = match std::mem::replace(&mut self.stage, Stage::Failed) {
-            Stage::Replacing(at) => self.staging.replace(at).map_err(failed)?,
+            Stage::Replacing(at) => self.staging.replace(at).map_err(EngineError::from)?,
             Stage::Failed => {
                 return Err(ImportError::Refused("the import has failed: start again".to_owned()));
             }
@@ -158,7 +151,7 @@ impl Importer {
                 if let Some(position) = position {
                     self.compare(&position)?;
                 }
-                Some(self.staging.begin_replacing().map_err(failed)?)
+                Some(self.staging.begin_replacing().map_err(EngineError::from)?)
             }
         };
         if let Some(at) = left {
@@ -169,7 +162,7 @@ impl Importer {
         let position = engine.position().await?;
         if let Err(wrong) = self.compare(&position) {
             // Reached only if the adapter could not compute the root before the replacement.
-            self.staging.clear_engine().map_err(failed)?;
+            self.staging.clear_engine().map_err(EngineError::from)?;
             return Err(wrong);
         }
         Ok(Some(position))

@@ -108,14 +108,6 @@ pub struct Kv {
     written: WriteCache,
 }
 
-/// Converts a store error to an engine error.
-fn failed(error: StoreError) -> EngineError {
-    match error {
-        StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
-        StoreError::Corrupt(reason) | StoreError::Newer(reason) => EngineError::Corrupt(reason),
-    }
-}
-
 /// The reason why the app's state cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
@@ -145,12 +137,13 @@ impl Kv {
     /// damaged. Returns `Roots` if the state was created with a different `config.roots`.
     pub fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Self, OpenError> {
         let generation = backend.generation();
-        let head = Head::load(backend.as_ref()).map_err(failed)?;
+        let head = Head::load(backend.as_ref()).map_err(EngineError::from)?;
         let height = head.as_ref().map_or(Height(0), |head| head.mark.height);
         let pool = config.pool.map(|limits| Pool::new(limits, height));
         let testapp = load_testapp(config, backend.as_ref())?;
         if let Some(head) = &head
-            && let Some(has) = kind(backend.as_ref(), testapp.as_ref(), head.mark.root).map_err(failed)?
+            && let Some(has) =
+                kind(backend.as_ref(), testapp.as_ref(), head.mark.root).map_err(EngineError::from)?
             && has != config.roots
         {
             return Err(OpenError::Roots { has, set: config.roots });
@@ -197,7 +190,7 @@ impl Kv {
         // A reopened store may have lost the last executed blocks.
         let generation = self.backend.generation();
         if self.needs_reload || generation != self.generation {
-            self.head = Head::load(self.backend.as_ref()).map_err(failed)?;
+            self.head = Head::load(self.backend.as_ref())?;
             self.testapp = load_testapp(self.config, self.backend.as_ref())?;
             self.needs_reload = false;
             self.generation = generation;
@@ -216,7 +209,7 @@ impl Kv {
         batch.only_in = Some(self.generation);
         self.needs_reload = true;
         fail::fail_point!("engine.before_write");
-        self.backend.write(batch).map_err(failed)?;
+        self.backend.write(batch)?;
         fail::fail_point!("engine.after_write");
         self.head = Some(head);
         self.needs_reload = false;
@@ -242,7 +235,7 @@ impl Kv {
             return Ok(root);
         }
         changes.sort_unstable();
-        tree::update(self.backend.as_ref(), &mut self.upper, batch, root, &changes).map_err(failed)
+        tree::update(self.backend.as_ref(), &mut self.upper, batch, root, &changes).map_err(EngineError::from)
     }
 
     /// Reads the old values of the changed keys for the undo record, and removes no-op changes from
@@ -311,7 +304,7 @@ impl Kv {
         let owned = |(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         let mut changed: Vec<(Bytes, Bytes)> = changed.into_iter().map(owned).collect();
         changed.sort_unstable();
-        let values = self.replaced(before.hash, &mut changed).map_err(failed)?;
+        let values = self.replaced(before.hash, &mut changed)?;
         let mut batch = Batch::default();
         let new = changed.iter().map(|(key, value)| (key, Some(value)));
         let mut root = self.change(&mut batch, before.root, new)?;
@@ -357,13 +350,13 @@ impl Kv {
     fn step_back(&mut self) -> Result<(), EngineError> {
         let mut head = self.head()?;
         let height = head.mark.height;
-        let undo = Undo::load(self.backend.as_ref(), height).map_err(failed)?;
+        let undo = Undo::load(self.backend.as_ref(), height)?;
         let mut batch = Batch::default();
         let old = undo.values.iter().map(|(key, value)| (key, value.as_ref()));
         let mut root = self.change(&mut batch, head.mark.root, old)?;
         if let Some(testapp) = &mut self.testapp {
             self.needs_reload = true;
-            root = testapp.step_back(self.backend.as_ref(), &mut batch, height).map_err(failed)?;
+            root = testapp.step_back(self.backend.as_ref(), &mut batch, height)?;
         }
         if root != undo.before.root || undo.before.height != height.previous() {
             return Err(EngineError::Corrupt(format!(
@@ -394,7 +387,7 @@ fn kind(backend: &dyn Backend, testapp: Option<&Testapp>, root: Hash) -> Result<
 fn load_testapp(config: Config, backend: &dyn Backend) -> Result<Option<Testapp>, EngineError> {
     match config.roots {
         Roots::Tree => Ok(None),
-        Roots::Testapp => Testapp::load(backend).map(Some).map_err(failed),
+        Roots::Testapp => Testapp::load(backend).map(Some).map_err(EngineError::from),
     }
 }
 

@@ -45,7 +45,7 @@ use self::snapshot::Import;
 use crate::execution::build::{Builder, store_block};
 use crate::execution::filter::Filter;
 use crate::execution::pace::Pace;
-use crate::state::records::{HEAD, block_record, failed, head, root};
+use crate::state::records::{HEAD, block_record, head, root};
 use crate::state::tables::{self, BlockRecord, Head, Key, damaged};
 use crate::state::{self, State};
 
@@ -188,7 +188,7 @@ impl Evm {
         let generation = self.backend.generation();
         if self.needs_reload || generation != self.generation {
             self.candidate = None;
-            self.at = LoadedState::load(self.backend.as_ref()).map_err(failed)?;
+            self.at = LoadedState::load(self.backend.as_ref())?;
             if let Some(at) = &self.at {
                 self.shared.set_head(&at.block.header);
             }
@@ -216,7 +216,7 @@ impl Evm {
         batch.put(Family::KvMeta, HEAD, tables::encode(position));
         batch.only_in = Some(self.generation);
         fail::fail_point!("engine.before_write");
-        self.backend.write(batch).map_err(failed)?;
+        self.backend.write(batch)?;
         fail::fail_point!("engine.after_write");
         let at = self.at.as_mut().expect("it was read before the batch was made");
         at.head = head;
@@ -245,18 +245,17 @@ impl Evm {
         }
         self.check_agreement(height.0)?;
         let Sealed { skipped, mut batch, record, state, effort: (changes, sealing) } =
-            self.results_of(block).map_err(failed)?;
+            self.results_of(block)?;
         let began = Instant::now();
         let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
         store_block(&mut batch, &record);
-        self.record_rotation(&mut batch, height.0).map_err(failed)?;
+        self.record_rotation(&mut batch, height.0)?;
         let (number, root) = (record.header.number, root(record.header.state_root));
         let at = self.at.as_mut().expect("it was read above");
         let rules = self.shared.chain.rules_of(&record.header);
         let mut head = Head { number, rules, ..at.head.clone() };
         let keep = if self.config.keep_states == 0 { u64::MAX } else { self.config.keep_states };
-        prune_states(self.backend.as_ref(), &mut batch, &mut head, number.saturating_sub(keep))
-            .map_err(failed)?;
+        prune_states(self.backend.as_ref(), &mut batch, &mut head, number.saturating_sub(keep))?;
         // The state in memory is now ahead of the store, and must be reloaded if the write fails.
         (at.state, self.needs_reload) = (state, true);
         self.commit(batch, head, Some(record))?;
@@ -274,7 +273,7 @@ impl Evm {
         let (mut batch, mut state) = (Batch::default(), State::new(EMPTY_ROOT_HASH));
         let backend = self.backend.as_ref();
         let mut builder = Builder { chain: &chain, backend, state: &mut state, batch: &mut batch };
-        let record = builder.genesis().map_err(failed)?;
+        let record = builder.genesis()?;
         let root = record.header.state_root;
         let rules = chain.rules_of(&record.header);
         let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
@@ -291,9 +290,9 @@ impl Evm {
         let at = self.at.as_mut().expect("the caller has read it");
         let (number, record) = (at.head.number, at.block.clone());
         let mut batch = Batch::default();
-        let root = at.state.take_back(backend.as_ref(), &mut batch, number).map_err(failed)?;
+        let root = at.state.take_back(backend.as_ref(), &mut batch, number)?;
         let missing = || EngineError::Corrupt(format!("block {} is missing", number - 1));
-        let parent = block_record(backend.as_ref(), number - 1).map_err(failed)?.ok_or_else(missing)?;
+        let parent = block_record(backend.as_ref(), number - 1)?.ok_or_else(missing)?;
         if root != parent.header.state_root {
             return Err(EngineError::Corrupt(format!(
                 "taking back block {number} gives root {root}, recorded was {}",
@@ -315,7 +314,7 @@ impl Evm {
         for hash in &record.txs {
             batch.delete(Family::KvState, Key::Place(*hash).bytes());
         }
-        self.revert_rotation(&mut batch, number).map_err(failed)?;
+        self.revert_rotation(&mut batch, number)?;
         self.commit(batch, head, Some(parent))
     }
 
@@ -376,7 +375,7 @@ impl Execution for Evm {
                     at.head.chain_id
                 )));
             }
-            let first = block_record(self.backend.as_ref(), 0).map_err(failed)?;
+            let first = block_record(self.backend.as_ref(), 0)?;
             let first = first.ok_or_else(|| EngineError::Corrupt("block 0 is missing".into()))?;
             return Ok(root(first.header.state_root));
         }
@@ -396,13 +395,13 @@ impl Execution for Evm {
         let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
-        self.retryable_if_reopened(judged.map_err(failed))
+        self.retryable_if_reopened(judged.map_err(EngineError::from))
     }
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
         let number = self.at()?.head.number + 1;
         self.check_agreement(number)?;
-        let statuses = self.build(&request).map_err(failed);
+        let statuses = self.build(&request).map_err(EngineError::from);
         Ok(Built { statuses: self.retryable_if_reopened(statuses)?, is_executed: true })
     }
 

@@ -13,7 +13,7 @@ use baton_storage::{KeyRange, Record, StateExport};
 
 use super::head::{HEAD, Head};
 use super::testapp::Testapp;
-use super::{Kv, Roots, failed, tree};
+use super::{Kv, Roots, tree};
 use crate::engine::{ImportProgress, ImportStep};
 
 /// Prefix of the storage keys of imported leaves that are not yet in the tree.
@@ -61,7 +61,7 @@ impl Kv {
             ImportStep::Begin => self.imported = tree::empty_root(),
             ImportStep::Records(records) => self.import_records(store, records)?,
             ImportStep::Finish => {
-                if self.config.roots == Roots::Tree && self.grow_tree(store).map_err(failed)? {
+                if self.config.roots == Roots::Tree && self.grow_tree(store)? {
                     return Ok(ImportProgress::More);
                 }
                 return self.imported_position(store).map(|position| ImportProgress::Done(Some(position)));
@@ -91,7 +91,7 @@ impl Kv {
             }
             batch.put(family, key, value);
         }
-        store.write(batch).map_err(failed)
+        store.write(batch).map_err(EngineError::from)
     }
 
     /// Inserts the next batch of imported leaves into the tree. Returns whether more may remain.
@@ -115,11 +115,11 @@ impl Kv {
     }
 
     fn imported_position(&self, store: &dyn Backend) -> Result<EnginePosition, EngineError> {
-        let head = Head::load(store).map_err(failed)?.ok_or_else(|| refused("it has no position"))?;
+        let head = Head::load(store)?.ok_or_else(|| refused("it has no position"))?;
         let (hash, root) = match self.config.roots {
             Roots::Tree => (self.imported, StateRoot(self.imported.to_bytes())),
             Roots::Testapp => {
-                let testapp = Testapp::load(store).map_err(failed)?;
+                let testapp = Testapp::load(store)?;
                 (testapp.hash(), testapp.root())
             }
         };

@@ -25,7 +25,7 @@ use crate::execution::block;
 use crate::execution::build::store_block;
 use crate::rules::chain::Chain;
 use crate::rules::envelope::{self, Sent};
-use crate::state::records::{self, FIRST_BLOCK, FIRST_VERIFIED, failed, first_complete};
+use crate::state::records::{self, FIRST_BLOCK, FIRST_VERIFIED, first_complete};
 use crate::state::tables::{self, BlockRecord, Key, ReceiptRecord};
 
 /// A block's record between nodes, encoded with RLP.
@@ -64,15 +64,15 @@ fn no_state() -> EngineError {
 impl EngineHistory for StoredHistory {
     fn range(&self) -> Result<HistoryRange, EngineError> {
         let backend = self.backend.as_ref();
-        let last = records::head(backend).map_err(failed)?.ok_or_else(no_state)?.number;
-        let stored = records::first_block(backend).map_err(failed)?;
-        let first = first_complete(backend).map_err(failed)?;
+        let last = records::head(backend)?.ok_or_else(no_state)?.number;
+        let stored = records::first_block(backend)?;
+        let first = first_complete(backend)?;
         Ok(HistoryRange { stored: Height(stored), first: Height(first), last: Height(last) })
     }
 
     fn record(&self, height: Height) -> Result<Option<Bytes>, EngineError> {
-        let block = records::block_record(self.backend.as_ref(), height.0).map_err(failed)?;
-        let receipts = self.backend.get(Family::KvState, &Key::Receipts(height.0).bytes()).map_err(failed)?;
+        let block = records::block_record(self.backend.as_ref(), height.0)?;
+        let receipts = self.backend.get(Family::KvState, &Key::Receipts(height.0).bytes())?;
         Ok(block.zip(receipts).map(|(BlockRecord { header, included, .. }, receipts)| {
             tables::encode(&WireRecord { header, included, receipts: receipts.into() })
         }))
@@ -83,8 +83,8 @@ impl EngineHistory for StoredHistory {
             return Ok(VerifiedHistory::default());
         };
         let backend = self.backend.as_ref();
-        let stored = |number| records::block_record(backend, number).map_err(failed);
-        let mut hash = expected_hash(backend, top).map_err(failed)?.ok_or_else(no_state)?;
+        let stored = |number| records::block_record(backend, number).map_err(EngineError::from);
+        let mut hash = expected_hash(backend, top).map_err(EngineError::from)?.ok_or_else(no_state)?;
         let mut above = stored(top + 1)?.map(|block| block.header);
         let mut verified = Vec::with_capacity(blocks.len());
         for old in blocks {
@@ -174,7 +174,7 @@ impl Evm {
     /// Writes verified records, unless pruning or a snapshot has moved the first block since their verification.
     pub(crate) fn add_history(&mut self, history: &VerifiedHistory) -> Result<(), EngineError> {
         let head = self.at()?.head.clone();
-        match history_batch(self.backend.as_ref(), history).map_err(failed)? {
+        match history_batch(self.backend.as_ref(), history)? {
             Some(batch) => self.commit(batch, head, None),
             None => Ok(()),
         }

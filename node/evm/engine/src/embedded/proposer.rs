@@ -15,7 +15,6 @@ use super::Evm;
 use crate::rules::chain::extensions::active;
 use crate::rules::proposer::{PRECOMPILE, SLOT};
 use crate::state;
-use crate::state::records::failed;
 
 /// Key in `Family::KvMeta` of the number of the block after the first change. It is written and rolled back with
 /// that block, and is part of snapshots.
@@ -35,7 +34,7 @@ impl Evm {
         if head >= number && extensions.is_none_or(|all| active(&all.proposer_control, number).is_none()) {
             return Ok(None);
         }
-        let named = self.proposer_after(head).map_err(failed)?;
+        let named = self.proposer_after(head)?;
         // A reopened store may have lost the block.
         match head == number && self.backend.generation() == self.generation {
             true => Ok(named),

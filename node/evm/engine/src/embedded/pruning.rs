@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::Evm;
 use crate::state;
-use crate::state::records::{self, FIRST_BLOCK, HISTORY, failed};
+use crate::state::records::{self, FIRST_BLOCK, HISTORY};
 use crate::state::tables::{Head, Key};
 
 /// `BLOCKS_PER_BATCH` is the maximum number of blocks pruned in one write batch. `MAX_BLOCKS_PER_CALL` is the
@@ -24,7 +24,7 @@ impl Evm {
     pub(crate) fn prune_blocks(&mut self, up_to: u64) -> Result<(), EngineError> {
         let head = self.at()?.head.clone();
         let up_to = up_to.min(head.finalized).min(head.number.saturating_sub(HISTORY));
-        let begin = records::first_block(self.backend.as_ref()).map_err(failed)?;
+        let begin = records::first_block(self.backend.as_ref())?;
         let up_to = up_to.min(begin.saturating_add(MAX_BLOCKS_PER_CALL));
         let mut first = begin;
         while first <= up_to {
@@ -55,7 +55,7 @@ impl Evm {
             }
             Ok(())
         };
-        add(&mut head).map_err(failed)?;
+        add(&mut head)?;
         batch.put(Family::KvMeta, FIRST_BLOCK, Bytes::copy_from_slice(&(last + 1).to_be_bytes()));
         self.commit(batch, head, None)
     }

@@ -25,7 +25,7 @@ use super::Evm;
 use super::proposer::ROTATED;
 use crate::execution::build::{Builder, store_block};
 use crate::rules::chain::Chain;
-use crate::state::records::{self, FIRST_VERIFIED, HEAD, HISTORY, failed, root};
+use crate::state::records::{self, FIRST_VERIFIED, HEAD, HISTORY, root};
 use crate::state::tables::{self, Account, BlockRecord, Head, Key, ReceiptRecord, damaged};
 use crate::state::{self, AccountChange, State, StorageTries};
 
@@ -75,7 +75,7 @@ struct ChunkState {
 
 impl Evm {
     pub(crate) fn exported(&mut self) -> Result<StateExport, EngineError> {
-        let first = records::first_block(self.backend.as_ref()).map_err(failed)?;
+        let first = records::first_block(self.backend.as_ref())?;
         let head = &self.at()?.head;
         let number = head.number;
         let first = first.max((number + 1).saturating_sub(HISTORY)).max(1);
@@ -91,7 +91,7 @@ impl Evm {
         let head = Head { finalized: number, oldest: number, ..head.clone() };
         let meta = |key, value| Record { family: Family::KvMeta, key: Bytes::from_static(key), value };
         let mut records = vec![meta(HEAD, tables::encode(&head))];
-        records.extend(self.rotation_record().map_err(failed)?.map(|number| meta(ROTATED, number)));
+        records.extend(self.rotation_record()?.map(|number| meta(ROTATED, number)));
         Ok(StateExport { ranges, records })
     }
 
@@ -102,11 +102,9 @@ impl Evm {
     ) -> Result<ImportProgress, EngineError> {
         match step {
             ImportStep::Begin => self.importing = Import::default(),
-            ImportStep::Records(records) => {
-                self.importing.take(&self.shared.chain, store, records).map_err(failed)?
-            }
+            ImportStep::Records(records) => self.importing.take(&self.shared.chain, store, records)?,
             ImportStep::Finish => {
-                let position = self.finish_import(store).map_err(failed)?;
+                let position = self.finish_import(store)?;
                 return Ok(ImportProgress::Done(Some(position)));
             }
         }

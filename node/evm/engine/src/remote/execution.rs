@@ -30,7 +30,7 @@ use super::record::{Head, Record, Records};
 use super::{Config, Remote, RemoteHandle, rules, unavailable};
 use crate::rules::chain::Chain;
 use crate::rules::ev_tx;
-use crate::state::records::{failed, root};
+use crate::state::records::root;
 
 impl Remote {
     /// Creates the engine without contacting the client.
@@ -57,7 +57,7 @@ impl Remote {
     }
 
     pub(super) fn head(&self) -> Result<Head, EngineError> {
-        self.records.head().map_err(failed)?.ok_or_else(|| unavailable("the chain is not initialised"))
+        self.records.head()?.ok_or_else(|| unavailable("the chain is not initialised"))
     }
 
     pub(super) fn chain(&self) -> Result<Arc<Chain>, EngineError> {
@@ -94,7 +94,7 @@ impl Remote {
             None => self.make(&head, &position, &wanted, block.txs(), sharing).await?,
         };
         let record = Record { chain: B256::from(hash.0), engine: outcome.hash, root: outcome.root };
-        if let Some(before) = self.records.get(height.0).map_err(failed)?
+        if let Some(before) = self.records.get(height.0)?
             && before.chain == record.chain
             && before.engine != record.engine
         {
@@ -103,7 +103,7 @@ impl Remote {
         }
         let finalized = head.finalized;
         let head = Head { number: height.0, ..head };
-        self.records.put(generation, &head, Some(&record)).map_err(failed)?;
+        self.records.put(generation, &head, Some(&record))?;
         if outcome.is_known {
             info!(height = height.0, block = %outcome.hash, "the engine already had this block");
         } else {
@@ -144,7 +144,7 @@ impl Remote {
         if !self.config.follows {
             self.driver.wake(latest.hash).await?;
         }
-        match self.records.head().map_err(failed)? {
+        match self.records.head()? {
             Some(head) if head.chain_id != chain_id => Err(EngineError::Corrupt(format!(
                 "the engine was led for chain {}, not {chain_id}",
                 head.chain_id
@@ -160,7 +160,7 @@ impl Remote {
             None => {
                 let root = first.header.state_root;
                 let head = Head { chain_id, genesis: first.hash, root, number: 0, finalized: 0 };
-                self.records.put(self.records.generation(), &head, None).map_err(failed)?;
+                self.records.put(self.records.generation(), &head, None)?;
                 Ok(root)
             }
         }
@@ -227,7 +227,7 @@ impl Execution for Remote {
         if !self.config.follows {
             self.driver.set_head(position.latest.hash, hash).await?;
         }
-        self.records.put(generation, &head, None).map_err(failed)
+        self.records.put(generation, &head, None).map_err(EngineError::from)
     }
 
     async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
@@ -261,7 +261,7 @@ impl Execution for Remote {
             }
         }
         let head = Head { number: height.0, finalized: head.finalized.min(height.0), ..head };
-        self.records.put(generation, &head, None).map_err(failed)?;
+        self.records.put(generation, &head, None)?;
         self.head.send_replace(height.0);
         Ok(Self::position_of(&head, &self.locate(&head).await?))
     }

@@ -15,7 +15,6 @@ use super::record::{Head, Record};
 use super::verdict::Verdict;
 use super::{Dialect, Remote, unavailable};
 use crate::rules::ev_tx;
-use crate::state::records::failed;
 
 /// The client's position relative to the recorded chain.
 pub(super) struct ClientPosition {
@@ -38,7 +37,7 @@ impl Remote {
     pub(super) fn hash_of(&self, head: &Head, number: u64) -> Result<B256, EngineError> {
         match number {
             0 => Ok(head.genesis),
-            _ => match self.records.get(number).map_err(failed)? {
+            _ => match self.records.get(number)? {
                 Some(record) => Ok(record.engine),
                 None => Err(EngineError::Corrupt(format!("the record of block {number} is missing"))),
             },
@@ -96,7 +95,7 @@ impl Remote {
         number: u64,
         latest: &ClientBlock,
     ) -> Result<Option<(ClientBlock, Option<Record>)>, EngineError> {
-        let record = if number == 0 { None } else { self.records.get(number).map_err(failed)? };
+        let record = if number == 0 { None } else { self.records.get(number)? };
         let ours = match (number, record) {
             (0, _) => head.genesis,
             (_, Some(record)) => record.engine,

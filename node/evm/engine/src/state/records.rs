@@ -1,7 +1,6 @@
 //! Reads the engine's position and the records of executed blocks.
 
 use alloy_primitives::B256;
-use baton_messages::engine::EngineError;
 use baton_messages::types::StateRoot;
 use baton_storage::{Backend, Family, StoreError};
 use bytes::Bytes;
@@ -14,14 +13,6 @@ pub(crate) const HEAD: &[u8] = b"evm";
 /// Key that stores the number of the oldest retained block, not counting block 0. If the key is absent, that
 /// number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
-
-/// Converts a store error into an engine error.
-pub(crate) fn failed(error: StoreError) -> EngineError {
-    match error {
-        StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
-        StoreError::Corrupt(reason) | StoreError::Newer(reason) => EngineError::Corrupt(reason),
-    }
-}
 
 #[doc(hidden)]
 pub fn root(hash: B256) -> StateRoot {

@@ -19,7 +19,7 @@ use baton_messages::wire::executor::{
     GetTxsResponse, RollbackRequest, SetFinalRequest, TxBatch,
 };
 use baton_messages::wire::rpc::Empty;
-use baton_storage::{Backend, StoreError};
+use baton_storage::Backend;
 use tonic::Code;
 use tracing::{error, info};
 
@@ -65,14 +65,6 @@ pub struct Remote {
     pub(super) records: Records,
     pub(super) session: Option<Session>,
     pub(super) blocks: ReadBlock,
-}
-
-/// Converts a store error to an engine error.
-pub(super) fn failed(error: StoreError) -> EngineError {
-    match error {
-        StoreError::Io(_) | StoreError::Full(_) => EngineError::Unavailable(error.to_string()),
-        StoreError::Corrupt(reason) | StoreError::Newer(reason) => EngineError::Corrupt(reason),
-    }
 }
 
 pub(super) fn unavailable(reason: impl ToString) -> EngineError {
@@ -190,7 +182,7 @@ impl Remote {
     pub(super) async fn execute(&mut self, block: &Block) -> Result<Executed, EngineError> {
         let generation = self.records.generation();
         let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
-        let recorded = self.records.executed(height).map_err(failed)?;
+        let recorded = self.records.executed(height)?;
         let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
         // The engine may already have executed this block. Normally the node then has a record of the
         // execution. A missing record means that a crash lost the engine's response. In that case the block
@@ -224,7 +216,7 @@ impl Remote {
         };
         if !session.reports {
             let sent = Sent { block: hash.to_bytes(), request: Some(request.clone()) };
-            self.records.put_sent(generation, height, &sent).map_err(failed)?;
+            self.records.put_sent(generation, height, &sent)?;
         }
         let (next_proposer, root) = match send(&session.connection, request).await {
             Ok(answer) => (proposer::named(&answer)?, root(answer.updated_state_root)?),
@@ -245,7 +237,7 @@ impl Remote {
             return Err(self.root_mismatch(&session.first_root, height, &root, recorded, session.reports)?);
         }
         let executed = record::Executed::of(hash, &root, next_proposer);
-        self.records.put(generation, &self.head_at(&session), Some(executed)).map_err(failed)?;
+        self.records.put(generation, &self.head_at(&session), Some(executed))?;
         self.session = Some(session);
         Ok(Executed { height, hash, root, results: Arc::default() })
     }
@@ -278,7 +270,7 @@ impl Remote {
 
     fn position_of(&self, session: &Session) -> Result<EnginePosition, EngineError> {
         let Position { height, root, finalized } = session.at.clone();
-        let recorded = self.records.executed(height).map_err(failed)?;
+        let recorded = self.records.executed(height)?;
         let hash = recorded.filter(|recorded| recorded.has_root(&root)).map(|recorded| recorded.block);
         Ok(EnginePosition { height, hash, root, final_height: finalized })
     }
@@ -318,7 +310,7 @@ impl Remote {
         self.session = None;
         let new_position = self.reported(&session.connection, &session.first_root).await?;
         session.at = new_position.ok_or_else(|| unavailable("the engine no longer reports its position"))?;
-        self.records.put(generation, &self.head_at(&session), None).map_err(failed)?;
+        self.records.put(generation, &self.head_at(&session), None)?;
         let position = self.position_of(&session);
         self.session = Some(session);
         position
@@ -419,7 +411,7 @@ impl Execution for Remote {
             return Err(unavailable(error));
         }
         session.at.finalized = finalized;
-        self.records.put(generation, &self.head_at(&session), None).map_err(failed)?;
+        self.records.put(generation, &self.head_at(&session), None)?;
         self.session = Some(session);
         Ok(())
     }

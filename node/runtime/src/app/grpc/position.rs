@@ -16,7 +16,7 @@ use tonic::Code;
 use tracing::{info, warn};
 
 use super::connection::{CallError, Connection, LONGEST_ANSWER};
-use super::execution::{Remote, failed, root, send, shown, unavailable};
+use super::execution::{Remote, root, send, shown, unavailable};
 use super::proposer;
 use super::record::{Executed, Head, Position};
 
@@ -42,7 +42,7 @@ impl Remote {
         let path = "/evnode.v1.ExecutorService/InitChain";
         let answer = connection.call::<_, InitChainResponse>(path, request, LONGEST_ANSWER).await;
         let first = root(answer.map_err(unavailable)?.state_root)?;
-        match self.records.head().map_err(failed)? {
+        match self.records.head()? {
             Some(head) if head.chain_id != genesis.chain_id => Err(EngineError::Corrupt(format!(
                 "the store's record of the engine is for chain {}, not {}",
                 head.chain_id, genesis.chain_id
@@ -62,7 +62,7 @@ impl Remote {
                     root: first.0.clone(),
                     ..Head::default()
                 };
-                self.records.put(generation, &head, None).map_err(failed)?;
+                self.records.put(generation, &head, None)?;
                 Ok(first)
             }
         }
@@ -94,7 +94,7 @@ impl Remote {
             }
             return Ok(Some(self.first(first_root)));
         }
-        match self.records.executed(height).map_err(failed)? {
+        match self.records.executed(height)? {
             Some(recorded) if !recorded.has_root(&root) => {
                 Err(self.root_mismatch(first_root, height, &root, recorded, true)?)
             }
@@ -108,12 +108,12 @@ impl Remote {
         connection: &Connection,
         first_root: &StateRoot,
     ) -> Result<Position, EngineError> {
-        let head = self.records.head().map_err(failed)?.unwrap_or_default();
+        let head = self.records.head()?.unwrap_or_default();
         let height = Height(head.height);
         if height <= self.before_first() || head.must_be_empty {
             return Ok(self.first(first_root));
         }
-        let recorded = self.records.executed(height).map_err(failed)?;
+        let recorded = self.records.executed(height)?;
         let recorded = recorded.ok_or_else(|| {
             EngineError::Corrupt(format!("the record of block {height} in the engine is missing"))
         })?;
@@ -145,13 +145,11 @@ impl Remote {
     ) -> Result<Position, EngineError> {
         let (generation, next) = (self.records.generation(), Height(head.height).next());
         if let Repeated::Root(root, next_proposer) = self.repeat(connection, next).await?
-            && let Some(sent) = self.records.sent(next).map_err(failed)?
+            && let Some(sent) = self.records.sent(next)?
             && let Ok(block) = <[u8; 32]>::try_from(sent.block.as_ref())
         {
             let head = Head { height: next.0, root: root.0.clone(), ..head.clone() };
-            self.records
-                .put(generation, &head, Some(Executed::of(Hash(block), &root, next_proposer)))
-                .map_err(failed)?;
+            self.records.put(generation, &head, Some(Executed::of(Hash(block), &root, next_proposer)))?;
             return Ok(Position { height: next, root, finalized: Height(head.finalized) });
         }
         warn!("the engine lost its state: executing all blocks again, from the first");
@@ -160,7 +158,7 @@ impl Remote {
 
     /// Resends the recorded request for the block at `height`.
     async fn repeat(&self, connection: &Connection, height: Height) -> Result<Repeated, EngineError> {
-        let sent = self.records.sent(height).map_err(failed)?;
+        let sent = self.records.sent(height)?;
         let Some(request) = sent.and_then(|sent| sent.request) else { return Ok(Repeated::Unknown) };
         match send(connection, request).await {
             Ok(answer) => {
@@ -179,10 +177,10 @@ impl Remote {
     /// the engine is empty and sends it the first block. The resulting state root shows whether the engine
     /// really was empty.
     fn require_empty(&self, first_root: &StateRoot) -> Result<(), EngineError> {
-        let head = self.records.head().map_err(failed)?.unwrap_or_default();
+        let head = self.records.head()?.unwrap_or_default();
         let first_root = first_root.0.clone();
         let head = Head { first_root, must_be_empty: true, ..head };
-        self.records.put(self.records.generation(), &head, None).map_err(failed)
+        self.records.put(self.records.generation(), &head, None).map_err(EngineError::from)
     }
 
     /// Builds the error for a state root that differs from the root recorded for the same block. If the

@@ -8,7 +8,7 @@ use baton_messages::types::{Hash, Height};
 use baton_messages::wire::executor::ExecuteTxsResponse;
 use baton_storage::StoreError;
 
-use super::execution::{Remote, failed, unavailable};
+use super::execution::{Remote, unavailable};
 
 /// Reads a committed block.
 pub(super) type ReadBlock = Box<dyn Fn(Height) -> Result<Option<Arc<Block>>, StoreError> + Send>;
@@ -33,8 +33,8 @@ impl Remote {
             return Ok(None);
         }
         // A rollback leaves the records of the reverted blocks in the store.
-        let is_executed = self.records.head().map_err(failed)?.is_some_and(|head| height.0 <= head.height);
-        if is_executed && let Some(recorded) = self.records.executed(height).map_err(failed)? {
+        let is_executed = self.records.head()?.is_some_and(|head| height.0 <= head.height);
+        if is_executed && let Some(recorded) = self.records.executed(height)? {
             return Ok(recorded.next_proposer);
         }
         if self.session.as_ref().is_none_or(|session| session.at.height != height) {
@@ -46,8 +46,8 @@ impl Remote {
                 "the next proposer is unknown: this node lacks block {height}, the engine's last"
             ))
         };
-        let block = (self.blocks)(height).map_err(failed)?.ok_or_else(missing)?;
+        let block = (self.blocks)(height)?.ok_or_else(missing)?;
         self.execute(&block).await?;
-        Ok(self.records.executed(height).map_err(failed)?.ok_or_else(missing)?.next_proposer)
+        Ok(self.records.executed(height)?.ok_or_else(missing)?.next_proposer)
     }
 }
