@@ -70,11 +70,7 @@ pub struct Journal {
     failing: bool,
 }
 
-impl std::fmt::Debug for Journal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Journal").field("recorded", &self.recorded).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Journal { recorded });
 
 impl Journal {
     /// Opens the journal file and finds the last recorded block.

@@ -25,7 +25,6 @@ pub mod watchdog;
 #[doc(hidden)]
 pub use self::eligibility_log as outlook;
 
-use std::fmt;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
@@ -70,11 +69,7 @@ impl Producer {
     }
 }
 
-impl fmt::Debug for Producer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Producer").field("name", &self.name).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Producer { name });
 
 /// Supervisor settings.
 #[derive(Clone, Debug)]
@@ -163,14 +158,7 @@ impl Sources {
     }
 }
 
-impl fmt::Debug for Sources {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sources")
-            .field("member", &self.member)
-            .field("boot", &self.boot)
-            .finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Sources { member, boot });
 
 /// The supervisor's outgoing messages to Raft.
 #[derive(Clone, Debug)]

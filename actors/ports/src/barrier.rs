@@ -1,6 +1,5 @@
 //! The handle through which servers pass the read barrier.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -28,11 +27,7 @@ pub struct Gate {
     executed: Arc<AtomicU64>,
 }
 
-impl fmt::Debug for Gate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Gate").field("open_in", &self.open_in).finish_non_exhaustive()
-    }
-}
+crate::debug_with!(Gate { open_in });
 
 impl Gate {
     /// Creates a closed gate.

@@ -7,6 +7,7 @@ pub mod barrier;
 pub mod build;
 pub mod da;
 pub mod da_cost;
+mod debug;
 pub mod engine;
 pub mod health;
 pub mod http;

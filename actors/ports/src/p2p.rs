@@ -17,8 +17,4 @@ pub struct Parts {
     pub events: mpsc::Receiver<Event>,
 }
 
-impl std::fmt::Debug for Parts {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Parts").finish_non_exhaustive()
-    }
-}
+crate::debug_with!(Parts {});

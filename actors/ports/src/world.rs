@@ -5,7 +5,6 @@
 
 mod pace;
 
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -39,11 +38,7 @@ pub struct World {
     pace: Arc<Mutex<Pace>>,
 }
 
-impl fmt::Debug for World {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("World").field("seed", &self.seed).finish_non_exhaustive()
-    }
-}
+crate::debug_with!(World { seed });
 
 impl World {
     /// Creates a world with this clock. All randomness derives from `seed`.

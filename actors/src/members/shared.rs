@@ -135,11 +135,7 @@ impl Moved {
     }
 }
 
-impl std::fmt::Debug for ClusterState {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterState").field("own", &self.own).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(ClusterState { own });
 
 /// A point-in-time copy of openraft's state.
 pub(crate) type View = RaftMetrics<TypeConfig>;

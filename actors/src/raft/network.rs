@@ -89,11 +89,7 @@ pub struct Network {
     pub(crate) pulse: Arc<Pulse>,
 }
 
-impl std::fmt::Debug for Network {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Network").field("own", &self.own).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Network { own });
 
 impl Network {
     /// Returns a client whose appends use the transport class `class`.
@@ -128,11 +124,7 @@ pub struct MemberClient {
     voter: Box<dyn RemoteVoter>,
 }
 
-impl std::fmt::Debug for MemberClient {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MemberClient").field("target", &self.target).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(MemberClient { target });
 
 #[doc(hidden)]
 pub use self::MemberClient as Line;

@@ -155,11 +155,7 @@ pub struct Following {
     held: Option<DaHeight>,
 }
 
-impl std::fmt::Debug for Following {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Following").field("record", &self.record).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Following { record });
 
 impl Following {
     /// Initializes the store for a full or light node, or resumes from its existing state.

@@ -3,7 +3,6 @@
 //! Read-only methods are passed to the client, with limits on size, concurrency and time. A submitted
 //! transaction is offered to the client's pool, which validates it, and then goes into the node's durable queue.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,14 +31,7 @@ pub struct Gateway {
     pub(crate) shared: RemoteHandle,
 }
 
-impl fmt::Debug for Gateway {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Gateway")
-            .field("eth", &self.eth)
-            .field("config", &self.config)
-            .finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Gateway { eth, config });
 
 /// Returns whether a method may be passed to the Ethereum client.
 ///

@@ -196,11 +196,7 @@ pub struct Api {
     capacity: Capacity,
 }
 
-impl std::fmt::Debug for Api {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Api").field("config", &self.config).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Api { config });
 
 fn to_json(value: impl Serialize) -> Result<Value, RpcError> {
     serde_json::to_value(value).map_err(|error| RpcError::new(-32603, error.to_string()))

@@ -227,11 +227,7 @@ pub struct Opened {
     pub register: Option<Register>,
 }
 
-impl fmt::Debug for Opened {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Opened").field("agreement", &self.agreement).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Opened { agreement });
 
 /// A callback that adds an app's metrics to the node's registry.
 pub type Register = Box<dyn FnOnce(&mut Registry) + Send>;

@@ -1,6 +1,5 @@
 //! The checks that `baton start` runs before it opens the store, the guard or a port.
 
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -64,14 +63,7 @@ pub struct Start {
     pub keys: Vec<Box<dyn Key>>,
 }
 
-impl fmt::Debug for Start {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Start")
-            .field("config", &self.config)
-            .field("genesis", &self.genesis)
-            .finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Start { config, genesis });
 
 /// Reads and validates the configuration, the genesis and the key, and initialises logging.
 ///

@@ -123,11 +123,7 @@ pub struct Parts {
     pub metrics: Metrics,
 }
 
-impl fmt::Debug for Parts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Parts").field("world", &self.world).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Parts { world });
 
 /// An error that prevents the transport from starting. No socket is left open.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,6 @@
 //! below that height. A client that retries passes the height back as `since=HEIGHT`. The node then needs to
 //! check only the higher blocks to rule out a duplicate.
 
-use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -166,11 +165,7 @@ pub struct KvHttp {
     pub metrics: Metrics,
 }
 
-impl fmt::Debug for KvHttp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KvHttp").field("config", &self.config).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(KvHttp { config });
 
 /// Number of `GET /store` requests that may wait, as a multiple of `max_listings`.
 const WAITERS_PER_LISTING: usize = 4;

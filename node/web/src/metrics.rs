@@ -97,11 +97,7 @@ pub struct Metrics {
     condition: Condition,
 }
 
-impl fmt::Debug for Metrics {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Metrics").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Metrics {});
 
 impl Metrics {
     /// Encodes all metrics as text. Status metrics of actors that do not reply in time are omitted.

@@ -20,7 +20,6 @@ mod slots;
 mod tests;
 mod view;
 
-use std::fmt;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -99,11 +98,7 @@ pub struct Server {
     router: Router,
 }
 
-impl fmt::Debug for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Server").field("listener", &self.listener).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Server { listener });
 
 impl Server {
     /// Binds `host:port` and sets up all routes. Port zero selects a free port.

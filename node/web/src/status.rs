@@ -6,7 +6,6 @@
 
 pub mod following;
 
-use std::fmt;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
@@ -67,11 +66,7 @@ pub struct Board {
     last: Option<(Instant, Shared<LocalBoxFuture<'static, NodeStatus>>)>,
 }
 
-impl fmt::Debug for Board {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Board").field("config", &self.config).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Board { config });
 
 impl Board {
     /// Creates a board that queries the given actors and store.

@@ -8,7 +8,6 @@
 //! [`crate::wiring`] connects the actors. External dependencies are injected as `Parts`, so that a simulation
 //! runs the same actors.
 
-use std::fmt;
 use std::rc::Rc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
@@ -91,11 +90,7 @@ pub struct Parts {
     pub threads: Threads,
 }
 
-impl fmt::Debug for Parts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Parts").field("threads", &self.threads).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Parts { threads });
 
 /// A full or light node before it starts.
 #[derive(Debug)]

@@ -16,7 +16,6 @@ mod reads;
 mod replacing;
 mod start;
 
-use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -142,11 +141,7 @@ pub struct Parts {
     pub snapshots: Option<engine::SnapshotPlan>,
 }
 
-impl fmt::Debug for Parts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Parts").field("threads", &self.threads).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Parts { threads });
 
 /// Optional engine operations on the whole state. All are `None` if a test replaces the engine actor.
 #[derive(Clone, Debug, Default)]

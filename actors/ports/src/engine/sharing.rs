@@ -1,7 +1,5 @@
 //! The exchange of hints. A hint is a block as the leader's engine built it.
 
-use std::fmt;
-
 use bytes::Bytes;
 
 /// How a hint was used in the execution of a block.
@@ -31,11 +29,7 @@ pub struct Sharing {
 /// Sends the built block to the other members. `None` notifies them that no hint will follow.
 type Share = Box<dyn FnOnce(Option<Bytes>)>;
 
-impl fmt::Debug for Sharing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sharing").field("end", &self.end).finish_non_exhaustive()
-    }
-}
+crate::debug_with!(Sharing { end });
 
 impl Sharing {
     /// Creates the leader's side. `share` is called once, with the built block or with `None`.

@@ -127,14 +127,7 @@ pub struct Config {
     pub clock: Seconds,
 }
 
-impl fmt::Debug for Config {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Config")
-            .field("genesis", &self.genesis)
-            .field("dialect", &self.dialect)
-            .finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Config { genesis, dialect });
 
 /// State shared by the engine and the node's Ethereum JSON-RPC server.
 #[derive(Clone, Debug)]

@@ -2,8 +2,6 @@
 //!
 //! These commands must work on a node that refuses to start, so they skip every check that a repair can cure.
 
-use std::fmt;
-
 use baton_actors::engine::Execution;
 use baton_messages::settings::Rules;
 use baton_messages::types::Height;
@@ -19,11 +17,7 @@ pub struct StoppedEngine {
     pub rules: Rules,
 }
 
-impl fmt::Debug for StoppedEngine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoppedEngine").field("fault", &self.fault).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(StoppedEngine { fault });
 
 /// Results of executed blocks that the node's files contradict.
 #[derive(Clone, Debug, PartialEq, Eq)]

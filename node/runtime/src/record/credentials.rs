@@ -1,6 +1,5 @@
 //! Reads certificates, keys and tokens, and builds the TLS configuration for a record's store.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -43,11 +42,7 @@ pub(super) struct Material {
     pub(super) bytes: Zeroizing<Vec<u8>>,
 }
 
-impl fmt::Debug for Material {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Material").field("origin", &self.origin).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Material { origin });
 
 impl Material {
     /// Reads a file. Its mode is not checked, because Kubernetes mounts tokens and secrets world-readable.

@@ -6,7 +6,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -57,11 +56,7 @@ pub(super) struct Gate {
     saving: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl fmt::Debug for Gate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Gate").field("own", &self.own).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Gate { own });
 
 /// The latest boot and the open connections of each storage.
 #[derive(Debug, Default)]

@@ -69,11 +69,7 @@ pub struct Inquirer {
     tls: Option<TlsConnector>,
 }
 
-impl std::fmt::Debug for Inquirer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inquirer").field("name", &self.name).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Inquirer { name });
 
 impl Inquirer {
     /// Loads the certificates of the node `name`.
@@ -145,11 +141,7 @@ pub struct Session {
     names: Option<Vec<String>>,
 }
 
-impl std::fmt::Debug for Session {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Session {});
 
 impl Session {
     /// Returns the DNS names in the member's certificate, or `None` without TLS.

@@ -18,11 +18,7 @@ pub struct Pair {
     pub key: Zeroizing<String>,
 }
 
-impl std::fmt::Debug for Pair {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Pair").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Pair {});
 
 /// The validity period of a certificate, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

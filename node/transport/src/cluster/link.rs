@@ -97,11 +97,7 @@ pub(super) struct Link {
     metrics: Metrics,
 }
 
-impl std::fmt::Debug for Request {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Request").field("id", &self.id).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Request { id });
 
 impl Link {
     /// Creates a link and spawns its `Dialler` task.

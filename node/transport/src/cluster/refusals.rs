@@ -2,7 +2,6 @@
 //! minute.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -48,11 +47,7 @@ pub(super) struct Refusals {
     metrics: Metrics,
 }
 
-impl fmt::Debug for Refusals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Refusals").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Refusals {});
 
 /// The known details of the peer in a refused handshake.
 #[derive(Clone, Debug, Default)]

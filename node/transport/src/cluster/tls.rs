@@ -6,7 +6,6 @@
 //! The CA, certificate and key files are reloaded when they change, so renewal needs no restart (hazard S18).
 //! A reload does not affect open connections.
 
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -148,11 +147,7 @@ struct State {
     warned: Option<Instant>,
 }
 
-impl fmt::Debug for Tls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").field("files", &self.files).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Tls { files });
 
 impl Tls {
     /// Loads and validates the files. A certificate that other members would reject fails here, at startup.

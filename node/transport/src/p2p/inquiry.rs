@@ -53,11 +53,7 @@ pub struct Session {
     peer: PeerId,
 }
 
-impl std::fmt::Debug for Session {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").field("peer", &self.peer).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Session { peer });
 
 impl Session {
     /// Connects to a multiaddress that ends with a peer id.

@@ -17,11 +17,7 @@ pub struct Checkpoints {
     pub settings: String,
 }
 
-impl std::fmt::Debug for Checkpoints {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Checkpoints").field("path", &self.path).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Checkpoints { path });
 
 impl Checkpoints {
     pub(super) async fn write(&self) -> Result<Answer, Refusal> {

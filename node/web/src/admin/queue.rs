@@ -172,11 +172,7 @@ pub struct Queue {
     pub find: Recipient<FindTxs>,
 }
 
-impl std::fmt::Debug for Queue {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Queue").field("engine", &self.engine).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Queue { engine });
 
 fn bad_request(message: impl ToString) -> Refusal {
     Refusal::new(Kind::BadRequest, message)

@@ -1,7 +1,6 @@
 //! Adds configured limits and recent events to `/status`. The rest of `/status` comes from the status board,
 //! the actor that collects the node's status.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,11 +59,7 @@ pub struct About {
 /// Returns the chain's profile as JSON, or the reason why this node publishes none.
 pub type ProfileSource = Arc<dyn Fn() -> Result<String, String> + Send + Sync>;
 
-impl fmt::Debug for About {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("About").field("app", &self.app).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(About { app });
 
 impl About {
     /// Returns recent events and DA submissions, or `None` if the journal does not reply.

@@ -5,7 +5,6 @@
 mod following;
 mod reason;
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,11 +43,7 @@ pub struct Condition {
     pub stale_after: Option<Duration>,
 }
 
-impl fmt::Debug for Condition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Condition").field("stale_after", &self.stale_after).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Condition { stale_after });
 
 /// The node's status and readiness.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

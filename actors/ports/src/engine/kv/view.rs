@@ -1,6 +1,5 @@
 //! Read-only access to the key-value app's state, for its HTTP API.
 
-use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -16,11 +15,7 @@ pub struct View {
     backend: Arc<dyn Backend>,
 }
 
-impl fmt::Debug for View {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("View").finish_non_exhaustive()
-    }
-}
+crate::debug_with!(View {});
 
 /// A listing of the state, possibly truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -51,11 +51,7 @@ pub(crate) struct StoredHistory {
     pub(crate) chain: Arc<Chain>,
 }
 
-impl std::fmt::Debug for StoredHistory {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoredHistory").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(StoredHistory {});
 
 fn no_state() -> EngineError {
     EngineError::Unavailable("the engine is starting or installing a snapshot".to_owned())

@@ -131,11 +131,7 @@ pub struct StoreLedger {
     decoding: Option<Semaphore>,
 }
 
-impl std::fmt::Debug for StoreLedger {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoreLedger").finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(StoreLedger {});
 
 impl StoreLedger {
     #[must_use]

@@ -96,11 +96,7 @@ enum Refresh {
     Outdated,
 }
 
-impl std::fmt::Debug for Mempool {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Mempool").field("queue", &self.queue).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Mempool { queue });
 
 impl Mempool {
     /// Creates the actor for a pool that has none yet.

@@ -1,7 +1,6 @@
 //! The Engine API and JSON-RPC calls that make an Ethereum client build, validate and adopt a block.
 
 use std::cell::Cell;
-use std::fmt;
 
 use alloy_primitives::{B256, Bytes, U64};
 use baton_messages::engine::EngineError;
@@ -124,11 +123,7 @@ pub struct Driver {
     get_payload: Cell<usize>,
 }
 
-impl fmt::Debug for Driver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Driver").field("eth", &self.eth).field("engine", &self.engine).finish_non_exhaustive()
-    }
-}
+baton_ports::debug_with!(Driver { eth, engine });
 
 impl Driver {
     /// Creates the driver without sending any request.
