@@ -30,3 +30,6 @@ if ((version < 4)) && git cat-file -e "$commit:node/evm" 2>/dev/null; then
     BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh ci test \
         --test processes -- --nocapture --ignored --test-threads 1 evm_long::upgrade:: evm_abuse::an_old_release
 fi
+if ((version >= 4)); then
+    BATON_OLD=$old step "settings in a mixed cluster" scripts/cargo.sh ci test --test processes -- a_weaker_member_shows
+fi
