@@ -151,6 +151,8 @@ pub struct Sequencer {
     round: sharing::Round,
     /// Whether the scan has yet to reach the tip since the whole queue was loaded.
     is_loading: bool,
+    /// The tip when the shared queue was last loaded.
+    loaded_at: Height,
     refusals: Refusals,
     idle: Vec<oneshot::Sender<()>>,
     /// Whether this node is the leader.
@@ -213,6 +215,7 @@ impl Sequencer {
             shared_added: 0,
             round: sharing::Round::default(),
             is_loading: false,
+            loaded_at: Height(0),
             refusals,
             idle: Vec::new(),
             leads: false,
@@ -341,6 +344,7 @@ impl Sequencer {
         while self.scanned.0 < end && bytes < SCAN_STEP_BYTES {
             let Some(block) = self.reader.block(self.scanned.next())? else {
                 debug!(height = self.scanned.next().0, "waiting for the body of a block");
+                self.shed_committed(tip);
                 self.gauge();
                 return Ok(false);
             };

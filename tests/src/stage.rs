@@ -57,7 +57,8 @@ impl Stage {
     ///
     /// Panics if the store fails.
     pub fn apply(&self, command: Command) -> Verdict {
-        let index = self.index.get();
+        // An installed snapshot skips indexes.
+        let index = self.index.get().max(self.reader().applied().map_or(0, |(index, _)| index.0 + 1));
         self.index.set(index + 1);
         let entry = Entry { log_id: log_id(GRANT.term.0, index), payload: Payload::Normal(command) };
         self.writer.import(&[entry]).expect("the memory takes it")[0]

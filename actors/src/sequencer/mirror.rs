@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use baton_messages::sequencer::QueueChanged;
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Height};
 use baton_storage::{FIRST_SHARED, SharedChange, SharedTx};
 use tokio::time::Instant;
 
@@ -26,6 +26,7 @@ pub(super) struct UnconfirmedDrop {
 impl Sequencer {
     /// Replaces the shared transactions in memory with the store's, and gives the pool the whole queue.
     pub(super) fn load_shared(&mut self) {
+        self.loaded_at = self.reader.tip().height;
         let (txs, added) = self.store.shared();
         self.queue.clear_shared();
         self.dropping.clear();
@@ -33,6 +34,14 @@ impl Sequencer {
         self.insert_shared(txs);
         self.is_loading = true;
         self.notify_pool(|| QueueChanged::Loaded(self.queue.all()));
+    }
+
+    /// Bounds the queue while the scan waits for a body, and so removes nothing (P9). The store's queue has already
+    /// lost the transactions of all blocks up to `tip`.
+    pub(super) fn shed_committed(&mut self, tip: Height) {
+        if tip > self.loaded_at && !self.is_within_limits(self.queue.len(), self.queue.bytes()) {
+            self.load_shared();
+        }
     }
 
     /// Applies the changes that the log has made since the last call.

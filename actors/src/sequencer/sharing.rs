@@ -165,7 +165,7 @@ impl Sequencer {
         count == 0 || self.is_within_limits(self.queue.len() + count, self.queue.bytes() + bytes)
     }
 
-    fn is_within_limits(&self, txs: usize, bytes: usize) -> bool {
+    pub(super) fn is_within_limits(&self, txs: usize, bytes: usize) -> bool {
         txs <= self.config.max_txs && bytes <= self.config.max_bytes.min(MAX_SHARED_BYTES)
     }
 

@@ -370,12 +370,8 @@ impl Checks {
             tracing::trace!(node = host.index(), queued, "the queue changed");
         }
         let grows = tracked.queued.replace(queued).is_some_and(|before| queued > before);
-        // A member copies the shared queue's additions at once, but removes a block's transactions only when it has the
-        // body.
-        let lacks_bodies =
-            host.may_share_queue() && host.node().is_some_and(|node| node.reader().bodies_missing() > 0);
         assert!(
-            !grows || queued <= limit || lacks_bodies,
+            !grows || queued <= limit,
             "P9: n{} took a transaction into a queue of {limit}, which holds {queued} now",
             host.index()
         );

@@ -387,11 +387,6 @@ impl Host {
         i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX).saturating_mul(1 + i64::from(is_mixed))
     }
 
-    /// Returns whether the cluster can have a shared queue, which every member copies.
-    pub(super) fn may_share_queue(&self) -> bool {
-        self.plan.tuning.quorum_nodes != 0
-    }
-
     /// Returns whether the node has `sequencer.acknowledge: quorum`.
     pub(crate) fn acknowledges_by_quorum(&self) -> bool {
         self.plan.tuning.acknowledges_by_quorum(self.index)

@@ -876,3 +876,30 @@ fn the_first_report_after_a_snapshot_waits_for_the_bodies() {
         assert_eq!(changes.take(), [QueueChanged::Scanned { height: Height(3), committed: vec![] }]);
     });
 }
+
+#[test]
+fn a_member_that_lacks_bodies_keeps_its_queue_bounded() {
+    sim_run(1, || async {
+        let (leader, stage) = (Stage::new(), Stage::new());
+        let writer = |stage: &Stage| stage.store.writer(Box::new(|_| {}));
+        leader.grow(3);
+        writer(&stage).install_head(writer(&leader).build_head().expect("built")).await.expect("installed");
+        let (pool, changes) = probe(|_: &QueueChanged| ());
+        let config = sequencer::Config { max_txs: 2, replay_window: 100, ..small() };
+        let _sequencer =
+            start_linked(&stage, config, sequencer::Links { pool: Some(pool), ..Default::default() });
+        pass(10).await;
+        for (added_before, text) in (0..).zip(["a=1", "b=1", "c=1"]) {
+            let entry =
+                QueueEntry { after: stage.tip().hash, added_before, dropped: vec![], added: vec![tx(text)] };
+            stage.apply(baton_messages::command::Command::Queue(entry));
+            if text != "c=1" {
+                let block = leader.next_block(&sim::root_of(leader.tip().height), &[text]);
+                leader.committed(&block);
+                stage.committed(&block);
+            }
+            pass(1_500).await;
+        }
+        assert_eq!(changes.take().pop(), Some(QueueChanged::Loaded(vec![tx("c=1")])));
+    });
+}
