@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{Form, History, Outcome};
 
+/// The name under which `tests/seeds.txt` lists histories with the default cluster size.
+pub const HISTORIES: &str = "no_history_breaks_a_promise";
+
 /// The mixed batch repeats these cluster sizes. `true` marks an Ethereum chain.
 ///
 /// The length is prime, because a seed's remainders by 2, 3 and 4 select its trials and limits.
@@ -76,7 +79,7 @@ impl Kind {
     /// Returns the name under which `tests/seeds.txt` lists histories of this kind.
     #[must_use]
     pub fn listed_as(self) -> String {
-        let name = if self.is_ethereum { "evm" } else { crate::story::HISTORIES };
+        let name = if self.is_ethereum { "evm" } else { HISTORIES };
         format!("{name}{}", self.unusual_form("/"))
     }
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster::{FULL, FULL_NAME};
 use crate::history::{Broken, Event, EventKind, Form, History, Outcome};
+pub use crate::kind::HISTORIES;
 use crate::kind::Kind;
 
 pub use timeline::timeline;
@@ -262,9 +263,6 @@ pub fn in_words(event: &Event) -> String {
 pub fn replay_command(history: &History) -> String {
     Kind::new(history.form, false).replay_command(history.seed)
 }
-
-/// The name under which `tests/seeds.txt` lists histories with the default cluster size.
-pub const HISTORIES: &str = "no_history_breaks_a_promise";
 
 /// Returns the name under which `tests/seeds.txt` lists histories with this cluster size.
 #[must_use]
