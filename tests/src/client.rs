@@ -188,6 +188,22 @@ impl Oracle {
         }
     }
 
+    /// Returns the accepted transactions whose committed drop has not been checked on any node.
+    #[cfg(feature = "evm")]
+    pub(crate) fn unchecked_drops(&self) -> BTreeSet<Hash> {
+        let is_unchecked = |attempt: &Attempt| {
+            attempt.is_drop_committed
+                && !attempt.accepted_by.is_empty()
+                && !attempt.dropped_by.contains(&QUORUM)
+        };
+        self.lock()
+            .attempts
+            .iter()
+            .filter(|(_, attempt)| is_unchecked(attempt))
+            .map(|(hash, _)| *hash)
+            .collect()
+    }
+
     /// Records whether a transaction in the pool of `node` is due to expire.
     #[cfg(feature = "evm")]
     pub(crate) fn set_expiring(&self, node: usize, hash: &Hash, is_due: bool) {

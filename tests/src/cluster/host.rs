@@ -11,11 +11,12 @@ use baton_actors::raft::Bootstrap;
 use baton_actors::signer::slot::Slots;
 use baton_actors::world::World;
 use baton_messages::command::COMMAND_VERSION;
+use baton_messages::engine::EngineError;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
-use baton_storage::OpenError;
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::Vote;
+use baton_storage::{OpenError, Store};
 use baton_wiring::wiring::{Metrics, Wiring};
 use futures::future::LocalBoxFuture;
 use tokio::sync::mpsc;
@@ -27,8 +28,7 @@ use super::observe::{Delays, Executions, Observers, adjust_history};
 use super::relay::{HoldBack, Relay};
 use super::{ClusterPlan, Way, member, name, readers, tcp};
 use crate::engine::{FakeEngine, Script};
-use crate::history::Port;
-use crate::history::Tuning;
+use crate::history::{Port, Tuning};
 use crate::net::Net;
 use crate::node::{Machine, Node, Plan, START};
 use crate::p2p_net::Peering;
@@ -513,14 +513,21 @@ pub(super) async fn run_node(host: Rc<Host>) {
     host.audited_before.set(machine.audit.lines().len());
     host.damage_before.set(machine.disk.damage_seen());
     machine.disk.set_sync_wait(host.gate.wait());
+    // The real node also refuses to start if its engine finds damage in the store.
+    let has_damaged_engine = |store: &Store| {
+        host.damage_expected.get()
+            && host.plan.snapshots_every.is_some()
+            && !host.is_witness()
+            && matches!(machine.app.open(store.backend()), Err(EngineError::Corrupt(_)))
+    };
     let store = match machine.try_open(host.command_version.get().unwrap_or(COMMAND_VERSION)) {
-        Ok(store) => store,
-        Err(OpenError::Damaged(_)) if host.damage_expected.get() => {
+        Ok(store) if !has_damaged_engine(&store) => store,
+        Ok(_) | Err(OpenError::Damaged(_)) if host.damage_expected.get() => {
             host.refused_to_start.set(true);
             host.touched.touch();
             return;
         }
-        Err(error) => panic!("the store does not open again: {error}"),
+        opened => panic!("the store does not open again: {:?}", opened.err()),
     };
     let mut member = Member { witness: host.is_witness(), ..member(host.index, &machine) };
     if let Some(named_as) = host.named_as {

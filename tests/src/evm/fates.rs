@@ -208,6 +208,13 @@ impl Fates {
                 }
             }
         }
+        // Another member has acknowledged these, and may skip the drop with a snapshot.
+        for id in self.members[&node].oracle.unchecked_drops() {
+            let hash = self.hashes[&id];
+            if let Status::Dropped(fate @ Fate::Replaced(_)) = pool.status(&hash) {
+                self.dropped(node, hash, &fate, None);
+            }
+        }
     }
 
     /// Checks a drop. `now` is its time, if that is known.
