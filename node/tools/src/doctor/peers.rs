@@ -90,7 +90,7 @@ fn compare(config: &Config, genesis: &Genesis, peer: &str, fetched: &Fetched) ->
     }
     let differences = judge::fixed_differences(config, &fetched.settings);
     if differences.is_empty() {
-        return Finding::ok(CHECK, format!("{peer} replies, with the same genesis and settings"));
+        return Finding::ok(CHECK, format!("{peer} replies, with the same genesis, engine and namespaces"));
     }
     let found = format!("{peer}: {}", differences.join("; "));
     match fetched.standing {

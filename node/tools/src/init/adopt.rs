@@ -9,6 +9,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
 use baton_transport::inquiry::InquiryError;
 
+use crate::config::recommended::RECOMMENDED;
 use crate::config::text::quoted;
 use crate::config::{Config, Env, Flags, Settings, table};
 use crate::exit::{ExitCode, ExitError};
@@ -231,7 +232,9 @@ impl Adopted {
             fetched.hash, fetched.genesis.chain_id
         ));
         for setting in flags.0.keys().map(|name| config.settings.get(name)) {
-            if setting.value != setting.key.default_value() {
+            // Here the default is the weaker choice, so the operator must see it.
+            let has_recommendation = RECOMMENDED.iter().any(|one| one.key == setting.key.name);
+            if has_recommendation || setting.value != setting.key.default_value() {
                 note(&format!("  {}: {}", setting.key.name, setting.shown()));
             }
         }

@@ -197,3 +197,13 @@ impl Homes {
 fn words(line: &str) -> Vec<String> {
     line.split_whitespace().map(str::to_owned).collect()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_prints_a_weaker_guarantee_that_it_adopts() {
+    let homes = Homes::new();
+    homes.init(0, &format!("{FOUNDER} {} --rpc.reads local", homes.member(0))).await;
+    let _founder = homes.start(0, "");
+    homes.follows(0).await;
+    let stderr = homes.init(1, &homes.joiner(1)).await;
+    assert!(stderr.contains("  rpc.reads: local"), "{stderr}");
+}
