@@ -185,8 +185,10 @@ impl Index {
         if !self.is_overfull(is_replacement) {
             return Ok(());
         }
-        let (rank, is_unread) =
-            (Rank::of(tx, sender, &self.config, self.head.base_fee), sender.account().is_none());
+        let rank = Rank::of(tx, sender, &self.config, self.head.base_fee);
+        // An engine that has just lost blocks reports an old account, behind which a ready transaction has a gap.
+        let is_unread =
+            sender.account().is_none() || account.is_some_and(|account| account.block < self.head.number);
         while self.is_overfull(is_replacement) {
             let Some(victim) = (origin != Origin::Repeat).then(|| self.evict_below(rank)).flatten() else {
                 self.take(&tx.id);
