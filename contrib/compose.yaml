@@ -1,4 +1,4 @@
-# An Ethereum chain of three members on one machine, with a development DA server. docs/guides/install.md explains it.
+# An Ethereum chain of three members on one machine, with a development DA server. docs/operate/install.md explains it.
 #
 #   docker compose up --wait
 #

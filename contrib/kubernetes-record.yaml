@@ -1,4 +1,4 @@
-# A vote record for one Baton cluster, and the only permissions that its members need: docs/guides/two-machines.md.
+# A vote record for one Baton cluster, and the only permissions that its members need: docs/operate/two-machines.md.
 #     kubectl apply --namespace NAMESPACE -f contrib/kubernetes-record.yaml
 # The members then use raft.record.url: kubernetes://NAMESPACE/baton-record. Applying the file again keeps the record.
 # `kubectl replace` and `kubectl delete` destroy it.

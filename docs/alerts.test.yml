@@ -66,7 +66,7 @@ tests:
           - exp_labels: { chain_id: c, instance: a, part: rules, severity: page }
             exp_annotations:
               summary: "a has stopped at a difference in the rules"
-              description: "It only votes. See docs/guides/cluster-settings.md for the repair."
+              description: "It only votes. See docs/operate/cluster-settings.md for the repair."
   - name: a vote record alerts once it is needed or unusable for a while
     interval: 1m
     input_series:

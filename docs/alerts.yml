@@ -57,14 +57,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: the node cannot sign"
-          description: "Before you change anything, read The guard refuses in docs/failures.md."
+          description: "Before you change anything, read The guard refuses in docs/operate/failures.md."
       - alert: BatonSignerUnavailable
         expr: evnode_signer_unavailable_keys > 0
         for: 30s
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }}: an external signer does not sign"
-          description: "baton keys status names the key and the cause. See docs/guides/signers.md."
+          description: "baton keys status names the key and the cause. See docs/operate/signers.md."
   - name: baton-members
     rules:
       - alert: BatonMemberDown
@@ -105,7 +105,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has stopped at a difference in the rules"
-          description: "It only votes. See docs/guides/cluster-settings.md for the repair."
+          description: "It only votes. See docs/operate/cluster-settings.md for the repair."
       - alert: BatonNoSpareMember
         expr: sum by (chain_id) (evnode_node_eligible) < 2 and max by (chain_id) (evnode_node_raft_voters) > 1
         for: 1m

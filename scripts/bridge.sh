@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the blocks marked `sh bridge` in docs/guides/bridge.md, and then tests that bridge through two failovers.
+# Runs the blocks marked `sh bridge` in docs/ethereum/bridge.md, and then tests that bridge through two failovers.
 # Uses the loopback ports from $BASE_PORT (default 28800) to $BASE_PORT + 52. $BATON_BIN selects the binary (default:
 # the release build). Reports a skip if HAProxy, Node.js 22 or Hyperlane's packages are unavailable.
 set -euo pipefail
@@ -36,11 +36,11 @@ export SOURCE=$root PORT=${BASE_PORT:-28800}
 export NODE_OPTIONS="--import=$work/bridge/loopback.mjs" NODE_COMPILE_CACHE=$work/compiled
 
 # The guide defines init, start, ready, balancer, minter and redeliver.
-script=$(awk '/^```/ { inside = ($0 == "```sh bridge"); next } inside' "$root/docs/guides/bridge.md")
+script=$(awk '/^```/ { inside = ($0 == "```sh bridge"); next } inside' "$root/docs/ethereum/bridge.md")
 [ -n "$script" ] || die "the guide has no commands"
 say "== the guide's commands"
 eval "$script" >guide.log
-diff <(minter audit COIN/app) <(grep -A 3 '^locked ' "$root/docs/guides/bridge.md")
+diff <(minter audit COIN/app) <(grep -A 3 '^locked ' "$root/docs/ethereum/bridge.md")
 
 check() { step "$1" node bridge/checks.mjs "$@"; }
 reap() { wait "$(cat "$1.pid")" 2>/dev/null || true; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the blocks marked `sh cluster` in docs/guides/cluster.md, in order, on this machine. The nodes and a DA server
+# Runs the blocks marked `sh cluster` in docs/operate/by-hand.md, in order, on this machine. The nodes and a DA server
 # use the loopback ports from $BASE_PORT (default 28500) to $BASE_PORT + 71. $BATON_BIN selects the binary (default: the
 # release build).
 set -euo pipefail
@@ -27,7 +27,7 @@ until_settled() {
 script=$(awk '
     /^```sh cluster$/ { inside = 1; next }
     /^```$/ { if (inside) print "until_settled"; inside = 0 }
-    inside' "$root/docs/guides/cluster.md")
+    inside' "$root/docs/operate/by-hand.md")
 [ "$(grep -c '^until_settled$' <<<"$script")" -ge 10 ] || die "the guide has no commands any more"
 set -x
 eval "$script"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Checks that every test named in docs/hazards.md exists. It reads the names in backticks from each
+# Checks that every test named in docs/internals/hazards.md exists. It reads the names in backticks from each
 # table column whose heading contains "test". A name with a slash is a file path.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 cd "$root"
 
-page=${1:-docs/hazards.md}
+page=${1:-docs/internals/hazards.md}
 if [ ! -e "$page" ]; then
     say "check-hazards: there is no $page yet, nothing to check"
     exit 0

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the blocks marked `sh migration` in docs/guides/from-ev-node.md, in order, on this machine. $BATON_EVNODE is the path of
+# Runs the blocks marked `sh migration` in docs/operate/from-ev-node.md, in order, on this machine. $BATON_EVNODE is the path of
 # ev-node's testapp. $BATON_BIN selects Baton's binary (default: the release build). Ports start at $BASE_PORT (default 28600).
 # An ev-node full node follows the chain from DA throughout, without a restart.
 set -euo pipefail
@@ -10,7 +10,7 @@ set -euo pipefail
 . "$root/scripts/guide.sh"
 
 testapp=${BATON_EVNODE:-}
-[ -x "$testapp" ] || die "set BATON_EVNODE to the path of ev-node's testapp (docs/interop.md)"
+[ -x "$testapp" ] || die "set BATON_EVNODE to the path of ev-node's testapp (docs/internals/interop.md)"
 testapp=$(realpath "$testapp")
 base=${BASE_PORT:-28600}
 begin_work
@@ -66,7 +66,7 @@ cp "$OLD/config/genesis.json" full/config/genesis.json
 run full "$testapp" start --home full --evnode.rpc.address "$FULL_RPC" --evnode.p2p.listen_address "/ip4/127.0.0.1/tcp/$((base + 7))" \
     "${da_of_ev_node[@]}"
 
-script=$(awk '/^```sh migration$/ { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/guides/from-ev-node.md")
+script=$(awk '/^```sh migration$/ { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/operate/from-ev-node.md")
 [ "$(grep -c 'baton import' <<<"$script")" -ge 2 ] || die "the guide has no commands any more"
 set -x
 eval "$script"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the standard contracts (docs/guides/ethereum-genesis.md): checks that the wrapped coin's code matches its source,
+# Tests the standard contracts (docs/ethereum/genesis.md): checks that the wrapped coin's code matches its source,
 # and uses all four contracts on a devnet of $BATON_BIN. With --write, only compiles the wrapped coin.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh

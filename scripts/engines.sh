@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds an example engine with the commands in docs/guides/any-language.md, and prints its path.
+# Builds an example engine with the commands in docs/extend/any-language.md, and prints its path.
 #
 #   scripts/engines.sh go|python
 #
@@ -16,7 +16,7 @@ case $language in
 esac
 command -v python3 >/dev/null || die "Python is missing"
 
-commands=$(awk -v mark="\`\`\`sh $language" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/guides/any-language.md")
+commands=$(awk -v mark="\`\`\`sh $language" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/extend/any-language.md")
 [ -n "$commands" ] || die "the page has no commands for $language"
 
 where=$root/target

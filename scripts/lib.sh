@@ -24,7 +24,7 @@ step() {
 }
 
 # Installs missing tools, and builds `baton` with a cargo profile. The second argument is the processor time of a first
-# build in minutes (docs/ci.md), from which the expected duration is computed. Further arguments go to cargo.
+# build in minutes (docs/internals/ci.md), from which the expected duration is computed. Further arguments go to cargo.
 build_baton() {
     local profile=$1 cores exports quick=()
     [ "$profile" = release ] || quick=(--unoptimised)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Overloads a node and checks that its memory is bounded (docs/testing.md). Resident memory must always stay below
+# Overloads a node and checks that its memory is bounded (docs/internals/testing.md). Resident memory must always stay below
 # SOAK_CEILING MiB. At the end it must be at most SOAK_PERCENT % of its value at second SOAK_BASE.
 #
 # The node makes a block of up to SOAK_BLOCK_BYTES every 50 ms. The client posts SOAK_TIMES that amount, in

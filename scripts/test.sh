@@ -57,7 +57,7 @@ if "$with_peers"; then
     fi
     # Use geth only if scripts/geth.sh has already built it.
     if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
-    # Build the engines of docs/guides/any-language.md if Go, Python and their packages are available.
+    # Build the engines of docs/extend/any-language.md if Go, Python and their packages are available.
     if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
     if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
     find_signers

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade of three nodes under load: from an older commit ($1) to the working tree, back, and forward
-# again (docs/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is cached by commit.
+# again (docs/internals/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is cached by commit.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

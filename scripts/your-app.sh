@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the app of docs/guides/your-app.md as a reader would, and prints its path. The app is built outside the
+# Builds the app of docs/extend/your-app.md as a reader would, and prints its path. The app is built outside the
 # workspace from the guide's files. It depends on Baton by the git URL of a local clone of the last commit.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -16,7 +16,7 @@ git clone --quiet --bare "$root" "$remote"
 
 # Extracts the guide's code block that is marked with the given file name.
 file() {
-    awk -v mark="\`\`\`toml $1" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/guides/your-app.md" >"$app/$1"
+    awk -v mark="\`\`\`toml $1" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/extend/your-app.md" >"$app/$1"
     [ -s "$app/$1" ] || die "the page has no $1"
 }
 file Cargo.toml

@@ -1,4 +1,4 @@
-// The steps of docs/guides/bridge.md that Hyperlane's CLI does not cover.
+// The steps of docs/ethereum/bridge.md that Hyperlane's CLI does not cover.
 import { writeFileSync } from "node:fs";
 import { ContractFactory, Wallet, formatEther, zeroPadValue } from "ethers";
 import { audit } from "./audit.mjs";

@@ -1,6 +1,6 @@
 //! Headers, block data and chain state, compatible with ev-node.
 //!
-//! The `wire` module converts these types to and from ev-node's protobuf (see `docs/wire.md`). Hashes and
+//! The `wire` module converts these types to and from ev-node's protobuf (see `docs/reference/wire.md`). Hashes and
 //! signatures always cover the canonical re-encoding of a value, never the received bytes.
 
 use std::borrow::Cow;

@@ -2,7 +2,7 @@
 //!
 //! This crate defines the messages, with one module per protocol. Their handlers are in the `actors` crate.
 //! Codes in parentheses refer to the promises in `docs/architecture.md` (P1 to P10) and to the failure modes
-//! in `docs/hazards.md` (such as A6).
+//! in `docs/internals/hazards.md` (such as A6).
 
 pub mod app_calls;
 pub mod chain;

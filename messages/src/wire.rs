@@ -1,6 +1,6 @@
 //! ev-node's wire formats: protobuf encoding, hashing, signature payloads and validation.
 //!
-//! See `docs/wire.md` for an overview of the formats.
+//! See `docs/reference/wire.md` for an overview of the formats.
 
 pub mod control;
 mod convert;

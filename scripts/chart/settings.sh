@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the chart's list of settings from docs/config.md. With `--check`, fails if the list is stale.
+# Writes the chart's list of settings from docs/reference/config.md. With `--check`, fails if the list is stale.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/../lib.sh"
@@ -8,7 +8,7 @@ file=$root/contrib/helm/baton/files/settings.yaml
 list() {
     echo "# The name and type of each setting. Written by scripts/chart/settings.sh."
     awk '/^## / { inside = $0 == "## All settings" }
-        inside && /^\| `/ { gsub(/[`,]/, ""); print $2 ": " ($4 ~ /^(bool|number|duration|bytes)$/ ? $4 : "text") }' "$root/docs/config.md"
+        inside && /^\| `/ { gsub(/[`,]/, ""); print $2 ": " ($4 ~ /^(bool|number|duration|bytes)$/ ? $4 : "text") }' "$root/docs/reference/config.md"
 }
 
 case ${1:-} in

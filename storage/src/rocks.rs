@@ -219,7 +219,7 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
     // Each flush frees a whole write buffer at once. The buffer size therefore determines how much resident
-    // memory fluctuates under load (docs/testing.md).
+    // memory fluctuates under load (docs/internals/testing.md).
     options.set_write_buffer_size(8 * MIB);
     match family {
         Family::Bodies => {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2029  # the commands for ssh are meant to be expanded here
-# Additions to docs/guides/cluster-plan.md for hosts without systemd. run.sh sources this file before the guide.
+# Additions to docs/operate/cluster-plan.md for hosts without systemd. run.sh sources this file before the guide.
 
 # shellcheck disable=SC2034  # used by run.sh
 language=bash

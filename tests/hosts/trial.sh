@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2029,SC2087  # the commands for ssh are meant to be expanded here
-# Additions to docs/guides/production.md for its full test: the events that the guide assumes, checks of what it
+# Additions to docs/operate/deploy.md for its full test: the events that the guide assumes, checks of what it
 # promises, and a time under load. run.sh sources this file before the guide.
 
 if [ -e "$STAGE/netem" ]; then

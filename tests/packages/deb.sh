@@ -55,7 +55,7 @@ stays_failed() { # exit code, text in the journal
 property() { on systemctl show --value --property "$1" baton; }
 stays_failed 78 'baton init'
 
-# The commands of docs/guides/single-node.md.
+# The commands of docs/operate/single-node.md.
 on baton da --listen 127.0.0.1:26658 >da.log 2>&1 &
 until_true curl -s http://127.0.0.1:26658
 shell 'head -c 32 /dev/urandom | base64 | install -m 600 /dev/stdin /etc/baton.passphrase

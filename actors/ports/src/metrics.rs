@@ -16,7 +16,7 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 /// * `alias field => "name", "help";` after a group exports a field a second time, with that group's prefix.
 /// * `unregistered { … }` at the end holds private fields that are not metrics.
 ///
-/// After a change, update the reference with `baton config metrics > docs/metrics.md`.
+/// After a change, update the reference with `baton config metrics > docs/reference/metrics.md`.
 ///
 /// ```
 /// use prometheus_client::metrics::counter::Counter;
@@ -105,7 +105,7 @@ macro_rules! metrics {
 }
 
 /// Adds metrics to a registry, either for Prometheus scrapes or to generate the reference in
-/// `docs/metrics.md`.
+/// `docs/reference/metrics.md`.
 #[derive(Debug)]
 pub struct Registrar<'a> {
     registry: &'a mut Registry,

@@ -1,7 +1,7 @@
 //! Classifies blobs as header envelopes, legacy plain headers, signed data, or foreign blobs.
 //!
 //! An envelope holds a signed header and a second signature by the proposer. The second signature covers the
-//! entire signed header. See `docs/wire.md` for the formats.
+//! entire signed header. See `docs/reference/wire.md` for the formats.
 //!
 //! Anyone can write to the namespaces. A blob is foreign if it does not decode, or if it lacks the
 //! signature of an accepted key. Foreign blobs are counted and otherwise ignored.

@@ -109,7 +109,9 @@ pub fn print(options: &Options) {
     assert!(!rows.is_empty(), "ROWS is a part of none of {:?}", ROWS.map(|row| row.name));
     let ev_node = std::env::var_os("BATON_EVNODE").map(PathBuf::from).map(Kind::EvNode);
     if ev_node.is_none() {
-        println!("ev-node is not measured: BATON_EVNODE does not name its testapp (docs/interop.md)");
+        println!(
+            "ev-node is not measured: BATON_EVNODE does not name its testapp (docs/internals/interop.md)"
+        );
     }
     println!("median (least to most) of {} runs of {:?}", options.rounds, options.time);
     println!("{:<53} {:>24} {:>26} {:>9} {:>7}", "", "ev-node", "Baton", "floor", "ratio");

@@ -1,4 +1,4 @@
-# See docs/guides/kubernetes.md. No value is secret: the chart only refers to Secrets.
+# See docs/operate/kubernetes.md. No value is secret: the chart only refers to Secrets.
 
 # The prefix of all object names, and of the members' names; empty: the release's name. It cannot change later.
 fullnameOverride: ""
@@ -25,7 +25,7 @@ existing:
   # A Secret with the DA node's bearer token under the key `token`; empty: no token.
   daToken: ""
 
-# Settings of docs/config.md for all nodes. They override the chain's evnode.yaml.
+# Settings of docs/reference/config.md for all nodes. They override the chain's evnode.yaml.
 settings:
   da:
     # Required.
@@ -70,7 +70,7 @@ members:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
-  # For a cloud identity that may use a KMS key: docs/guides/signers.md.
+  # For a cloud identity that may use a KMS key: docs/operate/signers.md.
   serviceAccountAnnotations: {}
   # For an external engine or signer, or further files and variables.
   extraContainers: []
@@ -78,7 +78,7 @@ members:
   extraVolumeMounts: []
   extraEnv: []
 
-# A Lease as the third vote of two members: docs/guides/two-machines.md.
+# A Lease as the third vote of two members: docs/operate/two-machines.md.
 lease:
   enabled: false
 

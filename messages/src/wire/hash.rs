@@ -1,4 +1,4 @@
-//! Hashes and signature payloads of headers and block data. See `docs/wire.md`.
+//! Hashes and signature payloads of headers and block data. See `docs/reference/wire.md`.
 //!
 //! Legacy headers come from chains older than ev-node 1.0. They have three extra fields, and are hashed in a
 //! different encoding, the legacy payload.

@@ -1,6 +1,6 @@
 //! Checks this crate against raw bytes recorded from a running ev-node.
 //!
-//! The recording has pubsub messages, exchange frames, RPC replies and DA blobs. `docs/interop.md` describes
+//! The recording has pubsub messages, exchange frames, RPC replies and DA blobs. `docs/internals/interop.md` describes
 //! how it was made.
 
 use std::sync::LazyLock;

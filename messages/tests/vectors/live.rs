@@ -1,7 +1,7 @@
 //! Checks consecutive blocks recorded from a running ev-node.
 //!
 //! Blocks 1 to 4 were fetched through the exchange protocol. Four later blocks, one of them with
-//! transactions, were received by gossip. See `docs/interop.md`.
+//! transactions, were received by gossip. See `docs/internals/interop.md`.
 
 use std::sync::LazyLock;
 

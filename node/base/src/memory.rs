@@ -18,7 +18,7 @@ const TRIM_THRESHOLD: libc::c_int = 256 << 10;
 /// The function also sets a constant mmap threshold. By default, glibc raises the threshold, up to 32 MiB,
 /// whenever a large allocation is freed. Blocks, batches and write buffers are then placed on the heap among
 /// small, long-lived objects, which fragments the heap. With that default, resident memory kept growing in
-/// every overload measurement (`docs/testing.md`).
+/// every overload measurement (`docs/internals/testing.md`).
 pub fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     #[allow(unsafe_code)]

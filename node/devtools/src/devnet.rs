@@ -1,7 +1,7 @@
 //! `baton devnet`: runs a DA server and nodes as child processes, for experiments and tests.
 //!
 //! The devnet starts the processes, polls them and reports changes. It does not restart a process that exits.
-//! Instead it prints the restart command and keeps the other processes running. `docs/devnet.md` describes
+//! Instead it prints the restart command and keeps the other processes running. `docs/reference/devnet.md` describes
 //! the output.
 #![allow(clippy::disallowed_methods, reason = "a tool around processes, outside of the simulation")]
 

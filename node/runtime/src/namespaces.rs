@@ -31,7 +31,7 @@ pub enum Role {
     /// Posts blocks and includes forced transactions.
     Sequencer,
     /// Reads blocks. It may follow a chain without verifying forced inclusion
-    /// (`docs/guides/forced-inclusion.md`).
+    /// (`docs/concepts/forced-inclusion.md`).
     FullNode,
 }
 

@@ -255,9 +255,9 @@ pub enum ConfigCommand {
     Show(Box<NodeArgs>),
     /// Check configuration, genesis and key files like `baton start`, without opening the store or ports.
     Check(Box<NodeArgs>),
-    /// Print the documentation of all settings, as in docs/config.md.
+    /// Print the documentation of all settings, as in docs/reference/config.md.
     Reference,
-    /// Print the documentation of all metrics, as in docs/metrics.md.
+    /// Print the documentation of all metrics, as in docs/reference/metrics.md.
     Metrics,
 }
 

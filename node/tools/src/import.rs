@@ -209,7 +209,7 @@ fn databases(files: &Home, is_evm: bool) -> Result<Vec<PathBuf>, ExitError> {
     if evm.exists() && !is_evm {
         return Err(ExitError::config(format!(
             "{} exists, so this sequencer runs an EVM chain: keep its Ethereum client, and add --engine.kind engine-api with \
-             the sequencer's --evm.… flags (docs/guides/engine-api.md)",
+             the sequencer's --evm.… flags (docs/extend/engine-api.md)",
             evm.display()
         )));
     }

@@ -1,4 +1,4 @@
-//! Generates `docs/metrics.md`, the metrics reference, from the declared metrics.
+//! Generates `docs/reference/metrics.md`, the metrics reference, from the declared metrics.
 //!
 //! The `add_*` functions must list the same metric structs that the `run` module registers. A test with real
 //! processes checks this: it fails if a node exports a metric that the page lacks.
@@ -15,7 +15,7 @@ const HEAD: &str = "# Metrics
 
 <!-- Made by `baton config metrics`; a test fails when it is stale. -->
 
-Every node serves its metrics at [`/metrics`](http.md#metrics). See also the [alert rules](alerts.yml) and the [Grafana dashboard](grafana/baton.json).
+Every node serves its metrics at [`/metrics`](http.md#metrics). See also the [alert rules](../alerts.yml) and the [Grafana dashboard](../grafana/baton.json).
 
 * The prefix `evnode` is the default of `instrumentation.namespace`.
 * Every series has the label `chain_id`. A metric with further labels is exported from its first sample on.
@@ -116,8 +116,11 @@ mod tests {
 
     #[test]
     fn the_page_in_the_repository_is_this_one() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
         let stored = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(stored == page(), "docs/metrics.md is stale: run `baton config metrics > docs/metrics.md`");
+        assert!(
+            stored == page(),
+            "docs/reference/metrics.md is stale: run `baton config metrics > docs/reference/metrics.md`"
+        );
     }
 }

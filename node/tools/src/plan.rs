@@ -38,7 +38,7 @@ use nodes::{Node, PeerIds};
 /// Arguments of `cluster plan`.
 #[derive(Clone, Debug, Args)]
 pub struct PlanArgs {
-    /// The description of the cluster, in YAML: see docs/guides/cluster-plan.md.
+    /// The description of the cluster, in YAML: see docs/operate/cluster-plan.md.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 

@@ -1,7 +1,7 @@
 //! The node's HTTP server, which serves ev-node's RPC services, health checks, status and metrics on one
 //! port.
 //!
-//! It supports HTTP/1.1 and cleartext HTTP/2 (h2c). `docs/http.md` lists the routes. The server responds in
+//! It supports HTTP/1.1 and cleartext HTTP/2 (h2c). `docs/reference/http.md` lists the routes. The server responds in
 //! every role, without a quorum, and after a store failure. If the store has failed, calls that need it
 //! return an error and the readiness check reports the cause (P8).
 

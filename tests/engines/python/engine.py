@@ -1,4 +1,4 @@
-"""A counter as an engine of Baton: transactions are numbers, the state is their sum (docs/guides/any-language.md).
+"""A counter as an engine of Baton: transactions are numbers, the state is their sum (docs/extend/any-language.md).
 
 The state is in memory. After a restart the node sends every block again.
 """

@@ -5,7 +5,7 @@
 #[doc = include_str!("../../../README.md")]
 mod readme {}
 
-/// Runs the code examples of `docs/testing.md` as doctests.
+/// Runs the code examples of `docs/internals/testing.md` as doctests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/testing.md")]
+#[doc = include_str!("../../../docs/internals/testing.md")]
 mod page {}

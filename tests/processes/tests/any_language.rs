@@ -1,4 +1,4 @@
-//! Tests a cluster with the example engines of `docs/guides/any-language.md`, built as the guide describes.
+//! Tests a cluster with the example engines of `docs/extend/any-language.md`, built as the guide describes.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -57,10 +57,10 @@ async fn scraped_metrics_are_valid_complete_and_plausible() {
     let mut families = scrape.families();
     families.extend(ethereum.families());
     families.extend(following.families());
-    let reference = include_str!("../../../docs/metrics.md");
+    let reference = include_str!("../../../docs/reference/metrics.md");
     for family in &families {
         let is_listed = |suffix: &&str| reference.contains(&format!("| `{family}{suffix}` |"));
-        assert!(["", "_total", "_info"].iter().any(is_listed), "docs/metrics.md lacks {family}");
+        assert!(["", "_total", "_info"].iter().any(is_listed), "docs/reference/metrics.md lacks {family}");
     }
     let mut names = BTreeSet::new();
     documented(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs"), &mut names);

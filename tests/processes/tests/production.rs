@@ -49,7 +49,7 @@ impl Stage {
     fn follow(&self, guide: &str, until: &str) -> String {
         let mut command = Command::new("unshare");
         command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash"]);
-        command.args([format!("{ROOT}/tests/hosts/run.sh"), format!("{ROOT}/docs/guides/{guide}")]);
+        command.args([format!("{ROOT}/tests/hosts/run.sh"), format!("{ROOT}/docs/operate/{guide}")]);
         run(command.arg(baton()).arg(self.0.path()).arg(until)).0
     }
 }
@@ -90,7 +90,7 @@ fn the_production_guide_starts_five_members() {
     if Apart::of("production::the_production_guide_starts_five_members") == Apart::Done {
         return;
     }
-    let shown = Stage::new().follow("production.md", "5. Monitoring");
+    let shown = Stage::new().follow("deploy.md", "5. Monitoring");
     assert!((1..=5).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
     assert!(shown.contains(r#""result":"0xd3c21bcecceda1000000""#), "the owner has a million ether: {shown}");
 }
@@ -108,7 +108,7 @@ async fn the_whole_guide_runs_with_distant_members() {
     let _links = delay(&stage).await;
     stage.write("before.sh", &format!("SECONDS_OF_LOAD={seconds}\n. '{ROOT}/tests/hosts/trial.sh'"));
     stage.write("after.sh", "finish");
-    let shown = tokio::task::block_in_place(|| stage.follow("production.md", ""));
+    let shown = tokio::task::block_in_place(|| stage.follow("deploy.md", ""));
     println!("{shown}");
 
     let (before, after, load) =

@@ -1,4 +1,4 @@
-//! Tests the app of `docs/guides/your-app.md`, built outside the workspace from a Git URL.
+//! Tests the app of `docs/extend/your-app.md`, built outside the workspace from a Git URL.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! examines only the changes since the previous step. Observations are never discarded, because a promise
 //! about a height or a term covers every node that has ever run.
 //!
-//! Codes such as I2, L1 and A8 refer to `docs/hazards.md`.
+//! Codes such as I2, L1 and A8 refer to `docs/internals/hazards.md`.
 
 mod followed;
 mod keys;

@@ -1,4 +1,4 @@
-//! Runs the example engine of `docs/guides/any-language.md`, which keeps a sum of numbers in memory.
+//! Runs the example engine of `docs/extend/any-language.md`, which keeps a sum of numbers in memory.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -395,7 +395,7 @@ impl Members {
             ("--evnode.raft.node_id", member.name.clone()),
             ("--evnode.raft.raft_addr", self.cluster_address(number)),
         ];
-        // A witness runs without DA, app and signer settings, as documented in `docs/config.md`.
+        // A witness runs without DA, app and signer settings, as documented in `docs/reference/config.md`.
         if !self.is_witness(number) {
             flags.push(("--evnode.da.address", self.da_url()));
             flags.push(("--evnode.da.namespace", NAMESPACES[0].to_owned()));

@@ -1,6 +1,6 @@
 //! Runs a real etcd or a real Kubernetes API server as the store of a vote record.
 //!
-//! Both are set up as `docs/guides/two-machines.md` describes. etcd requires client certificates, and grants the
+//! Both are set up as `docs/operate/two-machines.md` describes. etcd requires client certificates, and grants the
 //! members one key. The API server enforces RBAC, with the unchanged `contrib/kubernetes-record.yaml`.
 
 use std::fs;

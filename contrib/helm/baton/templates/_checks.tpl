@@ -11,7 +11,7 @@
   "duration" (list `^(0|([0-9.]+ *[a-zµ]+ *)+)$` "a duration like 350ms, 1.5s or 1h30m") -}}
 {{- range $key, $value := .settings -}}
   {{- if not (hasKey $types $key) -}}
-    {{- fail (printf "unknown setting %s: docs/config.md lists the settings of Baton %s" $key $.root.Chart.AppVersion) -}}
+    {{- fail (printf "unknown setting %s: docs/reference/config.md lists the settings of Baton %s" $key $.root.Chart.AppVersion) -}}
   {{- end -}}
   {{- $rule := get $rules (get $types $key) -}}
   {{- if not (regexMatch (first $rule) (trim $value)) -}}

@@ -49,7 +49,7 @@ pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
 ///
 /// Does nothing if the process was not started by a devnet. A node that was restarted by hand therefore keeps
 /// running. Call this at the start of `main`, before any other thread exists. If the kernel rejects the
-/// request, this process will outlive the devnet; see `docs/devnet.md` for the remedy.
+/// request, this process will outlive the devnet; see `docs/reference/devnet.md` for the remedy.
 pub fn die_with_parent() {
     let Some(parent) = std::env::var(PARENT_PID_VAR).ok().and_then(|parent| parent.parse::<i32>().ok())
     else {

@@ -1,6 +1,6 @@
 //! The devnet's output: one record per process and per event, as text or as JSON.
 //!
-//! Other programs rely on the JSON format, which `docs/devnet.md` describes.
+//! Other programs rely on the JSON format, which `docs/reference/devnet.md` describes.
 
 use std::path::Path;
 

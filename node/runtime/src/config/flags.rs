@@ -56,7 +56,7 @@ fn arg(key: &'static Key) -> Arg {
         .value_name(key.kind.unit())
         .help(help(key))
         .help_heading(
-            "Settings (also with the prefix --evnode.; paths are relative to the home; see docs/config.md)",
+            "Settings (also with the prefix --evnode.; paths are relative to the home; see docs/reference/config.md)",
         )
         .hide_short_help(!key.has_effect());
     // As with Go's flags, `--node.lazy_mode` without a value means `true`.

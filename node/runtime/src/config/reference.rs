@@ -1,4 +1,4 @@
-//! Generates `docs/config.md`, the settings reference, from the table of keys.
+//! Generates `docs/reference/config.md`, the settings reference, from the table of keys.
 
 use std::fmt::Write;
 
@@ -80,11 +80,11 @@ const RULES: &str = "
 - `raft.tls.ca`, `raft.tls.cert` and `raft.tls.key` are set together, and exclude `raft.tls.insecure_loopback`.
 - `raft.record.url` needs a cluster member with `raft.raft_addr`, and excludes `raft.witness`. `raft.record.context` needs `raft.record.kubeconfig`.
 - `raft.record.cert` and `raft.record.key` are set together, and need `raft.record.ca`.
-- A [signer](guides/signers.md) that cannot sign the largest block needs `signer.data_key_from`.
+- A [signer](../operate/signers.md) that cannot sign the largest block needs `signer.data_key_from`.
 - `baton start` needs `da.address`, `da.namespace` and, with a key file, `signer.passphrase_file`. A witness needs none of them. A full or light node needs either `da.address`
   and `da.namespace`, or `p2p.peers`.
 
-[Raft's times for a network](guides/timing.md)
+[Raft's times for a network](../operate/timing.md)
 ";
 
 /// Renders the reference page as Markdown.
@@ -160,8 +160,11 @@ mod tests {
 
     #[test]
     fn the_page_in_the_repository_is_this_one() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/config.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/config.md");
         let stored = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(stored == page(), "docs/config.md is stale: run `baton config reference > docs/config.md`");
+        assert!(
+            stored == page(),
+            "docs/reference/config.md is stale: run `baton config reference > docs/reference/config.md`"
+        );
     }
 }

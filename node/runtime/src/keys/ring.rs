@@ -104,7 +104,7 @@ impl Entry {
         match self.exceeded_limit(settings, chain_id) {
             Some(limit) if signer::data_key_from(settings).is_none() => Err(ExitError::config(format!(
                 "{self} signs at most {limit} bytes, so larger blocks would never reach DA: set signer.data_key_from, \
-                 to 1 for a new chain; for a running chain, read \"The data key\" in docs/guides/signers.md"
+                 to 1 for a new chain; for a running chain, read \"The data key\" in docs/operate/signers.md"
             ))),
             Some(_) | None => Ok(()),
         }

@@ -90,7 +90,7 @@ async fn await_signature(node: &RunningNodeArgs, height: u64, args: &RotateArgs)
         Ok(block) if block.proposer.0 == new.0 => Ok(block.height),
         Ok(block) => Err(ExitError::other(format!(
             "the precompile names {new} after block {height}, but {} has signed block {}: either the admin has named \
-             another key since, or the value is initialNextProposer, which rotates nothing (docs/guides/key-rotation.md)",
+             another key since, or the value is initialNextProposer, which rotates nothing (docs/operate/keys.md)",
             hex::encode(&block.proposer.0),
             block.height
         ))),

@@ -1,4 +1,4 @@
-//! The rule that derives settings from measurements. `docs/guides/timing.md` explains it.
+//! The rule that derives settings from measurements. `docs/operate/timing.md` explains it.
 
 use std::time::Duration;
 

@@ -134,7 +134,7 @@ async fn view(node: &Client, data: Bytes, height: u64) -> Result<B256, ExitError
     B256::try_from(&output[..]).map_err(|_| {
         ExitError::usage(format!(
             "the chain has no proposer precompile at block {height}: schedule config.evolve.proposerControlAdmin, and \
-             wait for its activation height (docs/guides/key-rotation.md)"
+             wait for its activation height (docs/operate/keys.md)"
         ))
     })
 }

@@ -86,7 +86,7 @@ fn check_admin(report: &Report) -> Result<(), ExitError> {
         (None, Some(from)) => Err(ExitError::other(format!("the chain's fee rules begin with block {from}"))),
         (None, None) => Err(ExitError::other(
             "the chain has no admin, so its parameters are fixed: see config.evolve.parameterAdmin in \
-             docs/guides/ethereum-fees.md",
+             docs/ethereum/fees.md",
         )),
     }
 }

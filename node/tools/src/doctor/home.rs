@@ -83,7 +83,7 @@ fn permissions(config: &Config) -> Vec<Finding> {
 
 fn guard(config: &Config, genesis: &Genesis) -> Finding {
     let (check, remedy) =
-        ("guard", "read \"The guard refuses\" in docs/failures.md before you change anything");
+        ("guard", "read \"The guard refuses\" in docs/operate/failures.md before you change anything");
     let guard = match keys::show_guard(&config.files) {
         Ok(guard) => guard,
         Err(error) => return Finding::failure(check, error, remedy),

@@ -56,7 +56,7 @@ pub(super) async fn engine(config: &Config) -> Option<Finding> {
 
 /// Checks that the vote record can be read and written, without changing it.
 pub(super) async fn record(config: &Config) -> Option<Finding> {
-    let (record, remedy) = (&config.raft.record, "see docs/guides/two-machines.md");
+    let (record, remedy) = (&config.raft.record, "see docs/operate/two-machines.md");
     let location = record.location.as_ref()?;
     Some(match (record.probe().await, record.warning()) {
         (Err(error), _) => Finding::failure("record", format!("{location}: {error}"), remedy),

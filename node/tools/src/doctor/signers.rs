@@ -16,7 +16,7 @@ use crate::this_thread;
 const CHECK: &str = "signer";
 /// Number of timed signatures per key.
 const SAMPLES: usize = 3;
-const REMEDY: &str = "check the signer's address, credentials and permissions: docs/guides/signers.md";
+const REMEDY: &str = "check the signer's address, credentials and permissions: docs/operate/signers.md";
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
     let ring = match Keyring::of(&config.files, &config.settings) {

@@ -1,6 +1,6 @@
 //! Records the raw gossip and exchange replies of a running ev-node, to generate test vectors.
 //!
-//! The vectors are stored in `messages/tests/vectors/evnode-frames.json`. See `docs/interop.md` for
+//! The vectors are stored in `messages/tests/vectors/evnode-frames.json`. See `docs/internals/interop.md` for
 //! instructions.
 #![allow(clippy::print_stdout, reason = "what it prints is what it is for")]
 

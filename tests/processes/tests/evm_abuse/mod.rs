@@ -5,7 +5,7 @@
 //! baseline's. The members have the settings that `baton init` writes, except for a smaller queue.
 //!
 //! The trial measures time, so it needs an optimised binary and an idle machine: `make nightly STEPS=abuse`.
-//! `docs/testing.md` lists its environment variables.
+//! `docs/internals/testing.md` lists its environment variables.
 
 mod abuses;
 mod accounts;

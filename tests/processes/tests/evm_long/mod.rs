@@ -1,7 +1,7 @@
 //! Long trials in which an Ethereum cluster must behave like one node, while its members are replaced or upgraded.
 //!
 //! Clients send transactions, index events and read, and record every broken promise. A trial continues after a
-//! violation, and reports all checks with their counts at its end. `docs/testing.md` lists the environment variables.
+//! violation, and reports all checks with their counts at its end. `docs/internals/testing.md` lists the environment variables.
 
 mod checks;
 mod readers;

@@ -16,7 +16,7 @@ use tokio::process::Command;
 fn named(variable: &str, check: &str, capability: &str) -> Option<PathBuf> {
     let program = std::env::var_os(variable).map(PathBuf::from).filter(|path| path.exists());
     if program.is_none() {
-        skip(check, capability, &format!("{variable} names no program (docs/interop.md)"));
+        skip(check, capability, &format!("{variable} names no program (docs/internals/interop.md)"));
     }
     program
 }

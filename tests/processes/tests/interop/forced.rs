@@ -2,7 +2,7 @@
 //!
 //! ev-node calls its sequencer the aggregator. The aggregator includes forced transactions only while it
 //! catches up with DA after a start. At any other time, a forced transaction makes it halt
-//! (`docs/interop.md`). The tests therefore post forced transactions only while the aggregator is stopped.
+//! (`docs/internals/interop.md`). The tests therefore post forced transactions only while the aggregator is stopped.
 
 use std::path::Path;
 use std::time::Duration;

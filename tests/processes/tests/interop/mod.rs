@@ -1,6 +1,6 @@
 //! Tests that Baton and ev-node follow each other's chains, from DA and from peers.
 //!
-//! The tests are skipped unless `BATON_EVNODE` names ev-node's `testapp`. `docs/interop.md` lists the
+//! The tests are skipped unless `BATON_EVNODE` names ev-node's `testapp`. `docs/internals/interop.md` lists the
 //! required programs and the ev-node commit.
 
 mod clients;

@@ -158,7 +158,7 @@ fn missing_fees(chain: &Chain) -> impl Iterator<Item = String> {
     missing.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, effect, (flag, key))| {
         format!(
             "the chain has {effect}: create it with {flag}, or set config.evolve.{key} before its first start \
-             (docs/guides/ethereum-fees.md)"
+             (docs/ethereum/fees.md)"
         )
     })
 }

@@ -173,7 +173,7 @@ fn read_contracts(path: &Path, chain_id: u64) -> Result<[Contract; 2], ExitError
     let text = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| refuse(error.to_string()))?.into());
     standard::supplied(&text, chain_id).map_err(|error| {
         refuse(format!(
-            "{error}; unpack it if it is an archive, or see docs/guides/ethereum-genesis.md for a source"
+            "{error}; unpack it if it is an archive, or see docs/ethereum/genesis.md for a source"
         ))
     })
 }

@@ -15,7 +15,7 @@ use crate::config::cluster::is_loopback;
 use crate::record::credentials::{Certificates, CredentialsError, Identity, Material};
 
 const USE_A_TOKEN: &str =
-    "use a service account's token or a client certificate (docs/guides/two-machines.md)";
+    "use a service account's token or a client certificate (docs/operate/two-machines.md)";
 
 /// Fields that would change the identity or the route of a request, each with its remedy.
 ///

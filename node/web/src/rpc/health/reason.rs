@@ -1,7 +1,7 @@
 //! The reasons why a node is not ready or must not be treated as the leader.
 //!
 //! Their texts appear in `/health/ready`, `/health/leader`, `/status` and the metric `evnode_node_unready`.
-//! `docs/http.md` lists them.
+//! `docs/reference/http.md` lists them.
 
 use std::time::Duration;
 
