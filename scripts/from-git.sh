@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Uses the last commit through a git URL, outside the checkout and without its lock file or cargo configuration:
-# installs the binary and runs a devnet, then runs the README's cluster simulation in the crate of docs/internals/testing.md.
+# installs the binary and runs a devnet, then runs the README's cluster simulation in the crate of docs/extend/actors.md.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -28,7 +28,7 @@ block() {
 }
 mkdir -p simulation/src simulation/.cargo
 cd simulation
-block docs/internals/testing.md "toml Cargo.toml" | sed "s|https://…|$url|" >Cargo.toml
+block docs/extend/actors.md "toml Cargo.toml" | sed "s|https://…|$url|" >Cargo.toml
 printf 'fn main() {\n%s\n}\n' "$(block README.md rust)" >src/main.rs
 
 names_the_flag() {
@@ -36,5 +36,5 @@ names_the_flag() {
     grep -F 'rustflags = ["--cfg", "tokio_unstable"]' errors || { cat errors >&2 && return 1; }
 }
 step "the error without tokio_unstable" names_the_flag
-block docs/internals/testing.md "toml .cargo/config.toml" >.cargo/config.toml
+block docs/extend/actors.md "toml .cargo/config.toml" >.cargo/config.toml
 step "a simulation" cargo run

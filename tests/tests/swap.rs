@@ -1,4 +1,4 @@
-//! Tests that each actor of a node can be replaced before startup. `docs/internals/testing.md` uses these examples.
+//! Tests that each actor of a node can be replaced before startup. `docs/extend/actors.md` uses these examples.
 
 use std::time::Duration;
 

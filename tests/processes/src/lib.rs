@@ -9,3 +9,8 @@ mod readme {}
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/internals/testing.md")]
 mod page {}
+
+/// Runs the code examples of `docs/extend/actors.md` as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/extend/actors.md")]
+mod actors {}

@@ -100,7 +100,7 @@ settings! {
         "node.catchup_timeout",
         Duration,
         "0s",
-        "when it expires, the node logs an error and does not start producing (`docs/operate/full-node.md`)",
+        "when it expires, the node logs an error and does not start producing (`docs/operate/recovery.md`)",
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
     NODE_ARCHIVE = own("node.archive", Bool, "false")

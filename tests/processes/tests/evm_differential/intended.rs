@@ -1,4 +1,4 @@
-//! The intended differences from geth. `docs/ethereum/chain.md` lists them for users.
+//! The intended differences from geth. `docs/ethereum/differences.md` lists them for users.
 //!
 //! Each has a scenario here that checks both sides, so that the list cannot become outdated. The random test
 //! tolerates no other difference.

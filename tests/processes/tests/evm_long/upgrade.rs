@@ -45,7 +45,7 @@ async fn shows(members: &Members, number: usize, stage: Stage) -> Result<(), Str
     .await
 }
 
-/// Restarts a member with the binary under test and the new settings, as in `docs/operate/by-hand.md`.
+/// Restarts a member with the binary under test and the new settings, as in `docs/operate/upgrade.md`.
 async fn upgrade(cluster: &mut EthCluster, number: usize) -> Result<(), String> {
     let (members, address) =
         (&mut cluster.members, format!("--eth.address={}", cluster.eth[number].server()));
