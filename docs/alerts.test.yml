@@ -15,6 +15,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, severity: ticket }
             exp_annotations:
+              runbook: "docs/ethereum/transactions.md#monitoring"
               summary: "Chain c: 8 senders are stuck at a nonce gap"
               description: "txpool_inspect on the leader lists them as queued. Each sender must send its missing nonce."
   - name: an old ready transaction alerts, except during a pause
@@ -29,6 +30,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, instance: b, severity: ticket }
             exp_annotations:
+              runbook: "docs/ethereum/transactions.md#monitoring"
               summary: "b: a ready transaction has waited 540 s for a block"
               description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
   - name: one forced command pages for a quarter of an hour
@@ -42,6 +44,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, instance: a, severity: page }
             exp_annotations:
+              runbook: "docs/operate/failures.md#an-operator-used-force"
               summary: "a: an operator used force"
               description: "audit-events.jsonl names the certificate or user, the command and the reason."
       - { eval_time: 25m, alertname: BatonForcedCommand }
@@ -57,6 +60,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, instance: a, severity: ticket }
             exp_annotations:
+              runbook: "docs/operate/failures.md#settings-differ"
               summary: "a has other rules or forks than the cluster"
               description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
       - { eval_time: 5m, alertname: BatonRulesStopMember }
@@ -65,6 +69,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, instance: a, part: rules, severity: page }
             exp_annotations:
+              runbook: "docs/operate/failures.md#settings-differ"
               summary: "a has stopped at a difference in the rules"
               description: "It only votes. See docs/operate/cluster-settings.md for the repair."
   - name: a vote record alerts once it is needed or unusable for a while
@@ -80,6 +85,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, severity: page }
             exp_annotations:
+              runbook: "docs/operate/two-machines.md#while-one-machine-is-down"
               summary: "Chain c runs on one machine and its vote record"
               description: "New blocks and transactions are on one disk. Bring the other machine back."
       - eval_time: 6m
@@ -87,6 +93,7 @@ tests:
         exp_alerts:
           - exp_labels: { chain_id: c, instance: b, severity: page }
             exp_annotations:
+              runbook: "docs/operate/failures.md#the-vote-record-fails"
               summary: "b cannot use the vote record"
               description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
   - name: DA funds alert when they are low or fall fast, but not when they are ample or unknown
@@ -104,6 +111,10 @@ tests:
         alertname: BatonDaFundsLow
         exp_alerts:
           - exp_labels: { instance: low, severity: ticket }
-            exp_annotations: { summary: "low: the DA funds last for less than a week" }
+            exp_annotations:
+              runbook: "docs/operate/celestia.md#watch-the-spending"
+              summary: "low: the DA funds last for less than a week"
           - exp_labels: { instance: falling, severity: ticket }
-            exp_annotations: { summary: "falling: the DA funds last for less than a week" }
+            exp_annotations:
+              runbook: "docs/operate/celestia.md#watch-the-spending"
+              summary: "falling: the DA funds last for less than a week"

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. A test compares the metrics named here with what a running cluster exports.
-# severity: page, act now; ticket, act today. failures.md explains what to do about each.
+# severity: page, act now; ticket, act today. runbook: the remedy, in Baton's repository or below /usr/share/doc/baton.
 groups:
   - name: baton-chain
     rules:
@@ -9,6 +9,7 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-chain-makes-no-blocks"
           summary: "Chain {{ $labels.chain_id }} makes no blocks"
           description: "No member has applied a block for a minute. `baton cluster status` on any member shows the leader and the reason."
       - alert: BatonNoLeader
@@ -16,6 +17,7 @@ groups:
         for: 15s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#a-majority-fails"
           summary: "Chain {{ $labels.chain_id }} has no leader"
           description: "No majority of the voters is connected, or none can become leader. Check network and machines."
       - alert: BatonTwoLeaders
@@ -24,12 +26,14 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-network-is-partitioned"
           summary: "Two members of chain {{ $labels.chain_id }} report leadership"
           description: "One of them is disconnected and cannot commit. Check the network between the members."
       - alert: BatonLeadershipFlaps
         expr: max by (chain_id) (increase(evnode_failover_leadership_changes_total[10m])) > 8
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#leadership-changes-often"
           summary: "Leadership of chain {{ $labels.chain_id }} changes often"
           description: "The Raft time-outs are too short for network or disks, or two members have problems. Run `baton cluster timing`."
       - alert: BatonPaused
@@ -37,18 +41,21 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#the-chain-makes-no-blocks"
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
       - alert: BatonTwoHeaders
         expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-key-signed-two-blocks"
           summary: "{{ $labels.instance }}: the key has signed two headers of one height"
           description: "Another program has the sequencer's key, or a guard was lost. Stop every program with this key that is not a cluster member."
       - alert: BatonApplyRefused
         expr: increase(evnode_raft_refused_total[10m]) > 0
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-leader-fails"
           summary: "{{ $labels.instance }}: apply refused a proposed block"
           description: "One block of a deposed leader per failover is normal. If there are more, check the log."
       - alert: BatonNothingIsSigned
@@ -56,6 +63,7 @@ groups:
         for: 10s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-guard-refuses"
           summary: "{{ $labels.instance }}: the node cannot sign"
           description: "Before you change anything, read The guard refuses in docs/operate/failures.md."
       - alert: BatonSignerUnavailable
@@ -63,6 +71,7 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/signers.md#a-slow-or-unavailable-signer"
           summary: "{{ $labels.instance }}: an external signer does not sign"
           description: "baton keys status names the key and the cause. See docs/operate/signers.md."
   - name: baton-members
@@ -72,12 +81,14 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "{{ $labels.instance }} does not respond"
       - alert: BatonNotReady
         expr: evnode_node_ready == 0
         for: 1m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#failures"
           summary: "{{ $labels.instance }} is not ready"
           description: "evnode_node_unready has the reasons."
       - alert: BatonSettingsDiffer
@@ -85,18 +96,21 @@ groups:
         for: 30m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#settings-differ"
           summary: "{{ $labels.instance }} has other settings than the cluster"
           description: "`baton cluster status` shows the values. Expected during a rolling change."
       - alert: BatonForcedCommand
         expr: increase(evnode_admin_forced_total[15m]) > 0
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#an-operator-used-force"
           summary: "{{ $labels.instance }}: an operator used force"
           description: "audit-events.jsonl names the certificate or user, the command and the reason."
       - alert: BatonRulesDiffer
         expr: evnode_failover_rules_differ == 1
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#settings-differ"
           summary: "{{ $labels.instance }} has other rules or forks than the cluster"
           description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
       - alert: BatonRulesStopMember
@@ -104,6 +118,7 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#settings-differ"
           summary: "{{ $labels.instance }} has stopped at a difference in the rules"
           description: "It only votes. See docs/operate/cluster-settings.md for the repair."
       - alert: BatonNoSpareMember
@@ -111,12 +126,14 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "Chain {{ $labels.chain_id }} has no second member that could produce"
       - alert: BatonMemberBehind
         expr: max by (chain_id) (evnode_node_tip_height) - on (chain_id) group_right () evnode_node_tip_height > 100
         for: 2m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "{{ $labels.instance }} is more than 100 blocks behind"
       - alert: BatonTwoVoters
         # From the leader: a removed member knows only the old membership.
@@ -124,12 +141,14 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/membership.md#grow"
           summary: "Chain {{ $labels.chain_id }} has two voters: the loss of either stops it"
       - alert: BatonCommitsOnOneDisk
         expr: max by (chain_id) (evnode_raft_record_asked) == 1
         for: 1m
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/two-machines.md#while-one-machine-is-down"
           summary: "Chain {{ $labels.chain_id }} runs on one machine and its vote record"
           description: "New blocks and transactions are on one disk. Bring the other machine back."
       - alert: BatonVoteRecordUnusable
@@ -137,17 +156,20 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-vote-record-fails"
           summary: "{{ $labels.instance }} cannot use the vote record"
           description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
       - alert: BatonCertificateRunsOut
         expr: evnode_cluster_certificate_expiry_seconds != 0 and evnode_cluster_certificate_expiry_seconds < 14 * 86400
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-member-cannot-connect"
           summary: "{{ $labels.instance }}: the cluster certificate expires in less than two weeks"
       - alert: BatonEventsNotRecorded
         expr: increase(evnode_journal_failed_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: events are not recorded"
   - name: baton-machine
     rules:
@@ -156,35 +178,41 @@ groups:
         expr: evnode_disk_free_bytes < 536870912
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: little disk space is left; production stops at disk.min_free"
       - alert: BatonDiskWillBeFull
         expr: predict_linear(evnode_disk_free_bytes[6h], 14 * 86400) < 0
         for: 1h
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: at this rate the disk is full within two weeks; add space, or remove old blocks with node.keep_blocks"
       - alert: BatonStoreFailed
         expr: evnode_node_store_trouble == 1 or increase(evnode_raft_reopened_total[10m]) > 0
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#a-disk-hangs-or-fails"
           summary: "{{ $labels.instance }}: the store failed"
       - alert: BatonSlowDisk
         expr: evnode_storage_last_fsync_seconds > 0.1
         for: 1m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-disk-hangs-or-fails"
           summary: "{{ $labels.instance }}: a disk sync takes more than 100 ms"
       - alert: BatonElectionsInVain
         expr: evnode_raft_election_timeout_factor > 1
         for: 15m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#leadership-changes-often"
           summary: "{{ $labels.instance }}: repeated elections failed, and time-outs are longer. Check the disks; a leader keeps the longer time-outs until `baton handoff`"
       - alert: BatonEngineAway
         expr: evnode_engine_healthy == 0
         for: 30s
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#the-engine-fails"
           summary: "{{ $labels.instance }}: the engine does not respond"
   - name: baton-flow
     rules:
@@ -194,12 +222,14 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#da-fails"
           summary: "Chain {{ $labels.chain_id }}: more than 500 blocks wait for the DA layer"
       - alert: BatonDaInTrouble
         expr: evnode_node_da_trouble == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: the DA layer fails; see `da_trouble` in /status"
       - alert: BatonDaFundsLow
         # The second condition needs no gas price, so it also holds when the DA node pays more than Baton assumes.
@@ -209,23 +239,27 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/celestia.md#watch-the-spending"
           summary: "{{ $labels.instance }}: the DA funds last for less than a week"
       - alert: BatonForcedInclusionBehind
         expr: evnode_forced_inclusion_behind == 1
         for: 1m
         labels: { severity: page }
         annotations:
+          runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: forced transactions may be due and cannot be read; production pauses"
       - alert: BatonForcedInclusionLeftOut
         expr: evnode_sequencer_forced_inclusion_txs_malicious_total > 0
         labels: { severity: page }
         annotations:
+          runbook: "docs/concepts/forced-inclusion.md#what-full-nodes-do"
           summary: "{{ $labels.instance }}: the sequencer left out forced transactions; this node accepts no further blocks"
       - alert: BatonQueueFillsUp
         expr: evnode_queue_txs > 0.8 * evnode_node_queue_max_txs
         for: 1m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#the-queue-is-full"
           summary: "{{ $labels.instance }}: the transaction queue is more than 80 % full"
       - alert: BatonClockIsOff
         # Half of node.max_clock_drift.
@@ -233,6 +267,7 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/operate/failures.md#a-clock-is-wrong"
           summary: "{{ $labels.instance }}: the clock differs from block times"
   # Do not alert on evnode_queue_oldest_seconds on an Ethereum chain: one abandoned transaction raises it for hours.
   - name: baton-ethereum
@@ -243,6 +278,7 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/ethereum/transactions.md#monitoring"
           summary: "{{ $labels.instance }}: a ready transaction has waited {{ $value }} s for a block"
           description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
       - alert: BatonSendersStuck
@@ -251,5 +287,6 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
+          runbook: "docs/ethereum/transactions.md#monitoring"
           summary: "Chain {{ $labels.chain_id }}: {{ $value }} senders are stuck at a nonce gap"
           description: "txpool_inspect on the leader lists them as queued. Each sender must send its missing nonce."
