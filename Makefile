@@ -3,7 +3,7 @@
 SEEDS ?= 200
 KIND = $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
-.PHONY: help run quick test nightly check fix sim replay shrink mutations bench bench-peers release packages
+.PHONY: help run quick test nightly check docs fix sim replay shrink mutations bench bench-peers release packages
 
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -29,6 +29,9 @@ nightly: ## Run the tests with many more seeds and kills; takes hours (STEPS="hi
 check: ## Check formatting, lints, docs, licences and scripts without changing files
 	@scripts/setup.sh
 	@scripts/check.sh
+
+docs: ## Build the manual as a searchable site in target/book (needs mdbook or micromamba)
+	@scripts/docs.sh
 
 fix: ## Format the code and apply clippy's fixes
 	@scripts/setup.sh

@@ -75,6 +75,7 @@ check "scripts" scripts_check
 check "workflows" workflows
 check "chart settings" scripts/chart/settings.sh --check
 check "hazards" scripts/check-hazards.sh
+check "links" scripts/check-links.sh
 
 if ((${#failed[@]} > 0)); then
     say "failed: ${failed[*]}"
