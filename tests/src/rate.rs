@@ -6,7 +6,7 @@
 //!
 //! This module destructures the settings exhaustively, so that no duration is overlooked. If a setting is
 //! added, this module does not compile until it scales the new field or passes it through. Durations that are
-//! constants in the actors are not scaled; `docs/internals/testing.md` lists them.
+//! constants in the actors are not scaled (`docs/internals/testing.md`).
 
 use std::time::Duration;
 
