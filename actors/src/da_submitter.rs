@@ -44,6 +44,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
+use crate::patience::Patience;
 use crate::world::World;
 use batching::{Batching, PendingBlocks, Reason, Strategy};
 use lane::{LaneState, Step};
@@ -175,6 +176,7 @@ pub struct DaSubmitter {
     head: Option<(DaHeight, Instant)>,
     last_blob: last_blob::LastBlob,
     signatures: blobs::SignatureCache,
+    patience: Patience,
 }
 
 impl DaSubmitter {
@@ -207,7 +209,15 @@ impl DaSubmitter {
             head,
             last_blob,
             signatures,
+            patience: Patience::default(),
         }
+    }
+
+    /// Lets posting continue while the engine works on a slow block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, patience: Patience) -> Self {
+        Self { patience, ..self }
     }
 
     fn look_for_work(&mut self, ctx: &mut Context<Self>) {
@@ -325,6 +335,7 @@ impl DaSubmitter {
             last_blob: self.last_blob.clone(),
             signatures: self.signatures.clone(),
             has_failed: failures > 0,
+            patience: self.patience.clone(),
         };
         self.lane(lane).began = Instant::now();
         let posted = async move {

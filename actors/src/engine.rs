@@ -24,7 +24,7 @@ use baton_messages::history::EngineHistory;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::Height;
 pub use baton_ports::engine::{
-    Execution, ImportProgress, ImportStep, Importer, Metrics, Sharing, import_records, kv,
+    Activity, Execution, ImportProgress, ImportStep, Importer, Metrics, Sharing, Working, import_records, kv,
 };
 use futures::future::LocalBoxFuture;
 use tokio::sync::oneshot;
@@ -50,6 +50,7 @@ use hints::Hints;
 use importing::{IMPORT, Importing};
 use result_cache::ResultCache;
 
+use crate::patience::Patience;
 pub use crate::snapshot_plan::SnapshotPlan;
 use crate::timer::Timer;
 
@@ -63,7 +64,8 @@ const NEXT_PROPOSER: &str = "next_proposer";
 /// Settings of the engine actor.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Time after which a running call is considered hung. The engine is unhealthy until that call returns.
+    /// Time without a sign of work after which a running call is considered hung. The engine is unhealthy until
+    /// that call returns.
     pub call_timeout: Duration,
     /// Maximum number of queued requests; further requests are refused. Client submissions may fill only half
     /// of the queue, so that clients cannot block the node's own requests.
@@ -105,6 +107,9 @@ pub struct Engine {
     /// Read access to the adapter's history, which does not wait for a running call.
     history: Option<Arc<dyn EngineHistory>>,
     health: Health,
+    patience: Patience,
+    /// Number of calls begun.
+    calls: u64,
     /// Snapshot settings. `None` if this node has no snapshots.
     snapshots: Option<SnapshotPlan>,
     /// `Some` while a background task completes a state snapshot whose data is already written (see
@@ -185,11 +190,20 @@ impl Engine {
             record,
             hints: Hints::default(),
             health: Health::default(),
+            patience: Patience::default(),
+            calls: 0,
             snapshots: None,
             completing: None,
             importing: Importing::default(),
             is_stopped: false,
         }
+    }
+
+    /// Extends the timeouts of engine calls while the engine works.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, patience: Patience) -> Self {
+        Self { patience, ..self }
     }
 
     /// Queues a call and returns a future of its result.
@@ -273,7 +287,8 @@ impl Engine {
             match (job.run)(self, execution) {
                 Step::Answered(execution) => self.execution = Some(execution),
                 Step::Call(future) => {
-                    let limit = Timer::start(ctx, self.config.call_timeout, Self::hang);
+                    self.calls += 1;
+                    let limit = Timer::start(ctx, self.config.call_timeout, Self::time_out);
                     self.running = Some(Running { name: job.name, abandon: Some(job.abandon), limit });
                     ctx.spawn(future.into_actor(self).map(Self::end_call));
                 }
@@ -297,9 +312,21 @@ impl Engine {
         this.begin_calls(ctx);
     }
 
-    /// Handles the timeout of the running call. Fails that request and all queued ones, and marks the engine
-    /// as hung.
-    fn hang(&mut self, _: &mut Context<Self>) {
+    /// Gives the running call more time if the engine has been working.
+    fn time_out(&mut self, ctx: &mut Context<Self>) {
+        let (patience, limit, call) = (self.patience.clone(), self.config.call_timeout, self.calls);
+        let left = async move { patience.left_of(limit).await };
+        ctx.spawn(left.into_actor(self).map(move |left, this, ctx| {
+            match (this.running.as_mut().filter(|_| this.calls == call), left) {
+                (Some(running), Some(left)) => running.limit = Timer::start(ctx, left, Self::time_out),
+                (Some(_), None) => this.hang(),
+                (None, _) => {}
+            }
+        }));
+    }
+
+    /// Fails the running request and all queued ones, and marks the engine as hung.
+    fn hang(&mut self) {
         if planted(Mutation::HangingEngineIsWell) {
             return;
         }

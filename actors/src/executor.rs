@@ -8,6 +8,7 @@
 //! on the resulting state root. No block is signed, and no result is stored, before the block is committed (P2,
 //! P5). The executor has no persistent state of its own, so a new one resumes from the store.
 
+mod backlog;
 mod building;
 mod lazy;
 mod links;
@@ -22,11 +23,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, ResponseFuture, WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, ResponseFuture,
+    WrapFuture,
 };
 use baton_messages::chain::{Block, Signer};
 use baton_messages::command::ForcedPosition;
-use baton_messages::engine::EngineError;
+use baton_messages::engine::{EngineError, GetExecutionInfo};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
@@ -41,8 +43,10 @@ use tracing::{Instrument, Span, debug, info, info_span, warn};
 
 use crate::da_backlog::PendingSizes;
 use crate::log_throttle::LogThrottle;
+use crate::patience::Patience;
 use crate::timer::Timer;
 use crate::world::World;
+use backlog::Backlog;
 use building::BlockBuilder;
 pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
@@ -155,6 +159,8 @@ pub enum Error {
 struct Proposal {
     block: Arc<Block>,
     forced: ForcedPosition,
+    /// The backlog of forced transactions after this block.
+    backlog: Option<Backlog>,
 }
 
 pub struct Executor {
@@ -204,6 +210,9 @@ pub struct Executor {
     /// Current limit on transaction bytes per block. It is lower than the configured limit if DA has refused
     /// a block as too large.
     max_bytes: usize,
+    patience: Patience,
+    info: Option<Recipient<GetExecutionInfo>>,
+    backlog: Option<Backlog>,
 }
 
 impl Executor {
@@ -247,7 +256,17 @@ impl Executor {
             stopping: Vec::new(),
             publish_queue: PublishQueue::default(),
             pile: PendingSizes::default(),
+            patience: Patience::default(),
+            info: None,
+            backlog: None,
         }
+    }
+
+    /// Adds the links that only the built-in engine actor offers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_engine(self, patience: Patience, info: Option<Recipient<GetExecutionInfo>>) -> Self {
+        Self { patience, info, ..self }
     }
 
     /// Waits until any proposal from a previous executor is decided, then checks the guard.
@@ -361,6 +380,9 @@ impl Executor {
             world: self.world.clone(),
             reader: self.reader.clone(),
             keys: self.keys.clone(),
+            patience: self.patience.clone(),
+            info: self.info.clone(),
+            backlog: self.backlog,
             executed: self.executed.clone(),
             may_be_empty: !self.config.lazy || self.idle_for() >= self.config.lazy_interval,
         };
@@ -452,6 +474,7 @@ impl Executor {
                 self.begin_proposal(proposal, ctx);
             }
             Ok(None) => {
+                self.backlog = None;
                 self.pause(None, false);
                 self.begin_waiting(ctx);
             }

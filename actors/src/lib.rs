@@ -22,9 +22,13 @@ pub mod journal;
 pub mod key_tracker;
 pub mod log_throttle;
 pub mod members;
+#[doc(hidden)]
+pub mod monitor;
 pub mod notary;
 pub mod observer;
 pub mod p2p;
+#[doc(hidden)]
+pub mod patience;
 pub mod peer_sync;
 pub mod raft;
 pub mod reaper;

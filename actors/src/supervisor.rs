@@ -32,6 +32,7 @@ use baton_messages::cluster::{
     BroadcastCondition, Campaign, CollectDaHeads, Condition, HandOffError, HandedOff, Heartbeats,
     StartElection, TransferLeadership,
 };
+use baton_messages::engine::Work;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::signer::GetSignerView;
@@ -245,6 +246,8 @@ pub struct Supervisor {
     last_summary: Option<StatusSummary>,
     /// Reason why the executor is paused.
     pause: Option<String>,
+    /// The slow block on which the engine is working.
+    work: Option<Work>,
     /// Whether a block is due, as reported by the executor.
     due: bool,
     /// Name of a member that considers this node removed from the cluster.
@@ -330,6 +333,7 @@ impl Supervisor {
             last_summary: None,
             pause: None,
             due: true,
+            work: None,
             lapsed: None,
             stranger_to: None,
             da_trouble: None,

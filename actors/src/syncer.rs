@@ -57,6 +57,7 @@ use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
 use crate::log_throttle::LogThrottle;
+use crate::patience::Patience;
 pub use crate::rules;
 use crate::timer::Timer;
 
@@ -249,6 +250,7 @@ pub struct Syncer {
     reader: Reader,
     /// The engine's rules. Blocks that the cluster executes under other rules are not executed.
     rules: Rules,
+    patience: Patience,
     /// The engine's height and state root. `None` until they have been checked against the store.
     position: Option<(Height, StateRoot)>,
     /// The last executed height sent to subscribers.
@@ -291,6 +293,7 @@ impl Syncer {
             metrics,
             reader,
             rules: Rules::default(),
+            patience: Patience::default(),
             position: None,
             notified_height: Height(0),
             final_height: Height(0),
@@ -314,6 +317,13 @@ impl Syncer {
     #[must_use]
     pub fn with_rules(self, rules: Rules) -> Self {
         Self { rules, ..self }
+    }
+
+    /// Extends the timeouts of engine calls while the engine works.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, patience: Patience) -> Self {
+        Self { patience, ..self }
     }
 
     /// Starts the next step, unless one is already running.
@@ -341,6 +351,7 @@ impl Syncer {
             links: self.links.clone(),
             reader: self.reader.clone(),
             reply_within: self.config.reply_within,
+            patience: self.patience.clone(),
             tip_is_known: self.tip_is_known,
             writer: self.follow.as_ref().map(follow::Following::writer),
         };
@@ -620,12 +631,20 @@ struct Engine {
     links: Links,
     reader: Reader,
     reply_within: Duration,
+    patience: Patience,
     tip_is_known: bool,
     /// The store's writer. Only set on a node outside a cluster.
     writer: Option<Writer>,
 }
 
 impl Engine {
+    async fn reply<T>(
+        &self,
+        request: impl Future<Output = Result<Result<T, EngineError>, MailboxError>>,
+    ) -> Result<T, Error> {
+        Ok(self.patience.wait(request, self.reply_within).await??)
+    }
+
     /// Reads the engine's position, and rolls the engine back if it is not on the stored chain.
     async fn locate(self) -> Result<Step, Error> {
         let genesis = self.reader.genesis();
@@ -634,8 +653,8 @@ impl Engine {
             initial_height: genesis.initial_height,
             chain_id: genesis.chain_id.clone(),
         };
-        self.links.init_chain.send(init).timeout(self.reply_within).await??;
-        let mut position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
+        self.reply(self.links.init_chain.send(init)).await?;
+        let mut position = self.reply(self.links.position.send(GetPosition)).await?;
         if let Some(writer) = &self.writer {
             // A snapshot import first records the snapshot's block in the store, and then replaces the
             // engine's state. If the import was interrupted between these two steps, clear that record.
@@ -686,7 +705,7 @@ impl Engine {
     /// Compares the engine's position with the last known one. If the engine has lost blocks, locates it
     /// again.
     async fn recheck(self, at: Height, root: StateRoot) -> Result<Step, Error> {
-        let position = self.links.position.send(GetPosition).timeout(self.reply_within).await??;
+        let position = self.reply(self.links.position.send(GetPosition)).await?;
         // The executor may have advanced the engine in the meantime.
         if position.height > at || (position.height == at && position.root == root) {
             return Ok(Step::Rechecked);
@@ -703,7 +722,7 @@ impl Engine {
 
     /// Rolls the engine back and verifies the height that it reports afterwards (hazard C6).
     async fn roll_back(&self, height: Height) -> Result<EnginePosition, Error> {
-        let back = self.links.rollback.send(Rollback { height }).timeout(self.reply_within).await??;
+        let back = self.reply(self.links.rollback.send(Rollback { height })).await?;
         if back.height > height {
             return Err(Error::NotRolledBack { asked: height, now: back.height });
         }
@@ -727,12 +746,11 @@ impl Engine {
         if chain != root {
             return Err(Error::OtherRoot { height: at, own: root, chain });
         }
-        let execute = self.links.execute.send(ExecuteBlock { block }).timeout(self.reply_within);
-        Ok(Step::Executed(execute.await??))
+        Ok(Step::Executed(self.reply(self.links.execute.send(ExecuteBlock { block })).await?))
     }
 
     async fn make_final(self, height: Height) -> Result<Step, Error> {
-        self.links.set_final.send(SetFinal { height }).timeout(self.reply_within).await??;
+        self.reply(self.links.set_final.send(SetFinal { height })).await?;
         Ok(Step::Final(height))
     }
 }

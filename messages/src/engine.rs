@@ -204,6 +204,50 @@ pub struct EngineHealthChanged {
     pub trouble: Option<String>,
 }
 
+/// A slow block on which the engine is still working.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Work {
+    /// The height of the block. The engine has executed its parent.
+    pub height: Height,
+    /// The running transaction, by the hash under which users know it. `None` if the engine names none.
+    pub tx: Option<Hash>,
+    /// The time spent on the block.
+    pub elapsed: Duration,
+}
+
+impl Work {
+    #[must_use]
+    pub const fn new(height: Height, tx: Option<Hash>, elapsed: Duration) -> Self {
+        Self { height, tx, elapsed }
+    }
+
+    /// Returns whether the block has taken longer than any budget for building allows.
+    #[must_use]
+    pub const fn is_overdue(&self) -> bool {
+        self.elapsed.as_secs() >= 2
+    }
+}
+
+impl std::fmt::Display for Work {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the engine has been working on block {} for {} s", self.height, self.elapsed.as_secs())?;
+        self.tx.map_or(Ok(()), |tx| write!(f, ", now on transaction 0x{tx}"))
+    }
+}
+
+/// The engine is working on a slow block or, with `None`, no longer is.
+///
+/// Sent by the monitor to the supervisor, again with each sign of life.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct EngineWorked(pub Option<Work>);
+
+/// Get the engine's last observed work on a slow block, and the age of that observation. Sent to the monitor.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<(Work, Duration)>")]
+pub struct GetLastWork;
+
 /// An error from the engine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {

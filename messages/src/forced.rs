@@ -10,6 +10,9 @@ use actix::Message;
 use crate::command::ForcedPosition;
 use crate::types::Tx;
 
+/// The total size up to which full nodes demand an epoch's forced transactions. It is ev-node's maximum blob size.
+pub const OWED_BYTES: usize = 5 << 20;
+
 /// Get the next forced transactions in DA order, without consuming them.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Forced")]

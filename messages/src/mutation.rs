@@ -136,6 +136,12 @@ mutations! {
         "The EVM's position is written with the next block, so a block runs twice after a crash.";
     ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/engine/src/embedded.rs",
         "The receipts of an Ethereum block remain after the block is rolled back.";
+    WorkLooksHung: "work looks like a hang", "P11", "node/evm/engine/src/embedded/working.rs",
+        "The EVM gives no sign of life while it executes a slow block.";
+    NoTurns: "forced backlog takes every block", "P11", "actors/src/executor/backlog.rs",
+        "Queued transactions get no block of their own during a backlog of forced ones.";
+    NoShedding: "forced backlog is never shed", "P11, E7", "actors/src/executor/backlog.rs",
+        "Forced transactions that are not owed delay owed ones beyond their deadline.";
     ForcedLeftBehind: "snapshot without forced position", "E7, B9", "storage/src/head.rs",
         "A member that installs a snapshot loses the forced-inclusion position.";
     PauseOutlivesSnapshot: "snapshot lifts no pause", "P5", "storage/src/writer.rs",

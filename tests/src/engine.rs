@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
+use baton_actors::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
@@ -160,6 +160,7 @@ pub struct FakeEngine {
     script: Script,
     /// Whether a snapshot import has begun since the engine's last restart.
     importing: bool,
+    activity: Activity,
 }
 
 impl FakeEngine {
@@ -182,7 +183,16 @@ impl FakeEngine {
             let place = place(store);
             let inner = rotating(app.open(place.attach()).expect("the engine's state opens"), &keys);
             let (app, keys, script) = (app.clone(), keys.clone(), script.clone());
-            Box::new(Self { inner, place, app, keys, reader: store.reader(), script, importing: false })
+            Box::new(Self {
+                inner,
+                place,
+                app,
+                keys,
+                reader: store.reader(),
+                script,
+                importing: false,
+                activity: Activity::default(),
+            })
         })
     }
 
@@ -200,6 +210,7 @@ impl FakeEngine {
                 disk.crash(keep);
             }
             self.inner = rotating(self.app.open(self.place.attach())?, &self.keys);
+            self.inner.report_activity(self.activity.clone());
             self.importing = false;
         }
         self.check_available(call)
@@ -258,6 +269,11 @@ impl Execution for FakeEngine {
         let txs = request.candidates.txs.clone();
         let built = self.inner.build_block(request).await?;
         Ok(Built { statuses: self.scripted_statuses(&txs, built.statuses), ..built })
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        self.inner.report_activity(activity.clone());
+        self.activity = activity;
     }
 
     async fn finish_build(&mut self) {

@@ -2,22 +2,25 @@
 //! is lost and no nonce is skipped.
 //!
 //! Every member runs the real pool (`pools.rs`). Further clients misuse it (`careless.rs`), and each transaction that
-//! a pool drops is checked (`fates.rs`).
+//! a pool drops is checked (`fates.rs`). Execution takes virtual time (`work.rs`), which a last sender abuses (`abuse.rs`).
 
+mod abuse;
 mod careless;
 mod fates;
 mod pools;
+mod work;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
+use alloy_consensus::Transaction;
 use alloy_primitives::{Address, U256};
 use baton_actors::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
-use baton_evm_engine::rules::tx;
+use baton_evm_engine::rules::{ev_tx, tx};
 use baton_evm_engine::state::tables::Account;
 use baton_evm_engine::state::{self, records};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle, OpenError};
@@ -27,7 +30,7 @@ use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
 use crate::app::{Sender, SimApp, SimPools};
-use crate::history::{Form, History};
+use crate::history::{Form, History, Limits};
 
 const CHAIN_ID: u64 = 31_337;
 
@@ -64,6 +67,9 @@ pub(crate) fn history_with(form: Form, seed: u64) -> History {
     if !seed.is_multiple_of(3) {
         history.shape.limits.queue_txs = history.shape.limits.queue_txs.min(SMALL_QUEUE_TXS);
     }
+    if seed % 5 < 2 && history.shape.limits.epoch == Limits::default().epoch {
+        history.shape.limits.epoch = abuse::LONG_EPOCH;
+    }
     history
 }
 
@@ -76,13 +82,13 @@ fn keys() -> &'static [(Key, Address)] {
 }
 
 fn chain() -> Arc<Chain> {
-    static CHAIN: OnceLock<Arc<Chain>> = OnceLock::new();
-    let made = CHAIN.get_or_init(|| {
+    static CHAINS: [OnceLock<Arc<Chain>>; 2] = [OnceLock::new(), OnceLock::new()];
+    let made = CHAINS[usize::from(work::HAS_FEES.get())].get_or_init(|| {
         let funds: Vec<Fund> = keys()
             .iter()
             .map(|(_, address)| Fund { address: *address, balance: U256::from(BALANCE) })
             .collect();
-        Arc::new(Chain::read(&genesis::new(CHAIN_ID, &funds)).expect("the genesis is valid"))
+        Arc::new(Chain::read(&work::extend(&genesis::new(CHAIN_ID, &funds))).expect("the genesis is valid"))
     });
     Arc::clone(made)
 }
@@ -100,9 +106,13 @@ fn account(sender: Sender) -> usize {
     usize::try_from(number).expect("it is small")
 }
 
-fn open_with(state: Arc<dyn Backend>, shared: EvmHandle) -> Result<Box<dyn Execution>, EngineError> {
+fn open_with(
+    node: usize,
+    state: Arc<dyn Backend>,
+    shared: EvmHandle,
+) -> Result<Box<dyn Execution>, EngineError> {
     match Evm::open(state, shared, Config::default()) {
-        Ok(evm) => Ok(Box::new(evm)),
+        Ok(evm) => Ok(Box::new(evm.with_virtual_time(work::time_on(node)))),
         Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
             Err(EngineError::Unavailable(reason))
         }
@@ -112,7 +122,7 @@ fn open_with(state: Arc<dyn Backend>, shared: EvmHandle) -> Result<Box<dyn Execu
 
 impl SimApp for EvmChain {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        open_with(state, EvmHandle::new(chain()))
+        open_with(0, state, EvmHandle::new(chain()))
     }
 
     fn pools(&self, history: &History) -> Option<Rc<dyn SimPools>> {
@@ -148,15 +158,22 @@ impl SimApp for EvmChain {
             }
             // A node that started from a snapshot lacks older block bodies.
             if let Ok(Some(agreed)) = chain.block(Height(number)) {
-                // Only forced transactions have an unreachable nonce, so no queued one may be skipped.
-                let listed = agreed.txs().iter().filter_map(|raw| tx::decode(&raw.0).ok());
-                let runs = listed.filter(|tx| alloy_consensus::Transaction::nonce(tx) < UNREACHABLE_NONCE);
-                let runs: Vec<_> = runs.map(|tx| *tx.tx_hash()).collect();
+                // Only forced transactions have an unreachable nonce or that input, so no queued one may be skipped.
+                let runs = agreed.txs().iter().filter(|raw| match tx::decode(&raw.0) {
+                    Ok(tx) if tx.input()[..] == *abuse::BACKLOG_INPUT => block.txs.contains(tx.tx_hash()),
+                    Ok(tx) => tx.nonce() < UNREACHABLE_NONCE,
+                    Err(_) => ev_tx::is_ev_tx(&raw.0),
+                });
+                let runs: Vec<_> = runs.map(|raw| ev_tx::hash_of(&raw.0)).collect();
                 assert_eq!(block.txs, runs, "P3: block {number} lists other transactions than were executed");
             }
         }
-        let mut sum = burnt;
-        for address in keys().iter().map(|(_, address)| *address).chain([Address::ZERO]) {
+        let mut sum = if work::HAS_FEES.get() { U256::ZERO } else { burnt };
+        for address in keys().iter().map(|(_, address)| *address).chain([
+            Address::ZERO,
+            work::STORES,
+            work::FEE_RECIPIENT,
+        ]) {
             let account = state::account(state, address).expect("it can be read").unwrap_or(Account::EMPTY);
             let sent = nonces.remove(&address).unwrap_or(0);
             assert_eq!(account.nonce, sent, "P5: {address} has sent {sent} transactions that ran");

@@ -14,6 +14,7 @@ mod light;
 mod one_node;
 mod p2p;
 mod replaced;
+mod slow_blocks;
 mod storage_faults;
 mod swap;
 mod trace;

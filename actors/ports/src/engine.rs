@@ -1,5 +1,6 @@
 //! The interface of an execution engine, and [`kv`], the built-in engine that tests and examples use.
 
+mod activity;
 mod import;
 pub mod kv;
 mod metrics;
@@ -19,6 +20,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::StateExport;
 use baton_storage::backend::Backend;
 
+pub use self::activity::{Activity, BlockTimeout, Working};
 pub use self::import::{ImportProgress, ImportStep, Importer, import_records};
 pub use self::metrics::Metrics;
 pub use self::sharing::{HintOutcome, Sharing};
@@ -129,6 +131,14 @@ pub trait Execution: 'static {
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
         import_records(store, step)
+    }
+
+    /// Hands the adapter the place where it notes its work on a block. Called once, before any block.
+    ///
+    /// The default notes nothing. A block that outlasts `engine.call_timeout` or the leader's watchdog then counts as
+    /// a hang.
+    fn report_activity(&mut self, activity: Activity) {
+        let _ = activity;
     }
 
     /// Returns read access to the engine's records of old blocks, such as receipts. Called once.

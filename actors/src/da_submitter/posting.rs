@@ -17,6 +17,7 @@ use bytes::Bytes;
 use super::blobs::SignatureCache;
 use super::last_blob::LastBlob;
 use super::{Config, Links};
+use crate::patience::Patience;
 
 /// The reason why an attempt failed or has an unknown outcome.
 #[derive(Debug, thiserror::Error)]
@@ -170,6 +171,7 @@ pub struct Posting {
     pub(super) signatures: SignatureCache,
     /// Whether the previous attempt failed.
     pub(super) has_failed: bool,
+    pub(super) patience: Patience,
 }
 
 impl Posting {
@@ -273,8 +275,14 @@ impl Posting {
     /// Builds the blobs of the next executed and signed blocks, up to the limits of one submission. Also
     /// returns whether a limit was reached.
     pub(super) async fn next_items(&self) -> Result<(Vec<Item>, bool), Error> {
-        let position = self.links.position.send(GetPosition).timeout(self.config.reply_within).await;
-        let executed = position.map_err(|source| Error::NoReply { callee: "engine", source })??.height;
+        // Blocks that waited behind a slow one could miss the deadline of its forced transactions.
+        let executed = tokio::select! {
+            biased;
+            position = self.links.position.send(GetPosition).timeout(self.config.reply_within) => {
+                position.map_err(|source| Error::NoReply { callee: "engine", source })??.height
+            }
+            work = self.patience.slow_block() => work.height.previous(),
+        };
         let executed =
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
         let (height, last) = match self.what {

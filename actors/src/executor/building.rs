@@ -3,10 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::{MailboxError, Recipient};
 use baton_messages::chain::{Block, Signer};
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
-use baton_messages::engine::{BuildBlock, Built, EnginePosition, FilterTxs, GetNextProposer, GetPosition};
-use baton_messages::forced::{Forced, NextForced};
+use baton_messages::engine::{
+    BuildBlock, Built, EngineError, FilterStatus, FilterTxs, GetExecutionInfo, GetNextProposer, GetPosition,
+};
+use baton_messages::epoch::Epochs;
+use baton_messages::forced::{Forced, NextForced, OWED_BYTES};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
@@ -16,7 +20,9 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::backlog::{self, Backlog};
 use super::{Config, Error, Links, Metrics, Proposal, build};
+use crate::patience::Patience;
 use crate::world::World;
 
 /// Bounds of the time that the engine may spend on executing candidates.
@@ -36,6 +42,9 @@ pub(super) struct BlockBuilder {
     pub(super) keys: Arc<[Signer]>,
     pub(super) executed: Option<(Height, StateRoot)>,
     pub(super) may_be_empty: bool,
+    pub(super) patience: Patience,
+    pub(super) info: Option<Recipient<GetExecutionInfo>>,
+    pub(super) backlog: Option<Backlog>,
 }
 
 impl BlockBuilder {
@@ -50,8 +59,9 @@ impl BlockBuilder {
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
         let proposer = self.proposer_after(parent.as_deref()).await?;
-        let Batch { txs, forced, advances_forced, time } = self.batch(height, parent.as_deref()).await?;
-        if txs.is_empty() && !self.may_be_empty && !advances_forced {
+        let Batch { txs, forced, advances_forced, time, backlog } =
+            self.batch(height, parent.as_deref()).await?;
+        if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() {
             return Ok(None);
         }
         let genesis = self.reader.genesis();
@@ -59,7 +69,16 @@ impl BlockBuilder {
         let began = Instant::now();
         let block = build::next_block(genesis, parent.as_deref(), &root, &proposer, now, txs);
         self.metrics.took("block_encode", began);
-        Ok(Some(Proposal { block: Arc::new(block), forced }))
+        Ok(Some(Proposal { block: Arc::new(block), forced, backlog }))
+    }
+
+    /// Waits for a reply of the engine.
+    async fn reply<T>(
+        &self,
+        request: impl Future<Output = Result<Result<T, EngineError>, MailboxError>>,
+    ) -> Result<T, Error> {
+        let reply = self.patience.wait(request, self.config.reply_within).await;
+        Ok(reply.map_err(|source| Error::NoReply { callee: "engine", source })??)
     }
 
     /// Returns the address of the key that must sign the child of `parent`, which the engine has executed.
@@ -72,9 +91,7 @@ impl BlockBuilder {
             None => self.reader.genesis().proposer_address.clone(),
         };
         if let Some((parent, engine)) = parent.zip(self.links.next_proposer.as_ref()) {
-            let next =
-                engine.send(GetNextProposer { after: parent.height() }).timeout(self.config.reply_within);
-            let next = next.await.map_err(|source| Error::NoReply { callee: "engine", source })??;
+            let next = self.reply(engine.send(GetNextProposer { after: parent.height() })).await?;
             if let Some(next) = next.filter(|_| !planted(Mutation::OldKeyAfterRotation)) {
                 proposer = next.to_bytes();
             }
@@ -97,14 +114,12 @@ impl BlockBuilder {
     /// Lets the engine choose among the candidates. It gets half a block time; the other half is for the commit
     /// and the state root.
     async fn choose(&self, candidates: FilterTxs, time: Timestamp) -> Result<Built, Error> {
-        let no_reply = |source| Error::NoReply { callee: "engine", source };
         let Some(build) = &self.links.build else {
-            let statuses = self.links.filter.send(candidates).timeout(self.config.reply_within);
-            return Ok(Built { statuses: statuses.await.map_err(no_reply)??, is_executed: false });
+            let statuses = self.reply(self.links.filter.send(candidates)).await?;
+            return Ok(Built { statuses, is_executed: false });
         };
         let budget = (self.config.block_time / 2).clamp(MIN_BUILD_BUDGET, MAX_BUILD_BUDGET);
-        let built = build.send(BuildBlock { candidates, time, budget }).timeout(self.config.reply_within);
-        Ok(built.await.map_err(no_reply)??)
+        self.reply(build.send(BuildBlock { candidates, time, budget })).await
     }
 
     async fn root_before(&self, height: Height) -> Result<StateRoot, Error> {
@@ -113,9 +128,7 @@ impl BlockBuilder {
         {
             return Ok(root.clone());
         }
-        let position = self.links.position.send(GetPosition).timeout(self.config.reply_within);
-        let position: EnginePosition =
-            position.await.map_err(|source| Error::NoReply { callee: "engine", source })??;
+        let position = self.reply(self.links.position.send(GetPosition)).await?;
         if position.height.next() != height {
             return Err(Error::EngineNotLevel { engine: position.height, tip: height.previous() });
         }
@@ -125,7 +138,8 @@ impl BlockBuilder {
     /// Selects the block's transactions: first forced ones, then queued ones.
     async fn batch(&self, height: Height, parent: Option<&Block>) -> Result<Batch, Error> {
         let began = Instant::now();
-        let forced = self.forced().await?;
+        let mut forced = self.forced().await?;
+        let made_way = self.make_way(height, &mut forced).await?;
         let reply_within = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
         let mut max_bytes = self.max_bytes.max(bytes);
@@ -138,7 +152,7 @@ impl BlockBuilder {
             batch = self.next_queued(height, max_bytes).await?;
             batch.txs.truncate(1);
         }
-        if let (Some(reason), true) = (&forced.behind, forced.txs.is_empty()) {
+        if let (Some(reason), true) = (&forced.behind, forced.txs.is_empty() && made_way.is_none()) {
             return Err(Error::ForcedInclusion(reason.clone()));
         }
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
@@ -146,15 +160,28 @@ impl BlockBuilder {
         let txs = build::batch(&forced, queued);
         self.metrics.took("block_choose", began);
         if txs.is_empty() {
-            return Ok(Batch { txs, forced: forced.end, advances_forced: false, time: None });
+            return Ok(Batch {
+                txs,
+                forced: forced.end,
+                advances_forced: false,
+                time: None,
+                backlog: made_way,
+            });
         }
         let began = Instant::now();
         let candidates = FilterTxs { txs: txs.clone(), max_bytes, forced: forced.txs.len() };
         let time = self.time_after(parent);
-        let Built { statuses, is_executed } = self.choose(candidates, time).await?;
+        let mut built = self.choose(candidates, time).await?;
+        let is_crowded = backlog::consumed(&built.statuses, forced.txs.len()) < forced.txs.len()
+            || bytes > self.max_bytes / 2;
+        let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { made_way };
+        let Built { statuses, is_executed } = built;
         let filtered = build::filtered(txs, &statuses, forced.txs.len());
         if filtered.forced_out > 0 {
-            warn!(txs = filtered.forced_out, "the engine rejected forced transactions: dropping them");
+            warn!(
+                txs = filtered.forced_out,
+                "dropping forced transactions that are invalid, or exceed what their epoch owes"
+            );
         }
         if !filtered.hold.is_empty() {
             let held = self.links.hold_txs.send(HoldTxs(filtered.hold)).timeout(reply_within).await;
@@ -172,7 +199,60 @@ impl BlockBuilder {
             forced: forced.after(filtered.forced),
             advances_forced,
             time: is_executed.then_some(time),
+            backlog,
         })
+    }
+
+    /// Takes forced candidates out of a backlog: its surplus by bytes, or all if this block is the queue's. Returns the
+    /// new backlog if it has done so.
+    async fn make_way(&self, height: Height, forced: &mut Forced) -> Result<Option<Backlog>, Error> {
+        let Some(backlog) = self.backlog.filter(|_| !forced.txs.is_empty()) else { return Ok(None) };
+        if backlog.sheds(self.reader.da_progress().da_height) {
+            let txs = backlog.shed_by_bytes(forced);
+            if txs > 0 {
+                warn!(txs, "dropping forced transactions beyond the bytes that their epoch owes");
+            }
+            return Ok((txs > 0).then_some(backlog));
+        }
+        let yielded = backlog.yielding().filter(|_| forced.behind.is_none());
+        if yielded.is_none() || self.next_queued(height, self.max_bytes).await?.txs.is_empty() {
+            return Ok(None);
+        }
+        *forced = Forced { from: forced.from, end: forced.from, ..Forced::default() };
+        Ok(yielded)
+    }
+
+    /// Returns the backlog after a block that forced transactions crowd, and sheds its surplus by gas if that is due.
+    async fn crowded(
+        &self,
+        began: Instant,
+        forced: &Forced,
+        Built { statuses, is_executed }: &mut Built,
+    ) -> Result<Option<Backlog>, Error> {
+        let Some((info, inbox)) = self.info.as_ref().zip(self.links.inbox.as_ref()) else { return Ok(None) };
+        if self.backlog.is_none() && self.reply(info.send(GetExecutionInfo)).await?.max_gas == 0 {
+            return Ok(None);
+        }
+        let (da_height, epoch) =
+            (self.reader.da_progress().da_height, self.reader.genesis().da_epoch_forced_inclusion);
+        // The last submission may be old, but DA has reached the end of the epoch that is being consumed.
+        let reached = da_height.max(Epochs::of(self.reader.genesis()).at(forced.from.da_height).end);
+        let backlog = self.backlog.unwrap_or_else(|| Backlog::new(began, reached, epoch, inbox.every));
+        let (count, first) = (forced.txs.len(), backlog::first_epoch(&forced.txs));
+        let mut owed = vec![];
+        if backlog.sheds(da_height) && backlog::consumed(statuses, count) < first.len() {
+            let txs = first.iter().map(|forced| forced.tx.clone()).collect();
+            let filter = FilterTxs { txs, max_bytes: OWED_BYTES, forced: first.len() };
+            owed = self.reply(self.links.filter.send(filter)).await?;
+            backlog::shed(statuses, count, &owed);
+        }
+        // An engine that does not execute its choice may list malformed transactions.
+        let is_well_formed = |index: &usize| {
+            (*is_executed && statuses[*index] == FilterStatus::Ok)
+                || owed.get(*index) == Some(&FilterStatus::Postpone)
+        };
+        let consumed = (0..backlog::consumed(statuses, count)).filter(is_well_formed);
+        Ok(Some(backlog.after(consumed.map(|index| &forced.txs[index]))))
     }
 
     async fn next_queued(&self, height: Height, max_bytes: usize) -> Result<QueuedBatch, Error> {
@@ -213,4 +293,6 @@ struct Batch {
     advances_forced: bool,
     /// The timestamp with which the engine has executed the transactions, if it has.
     time: Option<Timestamp>,
+    /// The backlog after this block. While there is one, even an empty block is produced.
+    backlog: Option<Backlog>,
 }

@@ -16,7 +16,7 @@ use super::{Error, Executor, Phase, Proposal};
 impl Executor {
     pub(super) fn begin_proposal(&mut self, proposal: Proposal, ctx: &mut Context<Self>) {
         self.phase.enter(Phase::Proposing);
-        let Proposal { block, forced } = &proposal;
+        let Proposal { block, forced, .. } = &proposal;
         self.forget_recorded();
         if planted(Mutation::ExecuteBeforeCommit) {
             self.links.execute.do_send(ExecuteBlock { block: block.clone() });
@@ -47,7 +47,10 @@ impl Executor {
     ) {
         let _in_round = self.round.clone().entered();
         let failure = match reply {
-            Ok(Ok(_)) => return self.committed(&proposal.block, ctx),
+            Ok(Ok(_)) => {
+                self.backlog = proposal.backlog;
+                return self.committed(&proposal.block, ctx);
+            }
             // This attempt appended nothing to the log. If an earlier attempt had an unknown outcome, that
             // outcome is still unknown, so `in_doubt` stays unchanged.
             Ok(Err(error @ (ProposeError::NotLeader { .. } | ProposeError::NoQuorum))) => {
@@ -100,7 +103,9 @@ impl Executor {
         self.begin_recording(ctx);
         let began = Instant::now();
         let execute = ExecuteBlock { block: block.clone() };
-        let executed = self.links.execute.send(execute).timeout(self.config.reply_within).into_actor(self);
+        let (request, patience, limit) =
+            (self.links.execute.send(execute), self.patience.clone(), self.config.reply_within);
+        let executed = async move { patience.wait(request, limit).await }.into_actor(self);
         ctx.spawn(executed.map(move |reply, this, ctx| {
             this.metrics.execution.observe(began.elapsed().as_secs_f64());
             this.end_execution(reply, ctx);

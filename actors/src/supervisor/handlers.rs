@@ -6,7 +6,7 @@ use baton_messages::cluster::{
     PrepareStop, StopRefused,
 };
 use baton_messages::da::DaStateChanged;
-use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
+use baton_messages::engine::{BlockExecuted, EngineHealthChanged, EngineWorked, Work};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::raft::{Applied, LeadershipChanged, LeaseChanged, RaftHealthChanged, TermApplied};
 use baton_messages::supervisor::{
@@ -206,6 +206,19 @@ impl Handler<EngineHealthChanged> for Supervisor {
     }
 }
 
+impl Handler<EngineWorked> for Supervisor {
+    type Result = ();
+
+    /// Excuses a late block, unless another voter has executed it already. The delay is then this node's own.
+    fn handle(&mut self, EngineWorked(work): EngineWorked, _: &mut Context<Self>) {
+        self.work = work;
+        let mut voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
+        if work.is_some_and(|work| !voters.any(|voter| !voter.witness && voter.executed >= work.height)) {
+            self.stall.excuse();
+        }
+    }
+}
+
 impl Handler<DiskHealthChanged> for Supervisor {
     type Result = ();
 
@@ -401,9 +414,10 @@ impl Handler<GetSupervisorView> for Supervisor {
     fn handle(&mut self, _: GetSupervisorView, _: &mut Context<Self>) -> Self::Result {
         let caretaker = self.unfit_since.is_some() && self.plan.grant().is_none();
         let waits = self.plan.waiting_for().map(|halt| halt.to_string());
+        let work = self.work.filter(Work::is_overdue).map(|work| work.to_string());
         let pause = match self.plan.grant() {
             Some(_) if self.lease_lapsed() => Some("no quorum acknowledges this leader".to_owned()),
-            Some(_) => waits.or_else(|| self.pause.clone()),
+            Some(_) => waits.or(work).or_else(|| self.pause.clone()),
             None if self.closing => Some(Halt::Closing.to_string()),
             None => waits.map(|waits| match &self.waits_for {
                 Some(reasons) => format!("{waits}; no other member can take over: {reasons}"),

@@ -133,6 +133,11 @@ impl StallWatch {
         (!before).then_some(Some(Stuck::Blocks(self.limit)))
     }
 
+    /// Restarts the time limit, because the delay so far was necessary work.
+    pub(super) const fn excuse(&mut self) {
+        self.due_since = None;
+    }
+
     fn passed(&mut self, passed: bool) -> Change {
         (passed && std::mem::take(&mut self.in_trouble)).then_some(None)
     }

@@ -16,6 +16,7 @@ use baton_messages::da::{DaError, GetBlobs, Namespace};
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::epoch::{Epoch, Epochs};
 use baton_messages::follow::ForcedLeftOut;
+use baton_messages::forced::OWED_BYTES;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tx};
 use baton_storage::{LeftOut, MAX_EVIDENCE, Reader, StoreError};
 use futures::StreamExt;
@@ -48,9 +49,6 @@ pub struct Links {
     pub left_out: Recipient<ForcedLeftOut>,
 }
 
-/// ev-node's maximum blob size. As in ev-node, the check covers an epoch's forced transactions only until
-/// their total size reaches this limit.
-const MAX_BLOB_BYTES: usize = 5 << 20;
 /// Transaction bytes above which a DA block counts as full: 80% of the maximum blob size.
 const FULL: u64 = 4_194_304;
 /// Maximum grace period, in epochs.
@@ -259,10 +257,10 @@ impl EpochCheck {
         let (mut txs, mut bytes) = (vec![], 0);
         while let Some(answer) = answers.next().await {
             let own = answer??.into_iter().filter(|blob| blob.namespace == self.config.namespace);
-            let most = self.config.max_tx_bytes.min(MAX_BLOB_BYTES);
+            let most = self.config.max_tx_bytes.min(OWED_BYTES);
             for blob in own.filter(|blob| !blob.data.is_empty() && blob.data.len() <= most) {
                 bytes += blob.data.len();
-                if bytes <= MAX_BLOB_BYTES {
+                if bytes <= OWED_BYTES {
                     txs.push(Tx(blob.data));
                 }
             }
@@ -270,7 +268,7 @@ impl EpochCheck {
         if txs.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let filter = FilterTxs { forced: txs.len(), txs: txs.clone(), max_bytes: MAX_BLOB_BYTES };
+        let filter = FilterTxs { forced: txs.len(), txs: txs.clone(), max_bytes: OWED_BYTES };
         let statuses = self.links.filter.send(filter).timeout(self.config.reply_within).await??;
         let valid = txs.iter().zip(statuses).filter(|(_, status)| *status == FilterStatus::Ok);
         Ok(valid.map(|(tx, _)| tx.hash()).collect())

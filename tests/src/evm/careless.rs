@@ -2,16 +2,20 @@
 //!
 //! They leave nonce gaps, replace transactions, overspend, bid below the base fee, pad their gas limits, and flood the
 //! queue. Like a wallet, a client asks the member for its nonce and balance, so two members can give it the same nonce.
+//! They also call contracts. On a chain with fee rules they sponsor each other, and one changes fees and gas limit.
 
 use std::collections::BTreeSet;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, TxKind, U256};
 use baton_evm_engine::rules::admission;
+use baton_evm_engine::rules::ev_tx::{Call, EvTx, SignedEvTx};
+use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
 
 use super::pools::Boot;
+use super::work::{ADMIN, BURNS, COMPUTES, HAS_FEES, STORES};
 use super::{CARELESS, CHAIN_ID, keys};
 use crate::client::{Ack, Voucher};
 use crate::cluster::Cluster;
@@ -162,7 +166,23 @@ impl Careless {
             |max_fee_per_gas| TxEip1559 { max_fee_per_gas, max_priority_fee_per_gas: 1, ..tx.clone() };
         // The balance covers one such transfer. A second one waits until the account receives funds.
         let most = wallet.balance / U256::from(5) * U256::from(3);
-        match self.rng.below(12) {
+        let calling = |to: Address, gas_limit| TxEip1559 { to: to.into(), gas_limit, ..tx.clone() };
+        match self.rng.below(14) {
+            7.. if wallet.account == ADMIN && HAS_FEES.get() => {
+                let change = match self.rng.percent(70) {
+                    true => Change { min_base_fee: Some(1 + self.rng.below(MAX_TIP)), ..Change::default() },
+                    false => {
+                        Change { gas_limit: Some(20_000_000 * (1 + self.rng.below(3))), ..Change::default() }
+                    }
+                };
+                TxEip1559 {
+                    input: change.calldata().expect("it has one value"),
+                    ..calling(PRECOMPILE, 200_000)
+                }
+            }
+            8 => TxEip1559 { input: U256::from(5).to_be_bytes::<32>().into(), ..calling(STORES, 200_000) },
+            9 => calling(BURNS, 8_000_000),
+            10 => calling(COMPUTES, 21_000 + self.rng.below(130_000)),
             0 | 1 => TxEip1559 { nonce: tx.nonce + 1 + self.rng.below(2), ..tx },
             2 => TxEip1559 { value: most, ..tx },
             3 => TxEip1559 { value: most, nonce: tx.nonce + 1, ..tx },
@@ -213,8 +233,15 @@ impl Careless {
         let (since, mut raws) = (cluster.reached_heights().0, vec![]);
         for (account, mut tx) in txs {
             self.count += 1;
-            tx.value += U256::from(self.count);
-            let raw = Tx(keys()[account].0.raw(tx.clone()).0);
+            // The precompile takes no value.
+            match tx.to == TxKind::Call(PRECOMPILE) {
+                true => tx.gas_limit += self.count,
+                false => tx.value += U256::from(self.count),
+            }
+            let raw = match HAS_FEES.get() && self.rng.percent(10) {
+                true => sponsored(&tx, account, self.account()),
+                false => Tx(keys()[account].0.raw(tx.clone()).0),
+            };
             raws.push(raw.clone());
             self.sent.push(Sent { account, tx, raw, since });
         }
@@ -222,9 +249,25 @@ impl Careless {
     }
 }
 
+/// Returns a transaction of type `0x76` with the same call, whose gas another account pays.
+fn sponsored(tx: &TxEip1559, account: usize, sponsor: usize) -> Tx {
+    let tx = EvTx {
+        chain_id: tx.chain_id,
+        nonce: tx.nonce,
+        max_priority_fee_per_gas: tx.max_priority_fee_per_gas,
+        max_fee_per_gas: tx.max_fee_per_gas,
+        gas_limit: tx.gas_limit,
+        calls: vec![Call { to: tx.to, value: tx.value, input: tx.input.clone() }],
+        access_list: tx.access_list.clone(),
+    };
+    let sponsor_signature = Some(keys()[sponsor].0.sign_hash(tx.sponsor_hash(keys()[account].1)));
+    let signature = keys()[account].0.sign_hash(tx.signature_hash());
+    Tx(SignedEvTx { tx, signature, sponsor_signature }.encoded().0)
+}
+
 /// Sends transactions and records the acknowledgements. With `since`, they take the path of `POST /tx`, and
 /// otherwise that of JSON-RPC.
-fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Option<Height>) {
+pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Option<Height>) {
     let (oracle, power) = (cluster.machine(node).oracle, cluster.host(node).power());
     txs.iter().for_each(|tx| oracle.attempt(tx));
     let by_quorum = cluster.host(node).acknowledges_by_quorum();

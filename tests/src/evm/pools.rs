@@ -20,6 +20,7 @@ use baton_wiring::wiring;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
+use super::abuse::Abuse;
 use super::careless::Careless;
 use super::fates::Fates;
 use super::{EvmChain, chain, open_with};
@@ -41,6 +42,7 @@ const EMPTY_WITHIN: Duration = Duration::from_secs(10);
 /// One boot of a member: its pool, and the state of its engine. Clones share both.
 #[derive(Clone)]
 pub(super) struct Boot {
+    node: usize,
     pub(super) shared: EvmHandle,
     /// Replaced whenever the engine restarts. `None` until it is opened.
     state: Arc<Mutex<Option<Arc<dyn Backend>>>>,
@@ -67,7 +69,7 @@ impl Boot {
 impl SimApp for Boot {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&state));
-        open_with(state, self.shared.clone())
+        open_with(self.node, state, self.shared.clone())
     }
 
     fn tx(&self, sender: Sender, number: u64, text: String) -> Tx {
@@ -120,6 +122,7 @@ impl Ledger for ObservedLedger {
 
 /// The pools of one history, and the clients that misuse them.
 pub(super) struct Pools {
+    abuse: Abuse,
     config: Config,
     fates: SharedFates,
     clients: RefCell<Careless>,
@@ -127,6 +130,7 @@ pub(super) struct Pools {
 
 impl Pools {
     pub(super) fn new(history: &History) -> Self {
+        super::work::HAS_FEES.set(history.seed % 7 >= 4);
         let config = Config {
             // Not the lowest bits of the seed, because those select the trial.
             order: if history.seed.count_ones().is_multiple_of(2) { Order::Tip } else { Order::Arrival },
@@ -139,7 +143,12 @@ impl Pools {
         };
         let fates =
             SharedFates(Arc::new(Mutex::new(Fates::new(config, history.shape.tuning.quorum_nodes != 0))));
-        Self { config, fates, clients: RefCell::new(Careless::new(history, config.max_txs)) }
+        Self {
+            abuse: Abuse::of(history),
+            config,
+            fates,
+            clients: RefCell::new(Careless::new(history, config.max_txs)),
+        }
     }
 
     fn boot(&self, node: usize) -> Boot {
@@ -207,7 +216,7 @@ impl Pools {
 }
 
 /// Like `Cluster::pass`, but skips idle time.
-fn pass(cluster: &mut Cluster, time: Duration) {
+pub(super) fn pass(cluster: &mut Cluster, time: Duration) {
     let until = cluster.elapsed() + time;
     while cluster.elapsed() < until {
         cluster.run_until(until);
@@ -218,7 +227,7 @@ impl SimPools for Pools {
     fn start(&self, node: usize, machine: &Machine) -> (ChainApp, wiring::Pool) {
         let (mut shared, pool) = (EvmHandle::new(chain()), Pool::new(self.config));
         shared.pool = pool.clone();
-        let boot = Boot { shared, state: Arc::default() };
+        let boot = Boot { node, shared, state: Arc::default() };
         self.fates.lock().started(node, boot.clone(), machine.oracle.clone());
         self.watch(node, &pool);
         let ledger = ObservedLedger { node, boot: boot.clone(), fates: self.fates.clone() };
@@ -247,6 +256,7 @@ impl SimPools for Pools {
         self.wait(cluster, members, differs, |[pool, queue]| pool == queue);
         let keeps = ("keeps transactions that are mined, dropped or too old", EMPTY_WITHIN);
         self.wait(cluster, members, keeps, |pending| pending.iter().all(BTreeSet::is_empty));
+        self.abuse.run(cluster, members, |node| self.boot(node));
         self.check_same_blocks(members);
     }
 

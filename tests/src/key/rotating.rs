@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
+use baton_actors::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
 use baton_actors::signer::key::Key;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
@@ -55,6 +55,10 @@ impl Execution for Rotating {
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
         self.inner.build_block(request).await
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        self.inner.report_activity(activity);
     }
 
     async fn finish_build(&mut self) {

@@ -70,7 +70,10 @@ pub(super) fn of(mutation: M) -> Directed {
         M::UnsignedHeaders => Common(include_str!("forging-peer.json")),
         M::CursorAhead => Common(include_str!("full-node-crashes.json")),
         M::QueueLeftBehind => Common(include_str!("catch-up-by-snapshot.json")),
-        M::SkippedStands | M::PositionLater | M::ReceiptStays => Common(include_str!("ethereum.json")),
+        M::NoTurns | M::NoShedding => Rare(include_str!("trial-of-a-forced-backlog.json")),
+        M::WorkLooksHung | M::SkippedStands | M::PositionLater | M::ReceiptStays => {
+            Common(include_str!("ethereum.json"))
+        }
         M::AcceptBeforeQuorum => Rare(include_str!("accept-before-the-quorum.json")),
         M::ExecutedAtCommit => Rare(include_str!("executed-at-commit.json")),
         M::HandOffUnexecuted => Rare(include_str!("hand-off-before-execution.json")),

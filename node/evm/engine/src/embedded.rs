@@ -16,6 +16,7 @@ mod proposer;
 mod pruning;
 mod repair;
 mod snapshot;
+mod working;
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ use baton_messages::engine::{
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
-use baton_ports::engine::{Execution, ImportProgress, ImportStep};
+use baton_ports::engine::{Activity, Execution, ImportProgress, ImportStep};
 use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -81,6 +82,7 @@ pub struct Evm {
     /// The block that this engine built last, until a block is executed.
     candidate: Option<Candidate>,
     pace: Pace,
+    observer: working::Observer,
     /// The snapshot import in progress.
     pub(crate) importing: Import,
     /// The source of the cluster's settings record.
@@ -177,6 +179,7 @@ impl Evm {
             generation,
             candidate: None,
             pace: Pace::default(),
+            observer: working::Observer::default(),
             importing,
             record: None,
         })
@@ -401,16 +404,16 @@ impl Execution for Evm {
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
         let number = self.at()?.head.number + 1;
         self.check_agreement(number)?;
-        let statuses = self.build(&request).map_err(EngineError::from);
+        let statuses = self.working(|this| this.build(&request)).await.map_err(EngineError::from);
         Ok(Built { statuses: self.retryable_if_reopened(statuses)?, is_executed: true })
     }
 
     async fn finish_build(&mut self) {
-        self.seal_candidate();
+        self.working(Self::seal_candidate).await;
     }
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
-        let answer = self.execute(&block);
+        let answer = self.working(|this| this.execute(&block)).await;
         self.retryable_if_reopened(answer)
     }
 
@@ -471,6 +474,10 @@ impl Execution for Evm {
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
         self.import(store, step)
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        (self.observer.activity, self.observer.thread) = (activity, working::thread_name());
     }
 
     fn history(&self) -> Option<Arc<dyn EngineHistory>> {

@@ -37,6 +37,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use baton_messages::engine::EngineError;
+use baton_ports::engine::Activity;
 use tokio::sync::watch;
 
 use self::client::Seconds;
@@ -166,6 +167,7 @@ pub struct Remote {
     request_size_checked: bool,
     /// The last observation of the next proposer, which saves all but one request per block.
     proposer: Option<Observed>,
+    activity: Activity,
 }
 
 fn unavailable(reason: impl Display) -> EngineError {

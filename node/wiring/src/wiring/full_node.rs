@@ -50,6 +50,7 @@ impl Following {
             threads: self.parts.threads,
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
+            worked: None,
         };
         let observer_ctx = context::<Observer>();
         let syncer_ctx = context::<Syncer>();
@@ -166,6 +167,7 @@ impl Following {
             ..engine.syncer_links(followed, port(observer))
         };
         Syncer::new(self.settings.syncer.clone(), links, self.metrics.syncer.clone(), builder.store.reader())
+            .with_patience(engine.patience.clone())
     }
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.

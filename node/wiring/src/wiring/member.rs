@@ -65,12 +65,14 @@ impl Wiring {
     #[must_use]
     pub fn start(mut self) -> Node {
         let history_ctx = context::<History>();
+        let supervisor_ctx = context::<Supervisor>();
         let builder = Builder {
             world: self.parts.world.clone(),
             store: self.parts.store.clone(),
             threads: self.parts.threads,
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
+            worked: Some(port(&supervisor_ctx.address())),
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
@@ -79,7 +81,6 @@ impl Wiring {
         let sequencer_ctx = context::<Sequencer>();
         let raft_ctx = context::<Raft>();
         let syncer_ctx = context::<Syncer>();
-        let supervisor_ctx = context::<Supervisor>();
         let actors = self.start_dependencies(
             &builder,
             reads_da,
@@ -102,8 +103,8 @@ impl Wiring {
         if runs_syncer {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
             let rules = self.settings.supervisor.settings.rules.clone();
-            syncer_ctx
-                .run(Syncer::new(config, links.syncer, metrics, builder.store.reader()).with_rules(rules));
+            let syncer = Syncer::new(config, links.syncer, metrics, builder.store.reader());
+            syncer_ctx.run(syncer.with_rules(rules).with_patience(actors.engine.patience.clone()));
         }
         let history = history_ctx.run(self.history(&actors));
         let node = self.node(&actors, &producers, &history);
@@ -311,6 +312,8 @@ impl Wiring {
             inbox: actors.inbox.clone(),
             reader: self.parts.store.reader(),
             engine: actors.engine.ports.clone(),
+            info: actors.engine.actor.as_ref().map(port),
+            patience: actors.engine.patience.clone(),
             build: actors.engine.actor.as_ref().map(port),
             next_proposer: actors.engine.actor.as_ref().map(port),
             sequencer: actors.sequencer.clone(),

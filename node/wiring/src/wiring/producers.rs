@@ -4,11 +4,12 @@ use actix::{Actor, Context, Recipient};
 use baton_actors::child;
 use baton_actors::da_submitter::{self, DaSubmitter};
 use baton_actors::executor::{self, Executor};
+use baton_actors::patience::Patience;
 use baton_actors::reaper::{self, Reaper};
 use baton_actors::supervisor::Producer;
 use baton_actors::world::World;
 use baton_messages::chain;
-use baton_messages::engine::{BuildBlock, GetNextProposer};
+use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::HoldTxs;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
@@ -28,6 +29,8 @@ pub(super) struct Producers {
     /// `None` if a test replaces the engine actor.
     pub(super) build: Option<Recipient<BuildBlock>>,
     pub(super) next_proposer: Option<Recipient<GetNextProposer>>,
+    pub(super) info: Option<Recipient<GetExecutionInfo>>,
+    pub(super) patience: Patience,
     pub(super) sequencer: SequencerPorts,
     pub(super) hold_txs: Recipient<HoldTxs>,
     pub(super) raft: RaftPorts,
@@ -89,7 +92,7 @@ impl Producers {
     }
 
     fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
-        let links = self.executor_links();
+        let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
         checking_producer("executor", move |grant| {
             Executor::new(
@@ -101,6 +104,7 @@ impl Producers {
                 grant,
                 signer.clone(),
             )
+            .with_engine(patience.clone(), info.clone())
         })
     }
 
@@ -131,12 +135,13 @@ impl Producers {
     }
 
     fn da_submitter(&self, config: da_submitter::Config, metrics: &Metrics) -> Producer {
-        let links = self.da_submitter_links();
+        let (links, patience) = (self.da_submitter_links(), self.patience.clone());
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         producer("da submitter", move |grant| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
             DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
+                .with_patience(patience.clone())
         })
     }
 }

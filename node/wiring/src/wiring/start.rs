@@ -6,11 +6,14 @@ use std::rc::Rc;
 use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::Arbiter;
 use baton_actors::da::{self, Da, DaLayer};
-use baton_actors::engine::{self, Engine, Execution, SnapshotPlan};
+use baton_actors::engine::{self, Activity, Engine, Execution, SnapshotPlan};
 use baton_actors::history::{self, History};
+use baton_actors::monitor::Monitor;
 use baton_actors::p2p::{self, P2p};
+use baton_actors::patience::Patience;
 use baton_actors::syncer::{self, pruning, snapshots};
 use baton_actors::world::World;
+use baton_messages::engine::EngineWorked;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_storage::Store;
@@ -29,10 +32,12 @@ pub(super) struct Builder {
     pub(super) threads: Threads,
     pub(super) snapshots: Option<SnapshotPlan>,
     pub(super) history: Addr<History>,
+    /// The supervisor, on a member.
+    pub(super) worked: Option<Recipient<EngineWorked>>,
 }
 
 impl Builder {
-    /// Starts the engine actor. Without `execution`, starts a stub that refuses all requests.
+    /// Starts the engine actor and its monitor. Without `execution`, starts a stub that refuses all requests.
     pub(super) fn start_engine(
         &self,
         execution: Option<Make<Box<dyn Execution>>>,
@@ -43,15 +48,24 @@ impl Builder {
         let Some(execution) = execution else {
             return StartedEngine::substitute(EnginePorts::of(&Absent.start()));
         };
-        let plan = self.snapshots.clone();
+        let (plan, activity) = (self.snapshots.clone(), Activity::default());
+        let patience = Patience::new(port(&Monitor::new(activity.clone(), self.worked.clone()).start()));
+        let own_patience = patience.clone();
         let engine = start_blocking(self.threads, move || {
-            let engine = Engine::new(execution(), config, links, metrics);
+            let mut execution = execution();
+            execution.report_activity(activity);
+            let engine = Engine::new(execution, config, links, metrics).with_patience(own_patience);
             match plan {
                 Some(plan) => engine.with_snapshots(plan),
                 None => engine,
             }
         });
-        StartedEngine { ports: EnginePorts::of(&engine), state: StatePorts::of(&engine), actor: Some(engine) }
+        StartedEngine {
+            ports: EnginePorts::of(&engine),
+            state: StatePorts::of(&engine),
+            actor: Some(engine),
+            patience,
+        }
     }
 
     /// Starts the peer-to-peer actor, which also serves this node's snapshots and history.
@@ -117,12 +131,13 @@ pub(super) struct StartedEngine {
     pub(super) state: StatePorts,
     /// The built-in engine actor; `None` if the node has no engine or a test replaces it.
     pub(super) actor: Option<Addr<Engine>>,
+    pub(super) patience: Patience,
 }
 
 impl StartedEngine {
     /// Wraps the ports of an actor that runs instead of the engine actor.
     pub(super) fn substitute(ports: EnginePorts) -> Self {
-        Self { ports, state: StatePorts::default(), actor: None }
+        Self { ports, state: StatePorts::default(), actor: None, patience: Patience::default() }
     }
 
     /// Returns the history actor's links to the built-in engine actor.

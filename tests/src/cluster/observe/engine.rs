@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use baton_actors::engine::{Execution, ImportProgress, ImportStep, Sharing};
+use baton_actors::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecuteBlock, Executed, ExecutionInfo, FilterStatus,
@@ -226,6 +226,10 @@ impl Execution for Observed {
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
         self.inner.build_block(request).await
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        self.inner.report_activity(activity);
     }
 
     async fn finish_build(&mut self) {

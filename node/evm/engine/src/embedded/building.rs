@@ -17,6 +17,7 @@ use baton_storage::{Batch, StoreError};
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::working::Observed;
 use super::{Evm, LoadedState};
 use crate::execution::block::{self, ExecutionOutput};
 use crate::execution::build::Builder;
@@ -88,7 +89,9 @@ impl Evm {
             self.database(),
             self.next_env(request.time),
             block::after(parent.hash),
-            |block| filling.fill(block, |sender| state::account(backend, sender)),
+            |block| {
+                filling.fill(&mut Observed(block, &self.observer), |sender| state::account(backend, sender))
+            },
         )?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         let (parent, time) = (parent.hash, seconds(head, request.time));
@@ -128,7 +131,10 @@ impl Evm {
         let read = filter::read(&self.shared.pool, &self.shared.senders, block.txs());
         let listed: Vec<Listed> = read.into_iter().map(|tx| fill::listed(&*tx?)).collect();
         let (env, context) = (self.next_env(time), block::after(parent.hash));
-        let ran = block::run(&self.shared.chain, self.database(), env, context, &listed)?;
+        let context = block::Context { tx_count_hint: Some(listed.len()), ..context };
+        let ran = block::run_with(&self.shared.chain, self.database(), env, context, |block| {
+            block::execute_all(&mut Observed(block, &self.observer), &listed)
+        })?;
         self.sealed(Progress::Executed(Box::new(ran), listed))
     }
 

@@ -27,6 +27,7 @@ use bytes::Bytes;
 use revm::context::Block;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
 use revm::database::{BundleAccount, State};
+use tokio::time::Instant;
 
 use super::machine::{Machine, mint};
 use super::receipt::{Receipt, Receipts};
@@ -90,12 +91,18 @@ pub fn run(
     txs: &[Result<impl Borrow<Sent>, Refusal>],
 ) -> Result<ExecutionOutput, StoreError> {
     let context = Context { tx_count_hint: Some(txs.len()), ..context };
-    run_with(chain, database, env, context, |block| {
-        let mut execute = |tx: &Sent| Ok(block.execute(tx)?.err());
-        txs.iter()
-            .map(|tx| tx.as_ref().map_or_else(|refusal| Ok(Some(refusal.clone())), |tx| execute(tx.borrow())))
-            .collect()
-    })
+    run_with(chain, database, env, context, |block| execute_all(block, txs))
+}
+
+/// Executes a committed list. Returns for each transaction the reason why it was skipped, if it was.
+pub(crate) fn execute_all(
+    block: &mut dyn OpenBlock,
+    txs: &[Result<impl Borrow<Sent>, Refusal>],
+) -> Result<Vec<Option<Refusal>>, StoreError> {
+    let mut execute = |tx: &Sent| Ok(block.execute(tx)?.err());
+    txs.iter()
+        .map(|tx| tx.as_ref().map_or_else(|refusal| Ok(Some(refusal.clone())), |tx| execute(tx.borrow())))
+        .collect()
 }
 
 /// A block whose transactions are being executed.
@@ -105,8 +112,14 @@ pub(crate) trait OpenBlock {
 
     fn gas_used(&self) -> u64;
 
-    /// Returns the number of executed transactions, plus that of the distinct accounts and slots that they have written.
+    /// Returns the number of executed transactions, plus that of the distinct accounts and slots that they have written,
+    /// plus one for every `LOG_BYTES_PER_CHANGE` of their logs.
     fn changes(&self) -> usize;
+
+    /// Returns the time by which the block's budget is measured.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
 }
 
 /// An `OpenBlock` around a closure, which hides the type of the EVM.
@@ -118,8 +131,19 @@ struct Steps<F> {
     written: Written,
 }
 
-/// A set of accounts and slots.
-type Written = HashSet<(Address, Option<U256>)>;
+/// The size of logs that take about as long to hash and store as one slot.
+const LOG_BYTES_PER_CHANGE: usize = 2_048;
+
+/// The bytes that a log counts for its address and for each topic: one round of Keccak, for the bloom filter.
+const LOG_KEY_BYTES: usize = 136;
+
+/// The output of a block's transactions.
+#[derive(Default)]
+struct Written {
+    /// Accounts and slots.
+    keys: HashSet<(Address, Option<U256>)>,
+    log_bytes: usize,
+}
 
 impl<F: FnMut(&Sent, &mut Written) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
     fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
@@ -129,7 +153,7 @@ impl<F: FnMut(&Sent, &mut Written) -> Result<Result<u64, Refusal>, StoreError>> 
     }
 
     fn changes(&self) -> usize {
-        self.txs + self.written.len()
+        self.txs + self.written.keys.len() + self.written.log_bytes / LOG_BYTES_PER_CHANGE
     }
 
     fn gas_used(&self) -> u64 {
@@ -168,8 +192,11 @@ pub(crate) fn run_with(
                 false => Ok(result.gas().tx_gas_used()),
             };
             for (address, account) in ran.result.state.iter().filter(|(_, account)| account.is_touched()) {
-                written.insert((*address, None));
-                written.extend(account.changed_storage_slots().map(|(slot, _)| (*address, Some(*slot))));
+                written.keys.insert((*address, None));
+                written.keys.extend(account.changed_storage_slots().map(|(slot, _)| (*address, Some(*slot))));
+            }
+            for log in result.logs() {
+                written.log_bytes += log.data.data.len() + LOG_KEY_BYTES * (1 + log.topics().len());
             }
             if outcome.is_ok() { CommitChanges::Yes } else { CommitChanges::No }
         });

@@ -11,7 +11,6 @@ use alloy_primitives::Address;
 use baton_messages::engine::{BuildBlock, FilterStatus};
 use baton_messages::types::Tx;
 use baton_storage::StoreError;
-use tokio::time::Instant;
 
 use super::block::OpenBlock;
 use super::filter::{self, Candidate, Filter};
@@ -86,11 +85,12 @@ impl<'a> Filling<'a> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let forced = &request.txs[..request.forced.min(request.txs.len())];
         let (most, mut skipped) = (self.filter.chain.forced_gas_limit(self.filter.head), Vec::new());
+        let runnable_gas = self.filter.chain.next_tx_gas_limit(self.filter.head, self.filter.head.timestamp);
         for (raw, read) in forced.iter().zip(filter::read(self.filter.pool, self.filter.senders, forced)) {
             match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= most) {
                 None => self.filled.statuses.push(FilterStatus::Remove),
-                // One that exceeds a lowered gas limit fits no block. It is still owed, so it is listed and skipped.
-                Some(gas) if gas <= limit && gas > limit - block.gas_used() => break,
+                // One above Osaka's cap or a lowered gas limit runs in no block. It is listed and skipped at once.
+                Some(gas) if gas <= runnable_gas && gas > limit - block.gas_used() => break,
                 Some(_) => {
                     let tx = read.and_then(|tx| listed(&tx));
                     skipped.push(match &tx {
@@ -113,7 +113,7 @@ impl<'a> Filling<'a> {
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
     ) -> Result<(), StoreError> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
-        let began = Instant::now();
+        let began = block.now();
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
         // transactions could then never run again.
@@ -146,7 +146,7 @@ impl<'a> Filling<'a> {
                 // committed, so the transaction stays.
                 Err(_) => FilterStatus::Hold,
             };
-            is_closed = self.pace.is_late(self.request.budget, began.elapsed(), block.changes());
+            is_closed = self.pace.is_late(self.request.budget, block.now() - began, block.changes());
             self.filled.late_after = is_closed.then_some(place + 1);
         }
         Ok(())

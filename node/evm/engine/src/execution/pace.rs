@@ -1,7 +1,7 @@
 //! Sizes blocks so that they keep the block time. See `docs/adr/0046-blocks-that-keep-their-time.md`.
 //!
 //! *Finishing* a block, which means hashing and storing its results, often takes longer than executing it. That time
-//! grows with the block's *changes*: its transactions, and the distinct accounts and slots that they write.
+//! grows with the block's *changes*: its transactions, their logs, and the distinct accounts and slots that they write.
 
 use std::time::Duration;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_messages::engine::EngineError;
 use baton_ports::da::credentials;
+use baton_ports::engine::BlockTimeout;
 use baton_ports::http::{self, Proxy};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,8 @@ const MAX_ERROR_CHARS: usize = 300;
 pub mod code {
     /// The method does not exist.
     pub const NO_METHOD: i64 = -32601;
+    /// geth has given up on a request that outlasted its HTTP write timeout.
+    pub const TIMED_OUT: i64 = -32002;
     /// The payload is unknown.
     pub const UNKNOWN_PAYLOAD: i64 = -38001;
     /// The fork choice state is inconsistent.
@@ -108,6 +111,9 @@ pub struct Client {
     url: String,
     /// JWT secret and clock. Set only for the Engine API.
     secret: Option<(Secret, Seconds)>,
+    within: Duration,
+    /// Set if requests may execute a block.
+    block_timeout: Option<BlockTimeout>,
 }
 
 impl fmt::Debug for Client {
@@ -156,11 +162,14 @@ impl Client {
     ///
     /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(url: &str, secret: Option<(Secret, Seconds)>, within: Duration) -> Result<Self, String> {
-        let http = http::builder(Proxy::Never)
-            .connect_timeout(within.min(Duration::from_secs(3)))
-            .timeout(within)
-            .build();
-        Ok(Self { http: http.map_err(|error| error.to_string())?, url: url.to_owned(), secret })
+        let http = http::builder(Proxy::Never).connect_timeout(within.min(Duration::from_secs(3))).build();
+        let http = http.map_err(|error| error.to_string())?;
+        Ok(Self { http, url: url.to_owned(), secret, within, block_timeout: None })
+    }
+
+    /// Returns a client for requests that execute a block.
+    pub(super) fn for_blocks(&self, timeout: &BlockTimeout) -> Self {
+        Self { block_timeout: Some(timeout.clone()), ..self.clone() }
     }
 
     /// Returns the URL without credentials, for logs and errors.
@@ -268,6 +277,9 @@ impl Client {
         mut has_room: impl FnMut(usize) -> bool,
     ) -> Result<Vec<u8>, CallError> {
         let lost = |error: reqwest::Error| {
+            if error.is_timeout() && !error.is_connect() {
+                self.block_timeout.iter().for_each(BlockTimeout::expired);
+            }
             let error = error.without_url();
             let mut reason = error.to_string();
             let mut cause: Option<&(dyn std::error::Error + 'static)> = std::error::Error::source(&error);
@@ -281,7 +293,8 @@ impl Client {
         if let Some((secret, clock)) = &self.secret {
             request = request.bearer_auth(secret.token(clock()));
         }
-        let mut response = request.send().await.map_err(lost)?;
+        let within = self.block_timeout.as_ref().map_or(self.within, |timeout| timeout.current(self.within));
+        let mut response = request.timeout(within).send().await.map_err(lost)?;
         let status = response.status();
         let mut answer = Vec::new();
         while let Some(more) = response.chunk().await.map_err(lost)? {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use alloy_primitives::{B256, Bytes, U64};
 use baton_messages::engine::EngineError;
+use baton_ports::engine::BlockTimeout;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -117,6 +118,8 @@ struct Updated {
 /// A handle to a client's Ethereum JSON-RPC and Engine API endpoints.
 pub struct Driver {
     eth: Client,
+    /// The endpoint `eth`, for building blocks.
+    builder: Client,
     engine: Client,
     dialect: Dialect,
     /// Index in `GET_PAYLOAD` of the last successful version.
@@ -133,9 +136,11 @@ impl Driver {
     /// Returns an error if the HTTP client cannot be initialised.
     pub fn new(config: &Config) -> Result<Self, String> {
         let secret = (config.secret.clone(), config.clock.clone());
+        let (eth, timeout) = (Client::new(&config.eth_url, None, config.within)?, BlockTimeout::default());
         Ok(Self {
-            eth: Client::new(&config.eth_url, None, config.within)?,
-            engine: Client::new(&config.engine_url, Some(secret), config.within)?,
+            builder: eth.for_blocks(&timeout),
+            eth,
+            engine: Client::new(&config.engine_url, Some(secret), config.within)?.for_blocks(&timeout),
             dialect: config.dialect,
             get_payload: Cell::new(0),
         })
@@ -301,11 +306,16 @@ impl Driver {
         txs: &[Bytes],
     ) -> Result<Box<RawValue>, BuildError> {
         let params = (wanted.parent, wanted.attributes(), txs, "0x");
-        match self.eth.call("testing_buildBlockV1", params).await {
+        match self.builder.call("testing_buildBlockV1", params).await {
             Ok(answer) => Ok(answer),
             Err(error) if error.code() == Some(code::NO_METHOD) => Err(Fault::Other(format!(
                 "{error}: switch its namespace on (geth: `--http.api eth,net,web3,txpool,testing`) at an address that users do \
                  not reach, or set evm.dialect for the engine you run"
+            ))
+            .into()),
+            // This is no verdict on the transactions. A member that skipped one would differ from a faster member.
+            Err(error) if error.code() == Some(code::TIMED_OUT) => Err(Fault::Other(format!(
+                "{error}: raise `WriteTimeout` under `[Node.HTTPTimeouts]` in the file of geth's `--config`"
             ))
             .into()),
             Err(CallError::Rpc { message, .. }) => Err(BuildError::Refused(message)),

@@ -17,7 +17,7 @@ use baton_messages::engine::{
     InitChain, PendingTxs, TxResult,
 };
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
-use baton_ports::engine::{Execution, Sharing};
+use baton_ports::engine::{Activity, Execution, Sharing};
 use baton_storage::Backend;
 use bytes::Bytes;
 use tracing::{error, info, warn};
@@ -53,6 +53,7 @@ impl Remote {
             chain,
             request_size_checked: false,
             proposer: None,
+            activity: Activity::default(),
         })
     }
 
@@ -80,6 +81,12 @@ impl Remote {
         if height.0 != at + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at) });
         }
+        let eth = self.driver.eth().clone();
+        let replies = move || {
+            let eth = eth.clone();
+            async move { eth.call::<serde_json::Value>("eth_chainId", [(); 0]).await.is_ok() }
+        };
+        let _working = (!block.txs().is_empty()).then(|| self.activity.begin(height, replies));
         let seconds = block.header().time.0 / 1_000_000_000;
         let wanted =
             BlockAttributes::after(&position.at, seconds, self.config.dialect, self.config.fee_recipient);
@@ -209,6 +216,10 @@ impl Execution for Remote {
         sharing: &mut Sharing,
     ) -> Result<Executed, EngineError> {
         self.execute(&block, sharing).await
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        self.activity = activity;
     }
 
     async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {

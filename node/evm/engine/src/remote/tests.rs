@@ -15,7 +15,7 @@ use axum::{Json, Router};
 use baton_messages::chain::{Block, Data, Header as ChainHeader};
 use baton_messages::engine::{Executed, InitChain, TxResult};
 use baton_messages::types::{Height, Timestamp, Tx};
-use baton_ports::engine::{Execution, Sharing};
+use baton_ports::engine::{Activity, Execution, Sharing};
 use baton_storage::memory::Disk;
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -33,6 +33,10 @@ struct ClientState {
     blocks: HashMap<B256, Value>,
     chain: Vec<B256>,
     calls: BTreeMap<String, usize>,
+    /// Whether building a block with transactions outlasts the client's own timeout.
+    times_out: bool,
+    /// The time that building takes.
+    build_time: Duration,
 }
 
 #[derive(Clone, Default)]
@@ -98,6 +102,9 @@ impl ClientState {
                     _ => read::<U64>(&params[0]).to(),
                 };
                 Ok(self.chain.get(number).map_or(Value::Null, |hash| self.blocks[hash].clone()))
+            }
+            "testing_buildBlockV1" if self.times_out && params[2] != json!([]) => {
+                Err((-32002, "request timed out"))
             }
             "testing_buildBlockV1" => {
                 let (attributes, txs): (_, Vec<Raw>) = (&params[1], read(&params[2]));
@@ -169,6 +176,10 @@ fn header(payload: &Value) -> Header {
 
 async fn answer(State(client): State<Client>, Json(request): Json<Value>) -> Json<Value> {
     let method = request["method"].as_str().unwrap();
+    let build_time = client.state().build_time;
+    if method == "testing_buildBlockV1" {
+        tokio::time::sleep(build_time).await;
+    }
     Json(match client.state().answer(method, &request["params"]) {
         Ok(result) => json!({ "id": request["id"], "result": result }),
         Err((code, message)) => json!({ "id": request["id"], "error": { "code": code, "message": message } }),
@@ -301,4 +312,31 @@ async fn a_wrong_hint_changes_nothing() {
     let other = block(1, vec![transfer(0), transfer(1)]);
     assert!(!follower.follow(&other, Some(hint.to_string().into())).await.1);
     assert_ne!(follower.client.head(), head);
+}
+
+#[tokio::test]
+async fn a_timeout_in_the_client_skips_no_transaction() {
+    let mut member = Member::start().await;
+    member.client.state().times_out = true;
+    let error = member.engine.execute_block(block(1, vec![transfer(0)])).await.unwrap_err();
+    assert!(error.to_string().contains("WriteTimeout"), "{error}");
+    assert_eq!(member.client.work(), (1, 0));
+}
+
+#[tokio::test]
+async fn a_block_that_outlasts_the_request_timeout_is_finished() {
+    let (Member { client, mut engine }, activity) = (Member::start().await, Activity::default());
+    engine.config.within = Duration::from_millis(200);
+    engine.driver = super::Driver::new(&engine.config).unwrap();
+    engine.report_activity(activity.clone());
+    client.state().build_time = Duration::from_millis(700);
+    let is_seen_working = async {
+        while activity.confirmed().await.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let is_finished = async { while engine.execute_block(block(1, vec![transfer(0)])).await.is_err() {} };
+    let both = futures::future::join(is_seen_working, is_finished);
+    tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
+    assert_eq!(activity.work(), None);
 }

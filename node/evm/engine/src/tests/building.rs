@@ -116,8 +116,18 @@ fn forced_txs_take_only_the_gas_that_they_use() {
 #[test]
 fn a_forced_tx_without_room_waits_and_is_not_skipped() {
     use FilterStatus::{At, Later, Ok};
+    let burning = |nonce| {
+        let tx = TxEip1559 { chain_id: CHAIN, nonce, max_fee_per_gas: FEE, ..TxEip1559::default() };
+        Tx(Key::of(0).raw(TxEip1559 { gas_limit: 16_000_000, input: [0xfe].into(), ..tx }).0)
+    };
+    let forced = [burning(0), burning(1), burning(2), declaring(1, 0, 16_000_000), declaring(2, 0, 21_000)];
+    assert_eq!(Rig::new().build_freely(&forced, &[transfer(3, 0, 9, 1)]), [Ok, Ok, Ok, Later, Later, At(5)]);
+}
+
+#[test]
+fn a_forced_tx_that_runs_in_no_block_holds_up_nothing() {
     let forced = [declaring(0, 0, 21_000), declaring(1, 0, 60_000_000), declaring(2, 0, 21_000)];
-    assert_eq!(Rig::new().build_freely(&forced, &[transfer(3, 0, 9, 1)]), [Ok, Later, Later, At(3)]);
+    assert_eq!(Rig::new().build_freely(&forced, &[]), [FilterStatus::Ok; 3]);
 }
 
 /// Full nodes of every version derive from these statuses what the chain owes.

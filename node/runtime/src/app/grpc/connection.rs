@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
+use baton_ports::engine::BlockTimeout;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -146,6 +147,7 @@ pub struct Connection {
     channel: Channel,
     /// Timeout of one call.
     pub(super) within: Duration,
+    pub(super) block_timeout: BlockTimeout,
 }
 
 fn shorten(text: &str) -> String {
@@ -202,7 +204,9 @@ impl Connection {
         let limit = CONNECT_WITHIN.min(within);
         let connected = timeout(limit, connect).await;
         match connected.unwrap_or_else(|_| Err(format!("no connection within {limit:?}"))) {
-            Ok(channel) => Ok(Self { address: address.clone(), channel, within }),
+            Ok(channel) => {
+                Ok(Self { address: address.clone(), channel, within, block_timeout: BlockTimeout::default() })
+            }
             Err(reason) => Err(CallError::NoConnection { address: address.clone(), reason }),
         }
     }

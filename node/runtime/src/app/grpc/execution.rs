@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::engine::Execution;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
@@ -19,6 +18,7 @@ use baton_messages::wire::executor::{
     GetTxsResponse, RollbackRequest, SetFinalRequest, TxBatch,
 };
 use baton_messages::wire::rpc::Empty;
+use baton_ports::engine::{Activity, BlockTimeout, Execution};
 use baton_storage::Backend;
 use tonic::Code;
 use tracing::{error, info};
@@ -65,6 +65,8 @@ pub struct Remote {
     pub(super) records: Records,
     pub(super) session: Option<Session>,
     pub(super) blocks: ReadBlock,
+    pub(super) activity: Activity,
+    pub(super) block_timeout: BlockTimeout,
 }
 
 pub(super) fn unavailable(reason: impl ToString) -> EngineError {
@@ -104,7 +106,14 @@ impl Remote {
     /// Creates the adapter. It connects on the first request.
     #[must_use]
     pub fn new(config: Config, store: Arc<dyn Backend>) -> Self {
-        Self { config, records: Records::new(store), session: None, blocks: Box::new(|_| Ok(None)) }
+        Self {
+            config,
+            records: Records::new(store),
+            session: None,
+            blocks: Box::new(|_| Ok(None)),
+            activity: Activity::default(),
+            block_timeout: BlockTimeout::default(),
+        }
     }
 
     /// Returns the height before the first block.
@@ -124,8 +133,9 @@ impl Remote {
     }
 
     async fn open(&self) -> Result<Session, EngineError> {
-        let connection =
+        let mut connection =
             Connection::open(&self.config.address, self.config.within).await.map_err(unavailable)?;
+        connection.block_timeout = self.block_timeout.clone();
         let first_root = self.begin(&connection).await?;
         self.check_request_size(&connection).await?;
         let max_gas = execution_info(&connection).await?;
@@ -218,6 +228,12 @@ impl Remote {
             let sent = Sent { block: hash.to_bytes(), request: Some(request.clone()) };
             self.records.put_sent(generation, height, &sent)?;
         }
+        let connection = session.connection.clone();
+        let replies = move || {
+            let connection = connection.clone();
+            async move { execution_info(&connection).await.is_ok() }
+        };
+        let _working = (!block.txs().is_empty()).then(|| self.activity.begin(height, replies));
         let (next_proposer, root) = match send(&session.connection, request).await {
             Ok(answer) => (proposer::named(&answer)?, root(answer.updated_state_root)?),
             Err(error) => {
@@ -322,7 +338,13 @@ pub(super) async fn send(
     connection: &Connection,
     request: ExecuteTxsRequest,
 ) -> Result<ExecuteTxsResponse, CallError> {
-    connection.call("/evnode.v1.ExecutorService/ExecuteTxs", request, LONGEST_ANSWER).await
+    let mut connection = connection.clone();
+    connection.within = connection.block_timeout.current(connection.within);
+    let answer = connection.call("/evnode.v1.ExecutorService/ExecuteTxs", request, LONGEST_ANSWER).await;
+    if matches!(answer, Err(CallError::Late { .. })) {
+        connection.block_timeout.expired();
+    }
+    answer
 }
 
 pub(super) async fn execution_info(connection: &Connection) -> Result<u64, EngineError> {
@@ -391,6 +413,10 @@ impl Execution for Remote {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         self.execute(&block).await
+    }
+
+    fn report_activity(&mut self, activity: Activity) {
+        self.activity = activity;
     }
 
     async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {

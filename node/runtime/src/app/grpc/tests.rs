@@ -139,6 +139,11 @@ async fn a_block_whose_answer_was_lost_is_executed_once() {
         engine.session.as_mut().unwrap().connection.within = Duration::from_millis(100);
         let lost = engine.execute_block(chain[2].clone()).await;
         assert_unavailable_with(lost, &[&late(&fake, Duration::from_millis(100))]);
+        assert_eq!(
+            engine.block_timeout.current(Duration::from_secs(1)).as_secs(),
+            2,
+            "a slow block gets more time"
+        );
         fake.inject(Fault::None);
         if let Some(session) = &mut engine.session {
             session.connection.within = Duration::from_secs(60);

@@ -68,6 +68,12 @@ impl Chain {
         if self.fee_rules().is_some() { self.genesis.gas_limit } else { head.gas_limit }
     }
 
+    /// Returns the highest gas limit of a transaction in the block after `parent`, if that block has this time.
+    pub(crate) fn next_tx_gas_limit(&self, parent: &Header, time: u64) -> u64 {
+        let env = self.next(parent, time);
+        revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env).min(env.block_env.gas_limit)
+    }
+
     /// Returns the minimum base fee of the block after `parent`, in wei.
     #[must_use]
     pub fn next_min_base_fee(&self, parent: &Header) -> u64 {
