@@ -21,7 +21,8 @@ const MAX_PERCENTILES: usize = 100;
 impl Api {
     /// Handles `eth_feeHistory`.
     ///
-    /// Wallets choose their tip from the rewards, so no reward is below the pool's minimum tip.
+    /// Wallets choose their tip from the rewards, so no reward is below the pool's minimum tip. In a history up to
+    /// the `latest` or `pending` block, none is below the tip that overtakes the backlog either.
     pub(super) fn fee_history(
         &self,
         count: u64,
@@ -68,7 +69,8 @@ impl Api {
         }
         history.base_fee_per_gas.push(next.into());
         history.base_fee_per_blob_gas.push(1);
-        let min_tip = self.shared.pool.min_tip();
+        let backlog_tip = if newest.is_latest() || newest.is_pending() { self.backlog_tip() } else { 0 };
+        let min_tip = self.shared.pool.min_tip().max(backlog_tip);
         all_rewards.iter_mut().flatten().for_each(|tip| *tip = min_tip.max(*tip));
         history.reward = (!percentiles.is_empty()).then_some(all_rewards);
         Ok(history)

@@ -2,12 +2,18 @@
 //!
 //! Like geth's oracle, it takes a percentile of the low tips in recent blocks. Unlike geth's, it counts a block with
 //! room to spare as needing no tip, so the suggestion falls again when a congestion ends.
+//!
+//! A block can also end at its time or byte limit, with any amount of gas. Only the pool shows that, so the suggestion
+//! also outbids the pool's backlog. A full node has no backlog, and takes a member's suggestion.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use alloy_primitives::B256;
+use alloy_primitives::{B256, U128};
 use baton_evm_engine::state::records;
 use baton_evm_engine::state::tables::BlockRecord;
+use serde_json::json;
+use tokio::time::{Instant, timeout};
 
 use super::Api;
 use super::error::RpcError;
@@ -28,15 +34,37 @@ const PERCENTILE: usize = 60;
 /// Percentile of a block's gas whose tip must be beaten. Cheaper transactions may be forced, or fill a last gap.
 const LOW_TIP_PERCENTILE: f64 = 10.0;
 
-/// Number of blocks like the latest that the ready transactions must fill to count as a backlog.
-const BACKLOG_BLOCKS: usize = 4;
+/// The gas that a block has time for, whatever the work.
+const SURE_GAS: u64 = 500_000;
 
-/// Minimum number of transactions in a backlog.
-const MIN_BACKLOG_TXS: usize = 100;
+/// The time for which the tip of a backlog is reused, if it comes from a member or from a large pool.
+const REUSE_FOR: Duration = Duration::from_millis(50);
 
-/// The samples of the most recent blocks, newest first.
+/// Number of transactions from which a pool is large.
+const LARGE_POOL_TXS: usize = 1_000;
+
+/// Maximum time that a request waits for a member's suggestion.
+const MEMBER_WITHIN: Duration = Duration::from_secs(1);
+
+/// The oracle's caches.
 #[derive(Debug, Default)]
-pub(super) struct Samples(Mutex<Vec<Sample>>);
+pub(super) struct Samples {
+    /// The samples of the most recent blocks, newest first.
+    blocks: Mutex<Vec<Sample>>,
+    /// The tip that overtakes the backlog, and the time when it was found.
+    backlog: Mutex<Option<(u128, Instant)>>,
+}
+
+impl Samples {
+    fn backlog(&self) -> MutexGuard<'_, Option<(u128, Instant)>> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether wallets derive their tip from a method's answer.
+pub(super) fn suggests_fees(method: &str) -> bool {
+    matches!(method, "eth_maxPriorityFeePerGas" | "eth_gasPrice" | "eth_feeHistory" | "eth_fillTransaction")
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
@@ -54,7 +82,31 @@ impl Api {
         let latest = tips.first().copied().unwrap_or_default();
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
-        Ok(usual.max(latest).clamp(DEFAULT_TIP, MAX_TIP).max(self.shared.pool.min_tip()))
+        Ok(usual
+            .max(latest)
+            .clamp(DEFAULT_TIP, MAX_TIP)
+            .max(self.backlog_tip())
+            .max(self.shared.pool.min_tip()))
+    }
+
+    /// Returns the tip that leaves about one block like the latest ahead of a transaction, or zero without a backlog.
+    pub(super) fn backlog_tip(&self) -> u128 {
+        let (pool, mut known) = (&self.shared.pool, self.tips.backlog());
+        let is_reused = pool.len() >= LARGE_POOL_TXS && known.is_some_and(|(_, at)| at.elapsed() < REUSE_FOR);
+        if self.members().is_none() && !is_reused {
+            let gas = self.shared.newest().map_or(0, |header| header.gas_used).max(SURE_GAS);
+            *known = Some((pool.tip_to_overtake(gas), Instant::now()));
+        }
+        known.map_or(0, |(tip, _)| tip.min(MAX_TIP))
+    }
+
+    /// On a full node, fetches a member's suggestion. Without a reply, recent blocks alone decide.
+    pub(super) async fn learn_backlog(&self) {
+        let is_old = self.tips.backlog().is_none_or(|(_, at)| at.elapsed() >= REUSE_FOR);
+        let Some(members) = self.members().filter(|_| is_old) else { return };
+        let request = self.request::<U128>(members, "eth_maxPriorityFeePerGas", json!([]));
+        let tip = timeout(MEMBER_WITHIN, request).await.ok().and_then(Result::ok).map(|tip| tip.to());
+        *self.tips.backlog() = Some((tip.filter(|tip| *tip > DEFAULT_TIP).unwrap_or(0), Instant::now()));
     }
 
     /// Handles `eth_gasPrice`. The price is valid in the latest block, where calls run, and in the next one.
@@ -66,7 +118,7 @@ impl Api {
 
     /// Returns the tip that each recent block needed, newest first. Each block is read only once.
     fn needed_tips(&self) -> Result<Vec<u128>, RpcError> {
-        let mut known = self.tips.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.tips.blocks.lock().unwrap_or_else(PoisonError::into_inner);
         let head = self.block_with_state(None)?;
         let (mut hash, mut samples) = (head.hash, Vec::new());
         for number in (1..=head.header.number).rev().take(SAMPLED_BLOCKS) {
@@ -74,7 +126,7 @@ impl Api {
                 Some(sample) => *sample,
                 None => {
                     let Some(block) = records::block_record(self.backend.as_ref(), number)? else { break };
-                    let tip = self.needed_tip(&block, samples.is_empty())?;
+                    let tip = self.needed_tip(&block)?;
                     Sample { hash: block.hash, parent_hash: block.header.parent_hash, tip }
                 }
             };
@@ -85,12 +137,8 @@ impl Api {
         Ok(known.iter().map(|sample| sample.tip).collect())
     }
 
-    fn needed_tip(&self, block: &BlockRecord, is_latest: bool) -> Result<u128, RpcError> {
-        // A block can also end at its byte or time limit. Only the pool shows that.
-        let backlog = (block.txs.len() * BACKLOG_BLOCKS).max(MIN_BACKLOG_TXS);
-        let is_crowded = block.header.gas_used > block.header.gas_limit / 2
-            || (is_latest && self.shared.pool.ready(backlog).len() >= backlog);
-        if !is_crowded {
+    fn needed_tip(&self, block: &BlockRecord) -> Result<u128, RpcError> {
+        if block.header.gas_used <= block.header.gas_limit / 2 {
             return Ok(0);
         }
         match self.stored_rewards(block, &[LOW_TIP_PERCENTILE]) {

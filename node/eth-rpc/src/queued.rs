@@ -142,7 +142,7 @@ impl Server {
 
 impl Api {
     /// Returns the members to which this node forwards, if there are any.
-    fn members(&self) -> Option<&Forward> {
+    pub(super) fn members(&self) -> Option<&Forward> {
         match &*self.submission {
             Submission::Forward(members) if !members.is_empty() => Some(members),
             _ => None,
@@ -154,7 +154,7 @@ impl Api {
     }
 
     /// Sends a request to a member, and parses the result.
-    async fn request<T: DeserializeOwned>(
+    pub(super) async fn request<T: DeserializeOwned>(
         &self,
         members: &Forward,
         method: &str,

@@ -85,6 +85,13 @@ impl Server {
         {
             self.pool().settled().await;
         }
+        if let Self::Embedded(api) = self
+            && left
+                .iter()
+                .any(|(request, cost)| cost.is_ok() && super::oracle::suggests_fees(&request.method))
+        {
+            api.learn_backlog().await;
+        }
         let mut out = Outgoing::new(self.capacity().answer_buffer(), is_batch, self.result_bytes());
         while let Some((request, cost)) = left.pop_front() {
             let (id, params) = (request.id.as_deref(), request.params.as_deref());

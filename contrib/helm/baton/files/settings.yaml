@@ -71,6 +71,7 @@ eth.order: text
 eth.min_tip: number
 eth.allow_unprotected_txs: bool
 eth.sender_txs: number
+eth.max_tx_gas: number
 eth.tx_lifetime: duration
 eth.client_filters: number
 eth.strict_lookups: bool

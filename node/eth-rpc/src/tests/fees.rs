@@ -81,3 +81,26 @@ async fn the_largest_tip_does_not_overflow_the_filled_fee() {
     let filled = get(&Node::at(0).reads(), "eth_fillTransaction", request).await;
     assert_eq!(number(&filled["tx"]["maxFeePerGas"]), u128::MAX);
 }
+
+/// Any of these calls may take a block's whole time, although they use little of its gas.
+#[actix::test]
+async fn suggestions_outbid_a_backlog_also_on_a_full_node() {
+    let (mut node, follower) = (Node::at(0), Node::at(0));
+    node.shared.pool = Pool::new(pool::Config { order: pool::Order::Tip, ..pool::Config::default() });
+    let (api, _queue) = node.member(10).await;
+    let (idle, calls) = (tip(&api).await, crowd(0, 7 * GWEI));
+    for (tx, expected) in calls.iter().zip([idle, 7 * GWEI + 1]) {
+        get(&api, "eth_sendRawTransaction", json!([alloy_primitives::Bytes(tx.0.clone())])).await;
+        assert_eq!(tip(&api).await, expected);
+    }
+    let full = follower.full_node(vec![Box::new(super::LocalMember(api.clone()))]).await;
+    for (newest, reward) in [("latest", 7 * GWEI + 1), ("0x0", 0)] {
+        let request =
+            json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_feeHistory", "params": [1, newest, [10]] });
+        for api in [&api, &full] {
+            let history = super::parsed(api.respond(request.to_string().as_bytes(), None).await);
+            assert_eq!(number(&history["result"]["reward"][0][0]), reward);
+        }
+    }
+    assert_eq!(tip(&full).await, 7 * GWEI + 1);
+}

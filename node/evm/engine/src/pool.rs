@@ -175,6 +175,13 @@ impl Pool {
         }))
     }
 
+    /// Refuses transactions that declare more gas, which bounds the time that one of them can take. Zero sets no limit.
+    #[must_use]
+    pub fn with_max_tx_gas(self, gas: u64) -> Self {
+        self.index_mut().max_tx_gas = if gas == 0 { u64::MAX } else { gas };
+        self
+    }
+
     /// Announces that an actor will start for this pool. `loaded` then waits until it knows the queue.
     pub fn expect_actor(&self) {
         self.0.is_loading.send_replace(true);
@@ -300,6 +307,26 @@ impl Pool {
         let committed = index.committed.values().filter_map(|id| index.entry(id)).map(|entry| &entry.tx);
         let all = committed.chain(index.candidates(usize::MAX, false)).filter_map(|tx| tx.decoded.clone());
         all.take(max_txs).collect()
+    }
+
+    /// Returns the tip per gas with which a new transaction has about `gas` of declared gas ahead of it. It is zero if
+    /// less is ready, or if tips do not decide the order.
+    #[must_use]
+    pub fn tip_to_overtake(&self, gas: u64) -> u128 {
+        if self.0.config.order == Order::Arrival {
+            return 0;
+        }
+        let (index, mut ahead, mut lowest) = (self.index(), 0_u64, u128::MAX);
+        for tx in index.candidates(usize::MAX, false) {
+            // A sender's later nonce may pay more than the one that it waits for.
+            lowest = lowest.min(tx.effective_tip(index.head.base_fee));
+            // One that fills most of a block hides its like from the candidates.
+            if ahead >= gas || tx.gas_limit > index.head.gas_limit / 2 {
+                return lowest.saturating_add(1);
+            }
+            ahead = ahead.saturating_add(tx.gas_limit);
+        }
+        0
     }
 
     /// Counts the transactions that `content` lists, in constant time.

@@ -19,6 +19,7 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
         max_bytes: size(settings.value(table::QUEUE_MAX_BYTES)),
         max_waiting: size(settings.value(table::QUEUE_MAX_WAITING)),
     })
+    .with_max_tx_gas(settings.value(table::ETH_MAX_TX_GAS))
 }
 
 /// Returns the number of threads for signatures and hashing. More threads than cores would gain nothing.

@@ -242,6 +242,8 @@ settings! {
         scope(Shared, EXECUTORS).with(&["evm"]);
     ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit."),
         recommended("4096", ETHEREUM, "one account cannot fill the queue");
+    ETH_MAX_TX_GAS = own("eth.max_tx_gas", Count, "0").doc("Highest gas limit of a transaction that the pool admits; 0: as the chain allows. It bounds the pause that one transaction can cause before Osaka. Forced transactions are exempt."),
+        recommended("60000000", ETHEREUM, "one transaction cannot occupy the engine for minutes");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),
         recommended("256", Nodes::WithEngine(&["evm"]), "one client cannot take all filters");

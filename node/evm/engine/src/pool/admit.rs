@@ -48,6 +48,9 @@ impl Index {
         {
             return Err(Refusal::Other(reason.clone()));
         }
+        if tx.gas_limit > self.max_tx_gas {
+            return Err(Refusal::GasCap { cap: self.max_tx_gas, gas: tx.gas_limit });
+        }
         let none = Sender::default();
         let sender = self.senders.get(&tx.sender).unwrap_or(&none);
         let account = [sender.account(), account].into_iter().flatten().max_by_key(|account| account.block);

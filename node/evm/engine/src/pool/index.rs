@@ -49,6 +49,7 @@ pub(super) struct Head {
 #[derive(Debug)]
 pub(super) struct Index {
     pub(super) config: Config,
+    pub(super) max_tx_gas: u64,
     pub(super) senders: BTreeMap<Address, Sender>,
     places: HashMap<Hash, (Address, u64)>,
     ids: HashMap<B256, Hash>,
@@ -84,6 +85,7 @@ impl Index {
     pub(super) fn new(config: Config) -> Self {
         Self {
             config,
+            max_tx_gas: u64::MAX,
             senders: BTreeMap::new(),
             places: HashMap::new(),
             ids: HashMap::new(),

@@ -91,3 +91,15 @@ fn a_tx_without_a_chain_id_needs_the_switch() {
     assert_eq!(ledger.check(&head, &tx), Ok(()), "another member has acknowledged it");
     assert_eq!(ledger.accepting(Signatures::Any).check_new(&head, &tx), Ok(()));
 }
+
+#[actix::test]
+async fn gas_above_the_cap_is_refused_from_clients_and_members() {
+    use baton_messages::sequencer::Receipt;
+    let rig = Rig::new(by_tip(100)).await;
+    drop(rig.pool.clone().with_max_tx_gas(50_000));
+    let tx = |gas_limit| signed(0, alloy_consensus::TxEip1559 { gas_limit, ..transfer(0, 1) });
+    let refusal = crate::rules::tx::Refusal::GasCap { cap: 50_000, gas: 50_001 };
+    let dropped = Receipt::Dropped(tx(50_001).hash(), refusal.to_string());
+    assert_eq!(rig.forward(&[tx(50_001)]).await, Ok(vec![dropped]));
+    assert_eq!((rig.send(&tx(50_001)).await, rig.send(&tx(50_000)).await), (Err(refusal), Ok(())));
+}
