@@ -40,9 +40,10 @@ night geth beside_geth
 # The trial measures latency, so it runs a release build unless BATON_BIN names another binary.
 abuse() {
     [ -n "${BATON_BIN:-}" ] || scripts/cargo.sh build --release --locked --package baton || return
-    BATON_BIN=$(realpath "${BATON_BIN:-${CARGO_TARGET_DIR:-target}/release/baton}") run processes evm_abuse::no_abuse --ignored
+    BATON_BIN=$(realpath "${BATON_BIN:-${CARGO_TARGET_DIR:-target}/release/baton}") run processes ::no_abuse_ --ignored --test-threads 1
 }
 night abuse abuse
+night abuse run simulated slow_blocks:: --ignored
 BATON_KILLS=${KILLS:-50} night disks run processes evm_long::replace:: --ignored
 night production run processes production:: --ignored
 real_stores() {

@@ -3,6 +3,8 @@
 //! The checks change nothing in the home, and contact only addresses in the node's settings. Each yields a
 //! `Finding`. A failed check does not end the others, so one run shows every problem.
 
+#[cfg(feature = "evm")]
+mod block_time;
 mod clock;
 mod disk;
 mod finding;
@@ -104,6 +106,8 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     runtime.shutdown_background();
     findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
+    #[cfg(feature = "evm")]
+    findings.extend(genesis.and_then(|genesis| block_time::check(config, &genesis)));
     Ok(findings)
 }
 

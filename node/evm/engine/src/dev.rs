@@ -2,6 +2,8 @@
 
 pub mod blocks;
 pub mod evnode;
+#[doc(hidden)]
+pub mod slowest;
 
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
 use alloy_eips::eip2718::Encodable2718;

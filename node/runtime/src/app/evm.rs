@@ -208,7 +208,7 @@ impl App for EvmApp {
 
     /// Generates transfers from the first development account, each to a new account.
     fn make_tx(&self, files: &Home, settings: &Settings) -> Result<Option<MakeTx>, ExitError> {
-        let chain = genesis::read(&genesis::path(files, settings))?;
+        let chain = chain_of(files, settings)?;
         let key = Key::new(FIRST_KEY).expect("a constant is a key");
         let mut sent = 0;
         Ok(Some(Box::new(move |_, _| {
@@ -221,6 +221,16 @@ impl App for EvmApp {
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
         genesis::init(files, settings, args)
     }
+}
+
+/// Reads the Ethereum genesis of a home.
+///
+/// # Errors
+///
+/// Returns an error if the file is missing or invalid.
+#[doc(hidden)]
+pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::Chain, ExitError> {
+    genesis::read(&genesis::path(files, settings))
 }
 
 /// Converts an error from opening the engine with the genesis file at `path`.

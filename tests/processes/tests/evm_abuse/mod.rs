@@ -12,7 +12,9 @@ mod accounts;
 mod afterwards;
 mod cap;
 mod honest;
+mod slow;
 pub mod tally;
+mod workloads;
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
