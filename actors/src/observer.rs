@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
 use baton_messages::follow::{
-    ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits, RetrievalChanged,
-    RotationSuspected,
+    ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
+    RetrievalChanged, RotationSuspected,
 };
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
@@ -155,10 +155,17 @@ impl Handler<ForkFound> for Observer {
 impl Handler<ForcedLeftOut> for Observer {
     type Result = ();
 
-    /// Records that the proposer omitted forced transactions. The node keeps serving its stored blocks but
-    /// accepts no new blocks from the proposer.
+    /// Records that the proposer omitted forced transactions. The node keeps serving its stored blocks.
     fn handle(&mut self, message: ForcedLeftOut, _: &mut Context<Self>) {
         self.left_out.get_or_insert(message.reason);
+    }
+}
+
+impl Handler<ForcedIncluded> for Observer {
+    type Result = ();
+
+    fn handle(&mut self, _: ForcedIncluded, _: &mut Context<Self>) {
+        self.left_out = None;
     }
 }
 

@@ -185,6 +185,11 @@ pub struct ForcedLeftOut {
     pub reason: String,
 }
 
+/// Later blocks contain the forced transactions that were left out. Sent by the syncer to the observer.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct ForcedIncluded;
+
 /// The reasons why this node cannot produce blocks yet. Applies to a sequencer node that first has to catch
 /// up with the chain.
 ///

@@ -19,7 +19,7 @@ use baton_messages::p2p::PeerId;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::{Height, Timestamp, Tip};
 use baton_storage::{Reader, Snapshots, Store};
-use baton_wiring::following::{Following, FullNode, Metrics, Parts, PeerPorts, Settings};
+use baton_wiring::following::{Following, FullNode, Metrics, OnOmission, Parts, PeerPorts, Settings};
 use baton_wiring::wiring::{Make, Threads};
 
 use crate::P2pNet;
@@ -126,6 +126,19 @@ impl FollowingNode {
         plan: &FollowPlan,
         adjust: impl FnOnce(&mut Following),
     ) -> Option<Self> {
+        Self::start_with(plan, OnOmission::Stop, adjust).await
+    }
+
+    /// Like [`Self::start`], with a reaction to omitted forced transactions and a change of the wiring.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the store belongs to a producing node.
+    pub async fn start_with(
+        plan: &FollowPlan,
+        on_omission: OnOmission,
+        adjust: impl FnOnce(&mut Following),
+    ) -> Option<Self> {
         let machine = &plan.machine;
         let store = machine.open();
         machine.disk.set_hook(Some(hook(&plan.power)));
@@ -167,7 +180,7 @@ impl FollowingNode {
         };
         adjust(&mut following);
         let metrics = following.metrics.clone();
-        match following.start().await {
+        match following.start_with(on_omission).await {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {
                 assert!(plan.power.is_off(), "{error}");

@@ -230,6 +230,14 @@ impl Following {
         Ok(self)
     }
 
+    /// Makes the check wait for omitted transactions, and notify `included` once the chain has them.
+    #[doc(hidden)]
+    pub fn wait_for_late_forced(&mut self, included: Recipient<baton_messages::follow::ForcedIncluded>) {
+        if let Some(check) = &mut self.check {
+            check.wait_for_late(included);
+        }
+    }
+
     pub(super) fn count_left_out(&self, txs: u64) {
         self.metrics.left_out.inc_by(txs);
     }

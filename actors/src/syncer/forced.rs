@@ -8,6 +8,8 @@
 //! becomes final only after this check. The check reads each block's DA height from the store, and it reads
 //! the forced transactions from DA. It keeps no other durable state, so a restart loses nothing.
 
+mod awaiting;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, Wrap
 use baton_messages::da::{DaError, GetBlobs, Namespace};
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::epoch::{Epoch, Epochs};
-use baton_messages::follow::ForcedLeftOut;
+use baton_messages::follow::{ForcedIncluded, ForcedLeftOut};
 use baton_messages::forced::OWED_BYTES;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tx};
 use baton_storage::{LeftOut, MAX_EVIDENCE, Reader, StoreError};
@@ -148,6 +150,9 @@ pub(super) struct Check {
     links: Links,
     progress: Progress,
     left_out: bool,
+    /// Set if the node waits for late transactions instead of stopping.
+    included: Option<Recipient<ForcedIncluded>>,
+    awaited: Option<awaiting::Awaited>,
     busy: bool,
     throttle: LogThrottle,
 }
@@ -156,7 +161,16 @@ impl Check {
     pub(super) fn new(config: Config, links: Links, reader: &Reader) -> Result<Self, StoreError> {
         let progress = Self::progress(reader)?;
         let left_out = reader.held_by().is_some();
-        Ok(Self { config, links, progress, left_out, busy: false, throttle: LogThrottle::default() })
+        Ok(Self {
+            config,
+            links,
+            progress,
+            left_out,
+            included: None,
+            awaited: None,
+            busy: false,
+            throttle: LogThrottle::default(),
+        })
     }
 
     fn progress(reader: &Reader) -> Result<Progress, StoreError> {
@@ -173,7 +187,7 @@ impl Check {
 
     /// Resets the progress to the state recorded in the store.
     pub(super) fn start_over(&mut self, reader: &Reader) -> Result<(), StoreError> {
-        self.progress = Self::progress(reader)?;
+        (self.progress, self.awaited) = (Self::progress(reader)?, None);
         Ok(())
     }
 
@@ -313,7 +327,8 @@ impl Syncer {
     /// Starts to check the epoch that holds up finality, unless a check is already running.
     pub(super) fn begin_judging(&mut self, ctx: &mut Context<Self>) {
         let Some(check) = self.follow.as_mut().and_then(|follow| follow.check.as_mut()) else { return };
-        let Some(wanted) = check.progress.wanted.filter(|_| !check.busy && !check.left_out) else { return };
+        let is_idle = !check.busy && !check.left_out && check.awaited.is_none();
+        let Some(wanted) = check.progress.wanted.filter(|_| is_idle) else { return };
         check.busy = true;
         let judging = EpochCheck {
             config: check.config,
@@ -382,14 +397,16 @@ impl Syncer {
         self.resume(ctx);
     }
 
-    /// Handles censorship by the proposer: stops accepting blocks, stores the evidence and alerts the
-    /// operator.
+    /// Handles censorship by the proposer: stops or waits, stores the evidence and alerts the operator.
     fn end_left_out(&mut self, wanted: PendingCheck, missing: Vec<Hash>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let (writer, found, pause) = (follow.writer(), follow.wall(), follow.reopen_after());
-        follow.count_left_out(missing.len() as u64);
+        if self.reader.left_out().is_none_or(|known| known.to != wanted.epoch.end) {
+            follow.count_left_out(missing.len() as u64);
+        }
         let Some(check) = &mut follow.check else { return };
-        check.left_out = true;
+        check.awaited = check.included.is_some().then(|| awaiting::Awaited::new(wanted, &missing));
+        check.left_out = check.awaited.is_none();
         let left_out = LeftOut {
             from: wanted.epoch.start,
             to: wanted.epoch.end,
@@ -415,8 +432,9 @@ pub fn describe(left_out: &LeftOut) -> String {
     let first = txs.first().map(Hash::to_string).unwrap_or_default();
     format!(
         "the proposer left out {count} transactions that were forced at DA heights {from} to {to}, {first} among them: \
-         block {height}, at DA height {da_height}, does not contain them: this node accepts no block from there on; \
-         find out why, or unset da.forced_inclusion_namespace to follow this proposer anyway"
+         block {height}, at DA height {da_height}, does not contain them: no block from there on is final; \
+         with da.forced_omission: wait, this node continues once a later block contains them; \
+         unset da.forced_inclusion_namespace to follow this proposer anyway"
     )
 }
 

@@ -28,6 +28,16 @@ use baton_storage::{Reader, Store};
 pub use crate::wiring::PeerPorts;
 use crate::wiring::{EnginePorts, Make, Threads};
 
+/// A full node's reaction to forced transactions that have missed their deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OnOmission {
+    /// Accept no further block, as ev-node does.
+    Stop,
+    /// Follow the chain, but make nothing final until a later block has the transactions.
+    Wait,
+}
+
 /// The configuration of each actor.
 #[derive(Clone, Debug)]
 pub struct Settings {

@@ -10,6 +10,7 @@ use baton_messages::epoch::Epoch;
 use baton_messages::types::{DaHeight, Height, Tx};
 use baton_storage::StoreError;
 use baton_storage::memory::{EffectOutcome, Keep};
+use baton_wiring::following::OnOmission;
 use bytes::Bytes;
 use sim::{Cut, FollowPlan, FollowingNode, Machine, Node, Plan, Power, check_follows, listed_seeds, sim_run};
 
@@ -138,6 +139,31 @@ fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
         assert_eq!(node.observer().await.reasons, [""; 0], "an operator may follow all the same");
     });
     check_follows(&full, &machine);
+}
+
+#[test]
+fn a_waiting_full_node_resumes_once_the_chain_has_what_it_owed() {
+    let machine = produced(77, false);
+    let (censored, full) = (included(&machine), machine.another(1));
+    // The second boot finds the stored omission again.
+    for seed in [77, 78] {
+        let plan = checking(full.clone(), Power::default());
+        sim_run(seed, move || async move {
+            let node = FollowingNode::start_with(&plan, OnOmission::Wait, |_| {}).await.expect("on");
+            node.until("all blocks", |node| node.tip().height >= censored).await;
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            assert!(node.reader().held_by().is_some() && node.observer().await.left_out.is_some());
+            assert_eq!(node.metrics.follow.left_out.get(), 1);
+        });
+    }
+    let (honest, plan) = (machine.clone(), checking(full, Power::default()));
+    sim_run(79, move || async move {
+        let node = FollowingNode::start_with(&plan, OnOmission::Wait, |_| {}).await.expect("on");
+        let _sequencer = Node::start(&Plan { forced: true, ..Plan::on(honest, Power::default()) });
+        node.reach(Height(censored.0 + 20)).await;
+        assert_eq!(node.observer().await.reasons, [""; 0]);
+        assert!(node.reader().left_out().is_some(), "the evidence stays");
+    });
 }
 
 /// Regression test for seed 27128. A full node found evidence of censorship, but its store failed on a full

@@ -106,6 +106,9 @@ impl Syncer {
     pub(in crate::syncer) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         follow.update_catch_up(Trigger::Now);
+        if let Some(check) = &mut follow.check {
+            check.search_late(&self.reader);
+        }
         let proven = std::mem::take(&mut follow.links_proven).then(|| follow.writer());
         if follow.flush_notifications() {
             self.flush_notifications();

@@ -27,6 +27,8 @@ pub(super) enum Nodes {
     Payers,
     /// All members of a cluster, including a single sequencer and witnesses.
     Members,
+    /// The full nodes that check forced inclusion.
+    Checkers,
     /// The nodes that run an engine with one of these values of `engine.kind`.
     WithEngine(&'static [&'static str]),
 }
@@ -69,6 +71,11 @@ impl Recommendation {
         let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
         match self.nodes {
             Nodes::All => true,
+            Nodes::Checkers => {
+                has_engine
+                    && !settings.value(table::NODE_AGGREGATOR)
+                    && !settings.value(table::DA_FORCED_INCLUSION_NAMESPACE).is_empty()
+            }
             Nodes::Payers => {
                 has_engine
                     && settings.value(table::NODE_AGGREGATOR)

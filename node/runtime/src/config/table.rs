@@ -143,6 +143,8 @@ settings! {
         "blobs are submitted until included, with limited back-off",
     )
     .doc("Attempts per round.");
+    DA_FORCED_OMISSION = own("da.forced_omission", Text, "stop").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them."),
+        recommended("wait", Nodes::Checkers, "an outage of DA or a slow block does not stop this node for good");
     DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Time-out of a DA call.");
     DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
@@ -205,7 +207,7 @@ settings! {
         scope(Fixed, EXECUTORS).with(&["kv"]).hashed(UnlessDefault(4, ""));
     ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
         scope(Shared, PRODUCERS).with(&["kv"]);
-    ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call. After it, the engine counts as down.");
+    ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call, counted from the last sign of work on a block. After it, the engine counts as down.");
     // eth
     ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
     ETH_PUBLIC_URL = own("eth.public_url", Text, "").rule(Rule::Url).doc("JSON-RPC URL that the page's *Add to wallet* publishes, with `evm`; empty: the page's host with the port of `eth.address`.");

@@ -26,8 +26,8 @@ use super::shutdown::{Alarm, Signals, close, stop};
 use super::{catch_up, seed};
 use crate::app::Intake;
 use crate::clock::SystemClock;
-use crate::config::Config;
 use crate::config::celestia::celestia_config;
+use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::following::{self, Following, NoIntake};
 use crate::namespaces::{self, Role};
@@ -95,7 +95,11 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let engine_metrics = following.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     let ports = outside.bind().await?;
-    let node = following.start().await.map_err(|error| match error {
+    let on_omission = match config.settings.value(table::DA_FORCED_OMISSION).as_str() {
+        "wait" => following::OnOmission::Wait,
+        _ => following::OnOmission::Stop,
+    };
+    let node = following.start_with(on_omission).await.map_err(|error| match error {
         FollowError::HasLog | FollowError::HeadersOnly | FollowError::WholeBlocks => ExitError::config(error),
         FollowError::Store(error) => ExitError::from(error),
     })?;

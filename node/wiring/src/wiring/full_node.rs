@@ -20,7 +20,7 @@ use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{EnginePorts, PeerPorts, port};
-use crate::following::{Following, FullNode};
+use crate::following::{Following, FullNode, OnOmission};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
@@ -42,7 +42,16 @@ impl Following {
     /// # Errors
     ///
     /// Returns an error if the store fails or belongs to a different kind of node.
-    pub async fn start(mut self) -> Result<FullNode, FollowError> {
+    pub async fn start(self) -> Result<FullNode, FollowError> {
+        self.start_with(OnOmission::Stop).await
+    }
+
+    /// Like [`Self::start`], with a reaction to omitted forced transactions.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store fails or belongs to a different kind of node.
+    pub async fn start_with(mut self, on_omission: OnOmission) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
             world: self.parts.world.clone(),
@@ -73,6 +82,9 @@ impl Following {
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
             left_out = reader.held_by().map(|left_out| forced::describe(&left_out));
             following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
+            if on_omission == OnOmission::Wait {
+                following.wait_for_late_forced(port(&actors.observer));
+            }
         }
 
         observer_ctx.run(self.observer(left_out));
