@@ -287,6 +287,18 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns an error if the device fails. No part of the batch is visible in that case.
     fn write(&self, batch: Batch) -> Result<(), StoreError>;
 
+    /// Sets a key to a value of many megabytes, without delaying other writes for as long as that takes.
+    ///
+    /// The value may survive a crash that loses earlier writes. It must have no meaning until a later write refers
+    /// to it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
+        self.write(Batch { operations: vec![Operation::Put(family, key, value)], only_in: None })
+    }
+
     /// Makes all earlier writes durable with one fsync of the WAL.
     ///
     /// # Errors

@@ -12,8 +12,8 @@ use fail::fail_point;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
-    DBCompressionType, DBRecoveryMode, Error, ErrorKind, IteratorMode, Options, ReadOptions, Snapshot,
-    WriteBatch, WriteOptions,
+    DBCompressionType, DBRecoveryMode, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options,
+    ReadOptions, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
 
 use crate::backend::{
@@ -29,6 +29,9 @@ const MIN_BLOB_BYTES: u64 = 4 * 1024;
 /// The name of a marker file that exists while the database is being created.
 const UNFINISHED: &str = "UNFINISHED";
 
+/// The name of the table file that `put_large` writes.
+const INCOMING: &str = "INCOMING";
+
 /// A RocksDB database in a directory.
 pub struct Rocks {
     /// The database; `None` after closing and during a reopen. Never do slow work under this lock, because
@@ -41,6 +44,8 @@ pub struct Rocks {
     in_use: RwLock<()>,
     /// Serializes `close` and `reopen`.
     lifecycle_lock: Mutex<()>,
+    /// Serializes the uses of [`INCOMING`].
+    incoming_lock: Mutex<()>,
     /// Whether the backend is closed permanently.
     closed: AtomicBool,
     path: PathBuf,
@@ -88,6 +93,7 @@ impl Rocks {
             db: RwLock::new(Some(Arc::new(db))),
             in_use: RwLock::default(),
             lifecycle_lock: Mutex::default(),
+            incoming_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
             generation: AtomicU64::default(),
@@ -346,6 +352,29 @@ impl Backend for Rocks {
         db.write_opt(write, &options).map_err(|error| store_error(&error))
     }
 
+    /// Adds the value as a table file. In the write-ahead log, it would hold up Raft's appends for seconds.
+    fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
+        let (db, path) = (self.db()?, self.path.join(INCOMING));
+        if self.access == Access::ReadOnly {
+            return Ok(());
+        }
+        let _lock = self.incoming_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        // A crash may have left this name as a second link to a live table, which must not be overwritten.
+        if let Some(error) =
+            std::fs::remove_file(&path).err().filter(|it| it.kind() != io::ErrorKind::NotFound)
+        {
+            return Err(StoreError::Io(format!("{}: {error}", path.display())));
+        }
+        let (options, mut moving) =
+            (family_options(family, &Cache::new_lru_cache(0)), IngestExternalFileOptions::default());
+        moving.set_move_files(true);
+        let mut table = SstFileWriter::create(&options);
+        let written = table.open(&path).and_then(|()| table.put(key, value)).and_then(|()| table.finish());
+        written
+            .and_then(|()| db.ingest_external_file_cf_opts(family_handle(&db, family), &moving, vec![&path]))
+            .map_err(|error| store_error(&error))
+    }
+
     fn sync(&self) -> Result<(), StoreError> {
         let db = self.db()?;
         match self.access {
@@ -494,6 +523,24 @@ mod tests {
             }
         });
         receiver.recv_timeout(Duration::from_secs(10))
+    }
+
+    #[test]
+    fn a_large_value_keeps_its_order_among_other_writes() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let rocks = Rocks::open(directory.path()).expect("it opens");
+        let write = |operation| rocks.write(Batch { operations: vec![operation], only_in: None });
+        let large = Bytes::from(vec![7; 3 * MIB]);
+        std::fs::write(directory.path().join(INCOMING), "left by a crash").expect("it is written");
+        for key in ["kept", "removed"] {
+            write(Operation::Delete(Family::KvState, key.into())).expect("it takes writes");
+            rocks.put_large(Family::KvState, key.into(), large.clone()).expect("it takes the value");
+        }
+        write(Operation::Delete(Family::KvState, "removed".into())).expect("it takes writes");
+        rocks.close();
+        let rocks = Rocks::open(directory.path()).expect("it opens again");
+        assert!(rocks.get(Family::KvState, b"kept") == Ok(Some(large)));
+        assert_eq!(rocks.get(Family::KvState, b"removed"), Ok(None));
     }
 
     /// One call hangs on the device while an unrelated failure triggers a reopen. New reads must fail instead

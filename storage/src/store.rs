@@ -649,6 +649,10 @@ impl Backend for ReportingBackend {
         self.0.report_err(self.0.backend.write(batch))
     }
 
+    fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
+        self.0.report_err(self.0.backend.put_large(family, key, value))
+    }
+
     fn sync(&self) -> Result<(), StoreError> {
         self.0.report_err(self.0.backend.sync())
     }

@@ -32,6 +32,7 @@ use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_ports::engine::{Activity, Execution, ImportProgress, ImportStep};
+use baton_storage::backend::Operation;
 use baton_storage::{Backend, Batch, Family, Reader, StateExport, StoreError};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -53,6 +54,9 @@ use crate::state::{self, State};
 /// Key under which the key-value app, another engine, stores its position. If this key exists, the store
 /// belongs to that app.
 const KV_APP_HEAD: &[u8] = b"head";
+
+/// The size from which a block's receipts are stored ahead of its batch.
+const LARGE_RECEIPTS_BYTES: usize = 16 << 20;
 
 /// Settings of the EVM engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -252,6 +256,7 @@ impl Evm {
         let began = Instant::now();
         let record = BlockRecord { chain_hash: B256::from(hash.0), ..record };
         store_block(&mut batch, &record);
+        store_large_receipts(self.backend.as_ref(), &mut batch, height.0)?;
         self.record_rotation(&mut batch, height.0)?;
         let (number, root) = (record.header.number, root(record.header.state_root));
         let at = self.at.as_mut().expect("it was read above");
@@ -340,6 +345,19 @@ impl Evm {
             root: root(at.block.header.state_root),
             final_height: Height(at.head.finalized),
         })
+    }
+}
+
+/// Takes large receipts out of a committed block's batch, and stores them. Readers find them only through the block
+/// record, which stays in the batch.
+fn store_large_receipts(backend: &dyn Backend, batch: &mut Batch, number: u64) -> Result<(), StoreError> {
+    let is_large = |operation: &mut Operation| {
+        matches!(operation, Operation::Put(_, key, value)
+            if value.len() >= LARGE_RECEIPTS_BYTES && *key == Key::Receipts(number).bytes())
+    };
+    match batch.operations.extract_if(.., is_large).next() {
+        Some(Operation::Put(family, key, value)) => backend.put_large(family, key, value),
+        _ => Ok(()),
     }
 }
 
