@@ -608,7 +608,7 @@ impl Supervisor {
             last_log_term,
             first_body: self.sources.reader.complete_from(),
             command_version: self.sources.command_version,
-            config: self.config.settings.hash,
+            config: self.reported_settings(),
             rpc: self.config.rpc.clone(),
             intake: self.config.intake.clone(),
             space: self.space,

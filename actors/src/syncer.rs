@@ -345,7 +345,11 @@ impl Syncer {
         let tip = self.reader.tip().height;
         let included = self.reader.da_progress().included;
         // Read the record after the tip, so that it is at least as recent as every block up to the tip.
-        let conflict = self.reader.settings().and_then(|record| self.rules.conflict(&record.settings.rules));
+        let record = self.reader.settings();
+        let cluster = record.as_ref().map(|record| &record.settings.rules);
+        let differs =
+            cluster.and_then(|it| self.rules.difference_at(it, tip, self.reader.tip().time)).is_some();
+        let conflict = cluster.and_then(|it| self.rules.conflict(it));
         let conflict = conflict.filter(|conflict| conflict.affects(self.reader.tip().time));
         let engine = Engine {
             links: self.links.clone(),
@@ -358,7 +362,7 @@ impl Syncer {
         let snapshot = match &self.position {
             // The engine accepts no other calls while its state is being replaced.
             _ if self.snapshot.is_on() => self.snapshot_step(Height(0), tip),
-            Some((at, _)) if !self.recheck && conflict.is_none() => self.snapshot_step(*at, tip),
+            Some((at, _)) if !self.recheck && !differs => self.snapshot_step(*at, tip),
             Some(_) | None => None,
         };
         let position = self.position.clone();

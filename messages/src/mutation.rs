@@ -158,6 +158,8 @@ mutations! {
         "A request that waits for execution gets its reply at the commit.";
     SnapshotOvertakes: "snapshot overtakes the log", "B12, P4", "storage/src/writer.rs",
         "A snapshot is written before log changes that were queued ahead of it.";
+    HeightsNeverPass: "rule heights never pass", "D11, P5", "messages/src/settings.rs",
+        "The settings record follows a rule whose first block is already committed.";
     RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
         "A write of the vote record replaces whatever another member has written since the read.";
     RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",

@@ -11,6 +11,7 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::ChangeError;
+use crate::mutation::{Mutation, planted};
 use crate::types::{Hash, Height, Timestamp, Tip};
 
 /// Maximum number of values, fixed rules and forks in a record, together.
@@ -18,6 +19,9 @@ pub const MAX_SETTINGS: usize = 64;
 
 /// Maximum length of a name or a value in a record, in bytes.
 pub const MAX_SETTING_BYTES: usize = 256;
+
+/// Precedes the height at the end of the name of a fork that begins at a block.
+pub const FROM_BLOCK: &str = " from block ";
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -27,6 +31,8 @@ pub struct Rules {
     /// Rules that apply from the first block.
     pub fixed: BTreeMap<String, String>,
     /// Every fork that the engine supports, with its activation time in Unix seconds if it is scheduled.
+    ///
+    /// A fork that begins at a block has the time `u64::MAX`, and its name ends with [`FROM_BLOCK`] and the height.
     pub forks: BTreeMap<String, Option<u64>>,
 }
 
@@ -40,7 +46,8 @@ impl Rules {
     /// Returns the difference from the `cluster`'s rules that takes effect first.
     ///
     /// Engines of different kinds can execute one chain, so a fixed rule or a fork schedule that one side lacks
-    /// is not compared. Within a schedule, an unknown fork counts as unscheduled.
+    /// is not compared. Within a schedule, an unknown fork counts as unscheduled. The result has no height: use
+    /// [`Rules::difference_at`] to decide about a block.
     #[must_use]
     pub fn conflict(&self, cluster: &Self) -> Option<Conflict> {
         if let Some(difference) = first_difference(&self.fixed, &cluster.fixed) {
@@ -58,6 +65,33 @@ impl Rules {
         let (from, name, own, cluster) = differing.min()?;
         let difference = Difference { name: name.clone(), own: fork_text(own), cluster: fork_text(cluster) };
         Some(Conflict { from: Timestamp(from.saturating_mul(NANOS_PER_SECOND)), difference })
+    }
+
+    /// Returns the first block of the fork with this name, or `None` if the fork begins at a time.
+    #[must_use]
+    pub fn first_block_in(name: &str) -> Option<Height> {
+        name.rsplit_once(FROM_BLOCK)?.1.parse().ok().map(Height)
+    }
+
+    /// Like [`Rules::conflict`], for the forks that begin at a block. Returns the first block that is affected.
+    #[must_use]
+    pub fn height_conflict(&self, cluster: &Self) -> Option<(Height, Difference)> {
+        if self.forks.is_empty() || cluster.forks.is_empty() || planted(Mutation::HeightsNeverPass) {
+            return None;
+        }
+        let state = |rules: &Self, name: &str| if rules.forks.contains_key(name) { "set" } else { "unset" };
+        let names = self.forks.keys().chain(cluster.forks.keys());
+        let differing = names.filter(|name| state(self, name) != state(cluster, name));
+        let (from, name) = differing.filter_map(|name| Some((Self::first_block_in(name)?, name))).min()?;
+        let [own, cluster] = [self, cluster].map(|rules| state(rules, name).to_owned());
+        Some((from, Difference { name: name.clone(), own, cluster }))
+    }
+
+    /// Returns a difference from the `cluster`'s rules that affects the block with this height and timestamp.
+    #[must_use]
+    pub fn difference_at(&self, cluster: &Self, height: Height, time: Timestamp) -> Option<Difference> {
+        let by_time = self.conflict(cluster).filter(|it| it.affects(time)).map(|it| it.difference);
+        by_time.or_else(|| Some(self.height_conflict(cluster).filter(|(from, _)| height >= *from)?.1))
     }
 
     /// Returns every rule as a name and a text.
@@ -166,12 +200,27 @@ pub struct SettingsEntry {
 }
 
 impl SettingsEntry {
-    /// Creates the entry that replaces `current` by `settings`.
+    /// Creates the entry that replaces `current` by `settings`. It ignores the heights of forks, unlike
+    /// [`SettingsEntry::behind`].
     #[must_use]
     pub fn after(current: Option<&SettingsRecord>, settings: ClusterSettings) -> Self {
         let conflict = current.and_then(|current| settings.rules.conflict(&current.settings.rules));
         let revision = current.map_or(1, |current| current.revision.saturating_add(1));
         Self { record: Arc::new(SettingsRecord { revision, settings }), before: conflict.map(|it| it.from) }
+    }
+
+    /// Creates the entry that replaces `current` by `settings`, for a log whose last block is `last`.
+    ///
+    /// Every version must reach the same verdict, so a fork's height becomes a time: the earliest that its first
+    /// block can have. Timestamps rise by at least one nanosecond per block. A block that overtakes the entry can
+    /// therefore cause a needless refusal, but never a wrong acceptance.
+    #[must_use]
+    pub fn behind(last: &Tip, current: Option<&SettingsRecord>, settings: ClusterSettings) -> Self {
+        let conflict = current.and_then(|current| settings.rules.height_conflict(&current.settings.rules));
+        let earliest = conflict
+            .map(|(from, _)| Timestamp(last.time.0.saturating_add(from.0.saturating_sub(last.height.0))));
+        let entry = Self::after(current, settings);
+        Self { before: entry.before.into_iter().chain(earliest).min(), ..entry }
     }
 
     /// Returns whether the entry would change the rules of a committed block.
@@ -242,6 +291,23 @@ mod tests {
         let first = SettingsEntry::after(None, settings(fixed("id", "1")));
         let second = SettingsEntry::after(Some(&first.record), settings(fixed("id", "2")));
         assert!(!second.is_late(&Tip::default()) && second.is_late(&tip(1, 1)));
+    }
+
+    #[test]
+    fn an_entry_is_late_from_the_first_block_of_a_rule() {
+        let settings = |rules: &Rules| ClusterSettings { rules: rules.clone(), ..ClusterSettings::default() };
+        let tip = |height, time| Tip { height: Height(height), time: Timestamp(time), ..Tip::default() };
+        let [none, at_7, at_9] = ["b", "b from block 7", "b from block 9"]
+            .map(|name| forks(&[(name, Rules::first_block_in(name).map(|_| u64::MAX))]));
+        for (old, new) in [(&none, &at_7), (&at_7, &none), (&at_7, &at_9), (&at_9, &at_7)] {
+            let record = SettingsEntry::after(None, settings(old)).record;
+            let entry = |last| SettingsEntry::behind(&last, Some(&record), settings(new));
+            for height in 1..12 {
+                assert_eq!(entry(tip(height, 50)).is_late(&tip(height, 50)), height >= 7);
+                assert_eq!(new.difference_at(old, Height(height), Timestamp(50)).is_some(), height >= 7);
+            }
+            assert!(entry(tip(4, 50)).is_late(&tip(7, 53)), "three blocks overtook the entry");
+        }
     }
 
     #[test]

@@ -12,13 +12,12 @@ use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
 use baton_messages::relay::SendToLeader;
 use baton_messages::report::DaReport;
-use baton_messages::settings::AdoptSettings;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
 
 use super::requests::{control, pausing, relaying, reposting};
-use super::{Raft, change, settings_record};
+use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
     app_calls, blocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
@@ -51,7 +50,6 @@ macro_rules! delegate {
 
 delegate! { async:
     // Requests that end in a log entry.
-    AdoptSettings => |shared, it| settings_record::adopt(&shared, &it);
     ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
     PlanChange => |shared, it| change::plan(&shared, &it.0);
     Pause => |shared, it| pausing::send(&shared, Some(it.reason));

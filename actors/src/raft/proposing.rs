@@ -79,11 +79,9 @@ impl Handler<ProposeBlock> for Raft {
         if let Some(names) = self.full.as_ref().filter(|_| self.appended != Some(message.block.hash())) {
             return Box::pin(std::future::ready(Err(ProposeError::NoRoom(names.clone()))));
         }
-        let conflict = self.rules_conflict(message.block.header().time);
+        let conflict = self.rules_conflict(message.block.header());
         if let Some(conflict) = conflict.filter(|_| self.appended != Some(message.block.hash())) {
-            return Box::pin(std::future::ready(Err(ProposeError::OtherRules(
-                conflict.difference.to_string(),
-            ))));
+            return Box::pin(std::future::ready(Err(ProposeError::OtherRules(conflict.to_string()))));
         }
         if self.proposing.replace(true) {
             return Box::pin(std::future::ready(Err(self.undecided(term))));

@@ -5,15 +5,17 @@
 //! are. If no hash has a majority, the record still follows the rules that most voters share. Otherwise it stays,
 //! until an operator adopts one member's settings.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
+use baton_messages::chain::{Block, Header};
 use baton_messages::cluster::{ChangeError, Condition};
 use baton_messages::command::{Command, SHARED_VERSION, Verdict};
-use baton_messages::settings::{AdoptSettings, ClusterSettings, Conflict, SettingsEntry, SettingsRecord};
-use baton_messages::types::{Hash, Member, MemberId, Term, Timestamp, Tip};
+use baton_messages::settings::{AdoptSettings, ClusterSettings, Difference, SettingsEntry, SettingsRecord};
+use baton_messages::types::{Hash, Member, MemberId, Term, Tip};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -93,7 +95,16 @@ fn following(
     if record.is_some_and(|record| record.settings.hash == majority.hash) {
         return None;
     }
-    Some(SettingsEntry::after(record, majority.clone())).filter(|entry| !entry.is_late(tip))
+    Some(SettingsEntry::behind(tip, record, majority.clone())).filter(|entry| !entry.is_late(tip))
+}
+
+/// Returns the height and time of the block that precedes a new entry: the block in flight, or else the tip.
+fn last_block(shared: &ClusterState, proposed: &RefCell<Option<Arc<Block>>>) -> Tip {
+    let tip = shared.reader().tip();
+    match proposed.borrow().as_ref().filter(|block| block.height() > tip.height) {
+        Some(block) => Tip { height: block.height(), time: block.header().time, ..Tip::default() },
+        None => tip,
+    }
 }
 
 impl Raft {
@@ -106,14 +117,14 @@ impl Raft {
         self
     }
 
-    /// Returns the conflict that forbids this member to propose a block with this timestamp.
+    /// Returns the difference that forbids this member to propose the block with this header.
     ///
     /// Settings that are about to be recorded count like the record. Otherwise a leader could pass the majority's
     /// fork just before the entry, or at any time while the command version has no record.
-    pub(crate) fn rules_conflict(&self, time: Timestamp) -> Option<Conflict> {
+    pub(crate) fn rules_conflict(&self, header: &Header) -> Option<Difference> {
         let (own, reader) = (self.shared.cluster_settings.get()?, self.shared.reader());
         let conflict =
-            |cluster: &ClusterSettings| own.rules.conflict(&cluster.rules).filter(|it| it.affects(time));
+            |cluster: &ClusterSettings| own.rules.difference_at(&cluster.rules, header.height, header.time);
         let record = reader.settings();
         record.as_ref().and_then(|record| conflict(&record.settings)).or_else(|| {
             let majority = self.keeper.majority.as_ref()?;
@@ -165,7 +176,8 @@ impl Raft {
             return self.begin_fetching_settings(sources, ctx);
         };
         if let Some(term) = led.filter(|_| reader.command_version() >= SHARED_VERSION)
-            && let Some(entry) = following(record.as_deref(), majority, &reader.tip())
+            && let Some(entry) =
+                following(record.as_deref(), majority, &last_block(&self.shared, &self.proposed))
         {
             self.keeper.step = Step::Busy;
             let shared = self.shared.clone();
@@ -227,7 +239,20 @@ async fn append(shared: &ClusterState, term: Term, entry: SettingsEntry) -> Resu
     Ok(record.revision)
 }
 
-pub(super) async fn adopt(shared: &ClusterState, order: &AdoptSettings) -> Result<u64, ChangeError> {
+impl Handler<AdoptSettings> for Raft {
+    type Result = ResponseFuture<Result<u64, ChangeError>>;
+
+    fn handle(&mut self, order: AdoptSettings, _: &mut Context<Self>) -> Self::Result {
+        let (shared, proposed) = (self.shared.clone(), self.proposed.clone());
+        Box::pin(async move { adopt(&shared, &proposed, &order).await })
+    }
+}
+
+async fn adopt(
+    shared: &ClusterState,
+    proposed: &RefCell<Option<Arc<Block>>>,
+    order: &AdoptSettings,
+) -> Result<u64, ChangeError> {
     let AdoptSettings { name, force } = order;
     let refuse = |reason: String| Err(ChangeError::Refused(reason));
     let ((_, view), reader) = (change::leading(shared)?, shared.reader());
@@ -250,11 +275,14 @@ pub(super) async fn adopt(shared: &ClusterState, order: &AdoptSettings) -> Resul
     if tally(&voters).majority().is_some_and(|majority| majority != settings.hash) {
         return refuse(format!("most voters have other settings than {name}, and the record follows them"));
     }
-    let conflict = record.as_ref().and_then(|record| settings.rules.conflict(&record.settings.rules));
-    let entry = SettingsEntry::after(record.as_deref(), settings);
+    let last = last_block(shared, proposed);
+    let conflict = record
+        .as_ref()
+        .and_then(|record| settings.rules.difference_at(&record.settings.rules, last.height, last.time));
+    let entry = SettingsEntry::behind(&last, record.as_deref(), settings);
     match conflict {
         _ if *force => append(shared, Term(view.current_term), SettingsEntry { before: None, ..entry }).await,
-        Some(Conflict { difference, .. }) if entry.is_late(&reader.tip()) => refuse(format!(
+        Some(difference) if entry.is_late(&last) => refuse(format!(
             "on {name}, {difference}, which affects committed blocks. Correct {name}, or add --force if the chain was \
              executed under its rules"
         )),

@@ -41,10 +41,12 @@ impl Scene<'_> {
         Some(difference.map_or_else(|| DIFFERS.to_owned(), |difference| format!("{DIFFERS}: {difference}")))
     }
 
-    /// Returns the reason why this node must not produce a block with the timestamp `next`.
-    fn rules_trouble(&self, next: impl FnOnce() -> Timestamp) -> Option<String> {
-        if let Some(conflict) = self.conflict().filter(|conflict| conflict.affects(next())) {
-            return Some(format!("{}: correct this node's files and restart it", conflict.difference));
+    /// Returns the reason why this node must not produce a block with this height and timestamp.
+    fn rules_trouble(&self, height: Height, time: Timestamp) -> Option<String> {
+        if let Some(difference) =
+            self.record.and_then(|it| self.own.rules.difference_at(&it.rules, height, time))
+        {
+            return Some(format!("{difference}: correct this node's files and restart it"));
         }
         // The first block holds the leader's initial state root, which ends every member with another one.
         let is_confirmed = match self.record {
@@ -69,6 +71,22 @@ impl Supervisor {
         (!self.config.witness).then(|| cluster.unwrap_or(self.config.settings.hash))
     }
 
+    /// Returns the settings hash for this node's status reports.
+    ///
+    /// A leader of an earlier version records the majority's rules even after their first block. A member whose
+    /// rules are late therefore reports a hash of its own, and is part of no majority.
+    pub(super) fn reported_settings(&self) -> Hash {
+        let (own, reader) = (&self.config.settings, &self.sources.reader);
+        // Read the record after the tip, so that it is at least as recent.
+        let tip = reader.tip().height;
+        match reader.settings().and_then(|record| own.rules.height_conflict(&record.settings.rules)) {
+            Some((from, _)) if from <= tip => {
+                Hash::of(&[&own.hash.0[..], &self.sources.member.0.to_le_bytes()].concat())
+            }
+            Some(_) | None => own.hash,
+        }
+    }
+
     /// Returns whether this node has no problem apart from advisory settings.
     pub(super) fn differs_in_settings_only(&self) -> bool {
         self.plan.parts().all(|part| part == Part::Settings)
@@ -87,11 +105,11 @@ impl Supervisor {
             leader: self.leader_settings,
             begins_chain: self.leader == Some(self.sources.member) && tip.height == Height(0),
         };
-        let rules = scene.rules_trouble(|| (self.sources.now)().max(tip.time));
+        let rules = scene.rules_trouble(tip.height.next(), (self.sources.now)().max(tip.time));
         let (settings, conflict) = (scene.settings_trouble(), scene.conflict());
         if conflict != self.conflict {
             match &conflict {
-                // A rule that is scheduled by height has no time. The engine reports it if it affects a block.
+                // A rule that is scheduled by height has no time. `Part::Rules` reports it once it affects a block.
                 Some(Conflict { from: Timestamp(u64::MAX), difference })
                     if self.config.settings.rules.forks.contains_key(&difference.name) =>
                 {
@@ -157,8 +175,8 @@ mod tests {
         let (own, record, tally) = (with_fork(None), with_fork(Some(7)), Tally::default());
         let scene =
             Scene { own: &own, record: Some(&record), tally: &tally, leader: None, begins_chain: false };
-        assert_eq!(scene.rules_trouble(|| Timestamp(6_999_999_999)), None);
-        let trouble = scene.rules_trouble(|| Timestamp(7_000_000_000));
+        assert_eq!(scene.rules_trouble(Height(1), Timestamp(6_999_999_999)), None);
+        let trouble = scene.rules_trouble(Height(1), Timestamp(7_000_000_000));
         assert!(trouble.is_some_and(|trouble| trouble.starts_with("osaka is unset instead of 7")));
     }
 
@@ -175,7 +193,7 @@ mod tests {
         ] {
             let tally = &Tally([&[ours], &others[..]].concat());
             let scene = Scene { own: &own, record, tally, leader: None, begins_chain: true };
-            assert_eq!(scene.rules_trouble(|| Timestamp(0)).is_some(), waits, "{scene:?}");
+            assert_eq!(scene.rules_trouble(Height(1), Timestamp(0)).is_some(), waits, "{scene:?}");
         }
     }
 }

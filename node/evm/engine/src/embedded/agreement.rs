@@ -1,7 +1,6 @@
 //! Stops a member before the first block for which its extensions differ from the cluster's.
 //!
-//! Forks begin at a time, and the actors compare that time with a block's. Extensions begin at a height, which only
-//! the engine can take from the cluster's settings record.
+//! The actors keep such a member from producing. This check keeps it from executing the blocks of other leaders.
 
 use baton_messages::engine::EngineError;
 use baton_storage::Reader;

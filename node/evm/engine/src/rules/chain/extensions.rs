@@ -9,6 +9,7 @@ use std::fmt;
 
 use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::{Address, keccak256};
+use baton_messages::settings::FROM_BLOCK;
 
 use crate::rules::fees::FeeRules;
 use crate::rules::proposer::ProposerControl;
@@ -65,17 +66,9 @@ pub struct Rule {
     pub from: u64,
 }
 
-/// Precedes the block number in the text of a rule.
-const FROM_BLOCK: &str = " from block ";
-
 impl Rule {
     fn of<T>(key: &'static str, rule: &Option<Scheduled<T>>, text: impl Fn(&T) -> String) -> Option<Self> {
         rule.as_ref().map(|rule| Self { key, value: text(&rule.value), from: rule.from.max(1) })
-    }
-
-    /// Returns the first block of the rule whose text ends `name`.
-    pub(super) fn first_block_in(name: &str) -> Option<u64> {
-        name.rsplit_once(FROM_BLOCK)?.1.parse().ok()
     }
 }
 

@@ -5,8 +5,7 @@ use baton_messages::settings::Rules;
 use super::Chain;
 use super::extensions::Rule;
 
-/// Takes the place of a fork's time for an extension that begins at a later block. The record accepts a change of
-/// such a fork at any time, and [`Chain::extension_conflict`] finds the block.
+/// Takes the place of a fork's time for an extension that begins at a later block. The height is in the name.
 const BY_HEIGHT: u64 = u64::MAX;
 
 /// Returns the name of an extension in the record. It has the value and the height, because a fork has only a time.
@@ -29,7 +28,7 @@ impl Chain {
             return None;
         }
         let own: Vec<String> = self.extension_rules().iter().map(recorded_name).collect();
-        let applies = |name: &&String| Rule::first_block_in(name).is_some_and(|from| from <= number);
+        let applies = |name: &&String| Rules::first_block_in(name).is_some_and(|from| from.0 <= number);
         let missing = cluster.forks.keys().filter(applies).find(|name| !own.contains(name));
         missing.map(|name| format!("this node lacks the cluster's rule {name}")).or_else(|| {
             let extra = own.iter().filter(applies).find(|name| !cluster.forks.contains_key(*name));
