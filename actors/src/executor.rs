@@ -10,6 +10,7 @@
 
 mod backlog;
 mod building;
+mod clock_check;
 mod lazy;
 mod links;
 mod metrics;
@@ -27,6 +28,7 @@ use actix::{
     WrapFuture,
 };
 use baton_messages::chain::{Block, Signer};
+use baton_messages::clock::CheckClock;
 use baton_messages::command::ForcedPosition;
 use baton_messages::engine::{EngineError, GetExecutionInfo};
 use baton_messages::executor::ProductionChanged;
@@ -168,6 +170,7 @@ pub struct Executor {
     links: Links,
     metrics: Metrics,
     world: World,
+    check_clock: Option<Recipient<CheckClock>>,
     reader: Reader,
     grant: Grant,
     /// The public keys of this node's signer. At least one.
@@ -234,6 +237,7 @@ impl Executor {
             links,
             metrics,
             world,
+            check_clock: None,
             reader,
             grant,
             keys: Arc::new([signer]),

@@ -220,6 +220,8 @@ pub struct Supervisor {
     leader_settings: Option<Hash>,
     /// The difference between this node's rules and the record.
     conflict: Option<Conflict>,
+    /// The error of this node's clock, while it is the outlier.
+    clock_trouble: Option<String>,
     hand_over: Option<HandOver>,
     /// Number of hand-offs started, used to ignore replies that belong to an earlier hand-off.
     hand_overs: u64,
@@ -321,6 +323,7 @@ impl Supervisor {
             leader: None,
             leader_settings: None,
             conflict: None,
+            clock_trouble: None,
             hand_over: None,
             hand_overs: 0,
             hand_off_reply: None,

@@ -6,6 +6,7 @@
 
 pub mod app_calls;
 pub mod chain;
+pub mod clock;
 pub mod cluster;
 pub mod codec;
 pub mod command;

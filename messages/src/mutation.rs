@@ -160,6 +160,8 @@ mutations! {
         "A snapshot is written before log changes that were queued ahead of it.";
     HeightsNeverPass: "rule heights never pass", "D11, P5", "messages/src/settings.rs",
         "The settings record follows a rule whose first block is already committed.";
+    NoSecondOpinion: "no second opinion on the time", "A19", "actors/src/timekeeper/inquiry.rs",
+        "A node never compares its clock with the other members or the DA layer.";
     RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
         "A write of the vote record replaces whatever another member has written since the read.";
     RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",

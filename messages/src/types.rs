@@ -76,6 +76,12 @@ impl Timestamp {
         Self(self.0 + 1)
     }
 
+    /// Returns the time between two timestamps, in either order.
+    #[must_use]
+    pub const fn distance(self, other: Self) -> std::time::Duration {
+        std::time::Duration::from_nanos(self.0.abs_diff(other.0))
+    }
+
     /// Adds a duration, saturating at `u64::MAX`.
     #[must_use]
     pub fn plus(self, duration: std::time::Duration) -> Self {

@@ -56,7 +56,8 @@ impl World {
     }
 
     /// Returns the timestamp for a new block. This is normally the wall clock time. After the wall clock has
-    /// jumped forward, the timestamp stays behind it and catches up gradually.
+    /// jumped forward, the timestamp stays behind it and catches up gradually. Other clocks can overrule the wall
+    /// clock: see [`World::correct`].
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.with_pace(Pace::bounded)
@@ -91,10 +92,32 @@ impl World {
     /// blocks.
     ///
     /// If the wall clock is more than the limit ahead of `chain`, `World::now` is set back to at most `chain`
-    /// plus the limit. If the wall clock is at most half the limit ahead, `World::now` returns the wall clock
+    /// plus the limit. If the wall clock differs by at most half the limit, `World::now` returns the wall clock
     /// time again.
     pub fn follow(&self, chain: Timestamp) {
         self.with_pace(|pace, wall, elapsed| pace.follow(chain, wall, elapsed));
+    }
+
+    /// Returns whether the wall clock has neither jumped by more than the limit nor been overruled.
+    #[must_use]
+    pub fn is_steady(&self) -> bool {
+        self.with_pace(Pace::is_steady)
+    }
+
+    /// Makes [`World::now`] continue from `time` until the wall clock is set, or with `None` from the wall clock.
+    /// A step forward is gradual, unless [`World::confirm`] follows.
+    pub fn correct(&self, time: Option<Timestamp>) {
+        self.with_pace(|pace, wall, elapsed| pace.correct(time, wall, elapsed));
+    }
+
+    /// Ends the gradual approach to a time that an independent clock has confirmed.
+    pub fn confirm(&self) {
+        self.with_pace(Pace::confirm);
+    }
+
+    /// Records the timestamp of a committed block. [`World::now`] is not held back below it.
+    pub fn allow(&self, committed: Timestamp) {
+        self.with_pace(|pace, _, _| pace.allow(committed));
     }
 
     fn with_pace<T>(&self, read: impl FnOnce(&mut Pace, Timestamp, Duration) -> T) -> T {

@@ -119,7 +119,7 @@ impl Executor {
                 this.publish_queue.executed(position.height);
                 this.begin_publishing_tail(ctx);
                 this.begin_signing(ctx);
-                this.begin_first_round(ctx);
+                this.begin_clock_check(ctx);
             }
             Ok(Err(error)) if needs_operator(&error) => {
                 error!(%error, "the guard refuses");

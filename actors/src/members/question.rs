@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use baton_messages::chain::Signer;
+use baton_messages::clock::ClockReading;
 use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, MemberSettings,
 };
+use baton_messages::codec;
 use baton_messages::hint::BuildHint;
 use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
@@ -65,6 +67,7 @@ questions! {
         Answer::Vote { granted, .. } => granted;
     cluster_settings() -> Option<ClusterSettings> =
         Bulk(Request::ClusterSettings), Answer::ClusterSettings(it) => it;
+    clock() -> Option<ClockReading> = Urgent(Request::Reserved), Answer::App(it) => codec::decode(&it).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -102,6 +105,13 @@ questions! {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_encoding_of_a_clock_reading_is_stable() {
+        assert_eq!(clock().request[..], [1, 14]);
+        let reading = ClockReading::new(baton_messages::types::Timestamp(7), true);
+        assert_eq!((clock().reply)(Answer::App(Bytes::from_static(&[1, 7, 1]))), Some(Some(reading)));
+    }
 
     #[test]
     fn a_question_accepts_only_its_own_kind_of_reply() {

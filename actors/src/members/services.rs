@@ -4,6 +4,7 @@
 
 pub(crate) mod app_calls;
 pub(crate) mod blocks;
+pub(crate) mod clocks;
 pub(crate) mod compare_settings;
 pub(crate) mod da_heads;
 pub(crate) mod forwarding;
@@ -33,6 +34,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::denial::Denial;
 use super::history::ServedHistory;
 use super::shared::ClusterState;
+use crate::world::World;
 
 /// The parts of this node that other members can reach. `raft::Links` describes the recipients.
 pub(crate) struct Services {
@@ -55,6 +57,7 @@ pub(crate) struct Services {
 pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
+    pub(crate) clock: OnceLock<World>,
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
 }

@@ -2,6 +2,7 @@
 
 use actix::{Context, Handler, Message, MessageResult, Recipient, ResponseFuture};
 use baton_messages::app_calls::{CallApp, ServeApp};
+use baton_messages::clock::ReadClocks;
 use baton_messages::cluster::{
     ChangeMembers, CollectDaHeads, CompareSettings, FetchBlocks, ForwardTxs, Pause, PlanChange, Repost,
     Resume, SurveyKeys,
@@ -20,9 +21,10 @@ use super::requests::{control, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
-    app_calls, blocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
+    app_calls, blocks, clocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
     reporting, snapshots, timing,
 };
+use crate::world::World;
 
 /// Implements one handler per row: `Message => |field of Raft, message| call;`.
 macro_rules! delegate {
@@ -71,6 +73,7 @@ delegate! { async:
     FindSnapshots => |shared, it| snapshots::find(&shared, it.from);
     ForwardTxs => |shared, it| forwarding::send(&shared, it);
     MeasureTiming => |services, it| timing::run(services, it.duration);
+    ReadClocks => |shared, _| clocks::collect(&shared);
     SurveyKeys => |services, _| keys::survey(&services);
 }
 
@@ -90,6 +93,13 @@ impl Raft {
     #[must_use]
     pub fn serving_history(self, history: ServedHistory) -> Self {
         self.services.registered.history.get_or_init(|| history);
+        self
+    }
+
+    /// Enables reporting this node's clock to other members.
+    #[must_use]
+    pub fn serving_clock(self, world: World) -> Self {
+        self.services.registered.clock.get_or_init(|| world);
         self
     }
 

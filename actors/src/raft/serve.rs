@@ -19,7 +19,8 @@ use super::requests::{pausing, read_index, relaying};
 use super::settings_record;
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::services::{
-    Services, app_calls, blocks, da_heads, forwarding, hints, history, keys, reporting, snapshots, timing,
+    Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
+    timing,
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
@@ -160,8 +161,9 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Timing { millis } => {
             Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
+        Request::Reserved => Ok(Answer::App(clocks::answer(services)?)),
         // `wire::request` never returns `Status`.
-        Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
+        Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             hints::receive(services, caller.id, hint);
             Ok(Answer::Taken)

@@ -3,8 +3,11 @@
 //! The cluster's settings are the record in the log. Until there is one, they are the majority's, and without a
 //! majority the leader's; only their hash is known then. Any difference is advisory (`Part::Settings`). A
 //! difference in the rules ends the grant once it can affect a block (`Part::Rules`).
+//!
+//! A wrong clock counts as a differing setting, because members of every version treat that reason as advisory.
 
-use actix::Context;
+use actix::{Context, Handler};
+use baton_messages::clock::ClockHealthChanged;
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::types::{Hash, Height, Timestamp};
 use tracing::{info, warn};
@@ -106,7 +109,8 @@ impl Supervisor {
             begins_chain: self.leader == Some(self.sources.member) && tip.height == Height(0),
         };
         let rules = scene.rules_trouble(tip.height.next(), (self.sources.now)().max(tip.time));
-        let (settings, conflict) = (scene.settings_trouble(), scene.conflict());
+        let (settings, conflict) =
+            (scene.settings_trouble().or_else(|| self.clock_trouble.clone()), scene.conflict());
         if conflict != self.conflict {
             match &conflict {
                 // A rule that is scheduled by height has no time. `Part::Rules` reports it once it affects a block.
@@ -133,6 +137,15 @@ impl Supervisor {
                 self.health(part, trouble, ctx);
             }
         }
+    }
+}
+
+impl Handler<ClockHealthChanged> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, message: ClockHealthChanged, ctx: &mut Context<Self>) {
+        self.clock_trouble = message.trouble;
+        self.review_settings(ctx);
     }
 }
 

@@ -10,6 +10,8 @@ const CHECKS_TO_REPEAT: u32 = 60;
 /// The kind and size of a clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skew {
+    /// Another clock disputes this node's, or none confirms a long step of the chain's time.
+    Doubted(Duration),
     /// This node's clock jumped ahead, so the node keeps its block timestamps behind its clock.
     HeldBack(Duration),
     /// Block timestamps are ahead of this node's clock.
@@ -21,7 +23,7 @@ pub enum Skew {
 impl Skew {
     const fn by(self) -> Duration {
         match self {
-            Self::HeldBack(by) | Self::ChainAhead(by) | Self::ChainBehind(by) => by,
+            Self::Doubted(by) | Self::HeldBack(by) | Self::ChainAhead(by) | Self::ChainBehind(by) => by,
         }
     }
 }

@@ -160,7 +160,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     settings.p2p = for_actors.network_config;
     settings.supervisor.begins_after = begins_after;
     let parts = Parts {
-        world,
+        world: world.clone(),
         store: store.clone(),
         transport,
         execution: for_actors.execution,
@@ -197,7 +197,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let board = board.with_history(node.history.clone()).start();
     let condition = rpc::Condition {
         node_status: board.clone().recipient(),
-        now: outside.now.clone(),
+        // Readiness compares this time with block times, so it needs the same correction.
+        now: Arc::new(move || world.now()),
         stale_after: Some(match config.node.lazy_mode {
             true => config.node.lazy_block_interval * 2,
             false => config.node.block_time * 5,

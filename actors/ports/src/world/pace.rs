@@ -15,7 +15,8 @@ use baton_messages::types::Timestamp;
 /// the clock is right, block times eventually reach it without intervention.
 ///
 /// A backward jump takes effect immediately. It needs no bound here, because the rules for applying a block
-/// already enforce rising timestamps (I6).
+/// already enforce rising timestamps (I6). The trusted time ignores a large one, so that the clock's return does
+/// not count as a forward jump.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     limit: Duration,
@@ -24,13 +25,17 @@ pub struct Pace {
     trusted: Timestamp,
     /// Monotonic time of the last update.
     at: Duration,
+    /// Wall clock time of the last update.
+    wall: Timestamp,
+    /// Nanoseconds to add to a wall clock that other clocks have overruled. The clock's next jump voids them.
+    correction: i64,
 }
 
 impl Pace {
     /// Creates a bound whose trusted time starts at the current wall clock time.
     #[must_use]
     pub const fn new(limit: Duration, wall: Timestamp, elapsed: Duration) -> Self {
-        Self { limit, trusted: wall, at: elapsed }
+        Self { limit, trusted: wall, at: elapsed, wall, correction: 0 }
     }
 
     /// Returns how far block times may run ahead of the trusted time.
@@ -41,14 +46,36 @@ impl Pace {
 
     /// Returns the timestamp for a block, given the wall clock time and the monotonic time.
     pub fn bounded(&mut self, wall: Timestamp, elapsed: Duration) -> Timestamp {
-        self.advance(wall, elapsed);
-        wall.min(self.trusted.plus(self.limit))
+        self.advance(wall, elapsed).min(self.trusted.plus(self.limit))
     }
 
     /// Returns how far block times are held behind the wall clock after a jump.
     pub fn held_back(&mut self, wall: Timestamp, elapsed: Duration) -> Duration {
         let bounded = self.bounded(wall, elapsed);
-        Duration::from_nanos(wall.0 - bounded.0)
+        Duration::from_nanos(wall.0.saturating_sub(bounded.0))
+    }
+
+    /// Returns whether the wall clock is neither overruled nor far from the trusted time.
+    pub fn is_steady(&mut self, wall: Timestamp, elapsed: Duration) -> bool {
+        self.advance(wall, elapsed) == wall && wall.distance(self.trusted) <= self.limit
+    }
+
+    /// Uses `time` in place of the wall clock, or with `None` the wall clock again.
+    pub fn correct(&mut self, time: Option<Timestamp>, wall: Timestamp, elapsed: Duration) {
+        self.advance(wall, elapsed);
+        self.correction = time.map_or(0, |time| time.0.wrapping_sub(wall.0).cast_signed());
+        self.trusted = time.map_or(self.trusted, |time| time.min(self.trusted));
+    }
+
+    /// Trusts the corrected wall clock at once.
+    pub fn confirm(&mut self, wall: Timestamp, elapsed: Duration) {
+        self.trusted = self.advance(wall, elapsed);
+    }
+
+    /// Raises the bound to the timestamp of a committed block. A lower bound would only freeze the chain's time.
+    pub fn allow(&mut self, committed: Timestamp) {
+        let lack = committed.0.saturating_sub(self.trusted.plus(self.limit).0);
+        self.trusted = self.trusted.plus(Duration::from_nanos(lack));
     }
 
     /// Adjusts the trusted time using the chain's current time, as estimated from newly produced blocks.
@@ -57,24 +84,34 @@ impl Pace {
     /// that was already wrong at startup. If the chain's time is close to the wall clock, the trusted time is
     /// set to the wall clock time.
     pub fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
-        self.advance(wall, elapsed);
+        let wall = self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
             // Never raise the trusted time here. The estimate may come from this node's own blocks, whose
             // timestamps are up to `limit` ahead of the trusted time. Adopting the estimate would add that
             // lead again on every call.
             self.trusted = self.trusted.min(chain);
-        } else if chain.plus(self.limit / 2) >= wall {
+        } else if chain.distance(wall) <= self.limit / 2 {
             self.trusted = wall;
         }
     }
 
-    fn advance(&mut self, wall: Timestamp, elapsed: Duration) {
+    /// Updates the trusted time, and returns the corrected wall clock time.
+    fn advance(&mut self, wall: Timestamp, elapsed: Duration) -> Timestamp {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
+        if wall.distance(self.wall.plus(passed)) > self.limit {
+            self.correction = 0;
+        }
+        self.wall = wall;
+        let wall = Timestamp(wall.0.saturating_add_signed(self.correction));
         // Advance the trusted time at twice the real rate, but add at most `limit` of extra time per call.
         // The cap keeps a single call after a long pause from covering a whole jump.
         let faster = passed.saturating_add(passed.min(self.limit));
-        self.trusted = wall.min(self.trusted.plus(faster));
+        self.trusted = match self.trusted.plus(passed) {
+            expected if wall.plus(self.limit) < expected => expected,
+            _ => wall.min(self.trusted.plus(faster)),
+        };
+        wall
     }
 }
 
@@ -165,6 +202,29 @@ mod tests {
             pace.follow(last, wall, seconds(now));
         }
         assert_eq!(last, START.plus(seconds(1_200)).plus(LIMIT));
+    }
+
+    #[test]
+    fn a_clock_that_returns_from_the_past_is_followed_at_once() {
+        let mut pace = Pace::new(LIMIT, START.plus(HOUR), Duration::ZERO);
+        run(&mut pace, 1, 60, Duration::ZERO);
+        pace.follow(START.plus(HOUR), START.plus(seconds(60)), seconds(60));
+        assert_eq!(run(&mut pace, 61, 61, HOUR), START.plus(HOUR + seconds(61)));
+    }
+
+    #[test]
+    fn a_clock_that_was_slow_at_startup_resumes_at_the_tip() {
+        let mut pace = Pace::new(LIMIT, START, Duration::ZERO);
+        pace.allow(START.plus(HOUR));
+        assert_eq!(run(&mut pace, 1, 1, HOUR), START.plus(HOUR + seconds(1)));
+    }
+
+    #[test]
+    fn a_correction_lasts_until_the_clock_is_set() {
+        let mut pace = Pace::new(LIMIT, START.plus(HOUR), Duration::ZERO);
+        pace.correct(Some(START), START.plus(HOUR), Duration::ZERO);
+        assert_eq!(run(&mut pace, 1, 100, HOUR), START.plus(seconds(100)));
+        assert_eq!(run(&mut pace, 101, 101, Duration::ZERO), START.plus(seconds(101)));
     }
 
     #[test]

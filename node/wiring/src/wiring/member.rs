@@ -19,7 +19,7 @@ use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::Signer;
 use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
-use baton_actors::timekeeper::Timekeeper;
+use baton_actors::timekeeper::{self, Timekeeper};
 use baton_messages::app_calls::AppCalls;
 use baton_messages::control::ControlPorts;
 use baton_messages::relay::Acknowledge;
@@ -129,6 +129,7 @@ impl Wiring {
             self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
         let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
+        let clock_health = port(supervisor);
         let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
         let planned = self.settings.reads.map(PlannedBarrier::new);
         let barrier = planned.as_ref().map(PlannedBarrier::address);
@@ -148,8 +149,13 @@ impl Wiring {
             Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
             None => DaPorts::of(&Absent.start()),
         });
-        let timekeeper = context::<Timekeeper>()
-            .run(Timekeeper::new(self.metrics.timekeeper.clone(), builder.world.clone()));
+        let links = timekeeper::Links::new(port(&raft), reads_da.then(|| da.head.clone()), clock_health);
+        let timekeeper = Timekeeper::new(self.metrics.timekeeper.clone(), builder.world.clone()).comparing(
+            links,
+            builder.store.reader(),
+            self.settings.da.block_time,
+        );
+        let timekeeper = context::<Timekeeper>().run(timekeeper);
         let p2p = self.start_p2p(builder, &raft);
         let inbox = if reads_da { self.start_inbox(&da) } else { None };
         Actors {
@@ -309,6 +315,7 @@ impl Wiring {
     fn producers(&mut self, actors: &Actors) -> Producers {
         Producers {
             world: self.parts.world.clone(),
+            check_clock: port(&actors.timekeeper),
             inbox: actors.inbox.clone(),
             reader: self.parts.store.reader(),
             engine: actors.engine.ports.clone(),
@@ -500,6 +507,7 @@ impl Wiring {
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
             .with_settings((!witness).then(|| Arc::new(settings)))
+            .serving_clock(self.parts.world)
             .with_third_vote(self.third_vote)
     }
 }

@@ -9,6 +9,7 @@ use baton_actors::reaper::{self, Reaper};
 use baton_actors::supervisor::Producer;
 use baton_actors::world::World;
 use baton_messages::chain;
+use baton_messages::clock::CheckClock;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::HoldTxs;
@@ -24,6 +25,7 @@ use super::{
 /// The dependencies from which a node's producers are created for each grant.
 pub(super) struct Producers {
     pub(super) world: World,
+    pub(super) check_clock: Recipient<CheckClock>,
     pub(super) reader: Reader,
     pub(super) engine: EnginePorts,
     /// `None` if a test replaces the engine actor.
@@ -94,6 +96,7 @@ impl Producers {
     fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
         let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
+        let check_clock = self.check_clock.clone();
         checking_producer("executor", move |grant| {
             Executor::new(
                 config.clone(),
@@ -105,6 +108,7 @@ impl Producers {
                 signer.clone(),
             )
             .with_engine(patience.clone(), info.clone())
+            .checking_clock(check_clock.clone())
         })
     }
 
