@@ -7,7 +7,8 @@ use std::sync::Arc;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
 use baton_messages::engine::EngineError;
-use baton_messages::types::Tx;
+use baton_messages::settings::ClusterSettings;
+use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader};
 use baton_wiring::wiring;
 use bytes::Bytes;
@@ -85,6 +86,20 @@ pub trait SimPools {
 
     /// Returns the situations that the pools have reached.
     fn coverage(&self) -> Coverage;
+
+    /// Returns the nodes' files, if this history adds a rule by a rolling restart.
+    fn rule_files(&self) -> Option<&dyn RuleFiles> {
+        None
+    }
+}
+
+/// The files from which nodes read the chain's rules when they start.
+pub trait RuleFiles {
+    /// Schedules a new rule at block `from`, or with `None` removes it. Without `node`, changes every file.
+    fn set(&self, node: Option<usize>, from: Option<Height>);
+
+    /// Returns the settings of a member that starts on this store. Called before [`SimPools::start`].
+    fn load(&self, node: usize, store: Reader) -> ClusterSettings;
 }
 
 /// A shared handle to a chain's app.

@@ -50,6 +50,8 @@ struct Inner {
     keys: Option<Arc<Keys>>,
     /// The indices of the blocks from `append_forged`.
     forged: BTreeSet<usize>,
+    /// The time of the head. Zero unless a test sets it.
+    time: Timestamp,
     submissions: u64,
     unavailable: bool,
     slow: Duration,
@@ -133,6 +135,12 @@ impl Ledger {
     /// Appends an empty DA block.
     pub fn make_block(&self) {
         self.lock().blocks.push(vec![]);
+    }
+
+    /// Appends an empty DA block, and gives the head this time from now on.
+    pub fn make_block_at(&self, time: Timestamp) {
+        self.make_block();
+        self.lock().time = time;
     }
 
     /// Sets whether the DA layer is unavailable.
@@ -418,6 +426,6 @@ impl DaLayer for FakeDa {
     async fn head(&self) -> Result<DaHead, DaError> {
         self.round_trip().await?;
         let height = DaHeight(self.ledger.lock().blocks.len() as u64);
-        Ok(DaHead { height, time: Timestamp(0) })
+        Ok(DaHead { height, time: self.ledger.lock().time })
     }
 }

@@ -7,6 +7,7 @@
 mod abuse;
 mod careless;
 mod fates;
+mod files;
 mod pools;
 mod work;
 
@@ -81,16 +82,16 @@ fn keys() -> &'static [(Key, Address)] {
     })
 }
 
+fn genesis_file() -> String {
+    let funds: Vec<Fund> =
+        keys().iter().map(|(_, address)| Fund { address: *address, balance: U256::from(BALANCE) }).collect();
+    work::extend(&genesis::new(CHAIN_ID, &funds))
+}
+
 fn chain() -> Arc<Chain> {
     static CHAINS: [OnceLock<Arc<Chain>>; 2] = [OnceLock::new(), OnceLock::new()];
-    let made = CHAINS[usize::from(work::HAS_FEES.get())].get_or_init(|| {
-        let funds: Vec<Fund> = keys()
-            .iter()
-            .map(|(_, address)| Fund { address: *address, balance: U256::from(BALANCE) })
-            .collect();
-        Arc::new(Chain::read(&work::extend(&genesis::new(CHAIN_ID, &funds))).expect("the genesis is valid"))
-    });
-    Arc::clone(made)
+    let read = || Arc::new(Chain::read(&genesis_file()).expect("the genesis is valid"));
+    Arc::clone(CHAINS[usize::from(work::HAS_FEES.get())].get_or_init(read))
 }
 
 fn account(sender: Sender) -> usize {
@@ -110,9 +111,10 @@ fn open_with(
     node: usize,
     state: Arc<dyn Backend>,
     shared: EvmHandle,
+    record: Option<Reader>,
 ) -> Result<Box<dyn Execution>, EngineError> {
     match Evm::open(state, shared, Config::default()) {
-        Ok(evm) => Ok(Box::new(evm.with_virtual_time(work::time_on(node)))),
+        Ok(evm) => Ok(Box::new(evm.with_settings_record(record).with_virtual_time(work::time_on(node)))),
         Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
             Err(EngineError::Unavailable(reason))
         }
@@ -122,7 +124,7 @@ fn open_with(
 
 impl SimApp for EvmChain {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        open_with(0, state, EvmHandle::new(chain()))
+        open_with(0, state, EvmHandle::new(files::common()), None)
     }
 
     fn pools(&self, history: &History) -> Option<Rc<dyn SimPools>> {

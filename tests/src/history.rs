@@ -17,6 +17,7 @@
 
 mod cache;
 mod clients;
+mod clocks;
 mod coverage;
 mod deeds;
 mod draw;
@@ -33,6 +34,7 @@ mod operator;
 pub(crate) mod panics;
 mod record;
 mod recovery;
+mod rollout;
 mod trials;
 mod triggers;
 

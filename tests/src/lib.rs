@@ -74,7 +74,7 @@ mod vote_store;
 
 pub use ahead::sign_ahead;
 pub use alone::is_alone;
-pub use app::{ChainApp, Sender, SimApp, SimPools};
+pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 pub use client::{Ack, Oracle};
 pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Readers, Reading, Sources, Way, address, cluster_run,

@@ -38,8 +38,8 @@ pub struct Hunt {
 /// Returns the kind of history in which the bug can take effect.
 fn kind(mutation: Mutation) -> Kind {
     let form = if mutation.place().contains("/record/") { Form::RECORD } else { Form::USUAL };
-    let needs_gas = mutation.place().ends_with("backlog.rs");
-    Kind::new(form, needs_gas || mutation.place().starts_with("node/evm/"))
+    let needs_evm = matches!(mutation, Mutation::HeightsNeverPass | Mutation::NoTurns | Mutation::NoShedding);
+    Kind::new(form, needs_evm || mutation.place().starts_with("node/evm/"))
 }
 
 fn run(mutation: Mutation, seed: u64) -> Outcome {

@@ -549,8 +549,9 @@ pub(super) async fn run_node(host: Rc<Host>) {
     let counted = host.wall_rate().counted(host.elapsed());
     let elapsed = i64::try_from(counted.as_nanos()).unwrap_or(i64::MAX);
     let clock_offset = elapsed.saturating_add(host.skew.get());
-    let pool = Cell::new(None);
+    let (pool, settings) = (Cell::new(None), Cell::new(None));
     if let Some(pools) = host.plan.pools.as_ref().filter(|_| !host.is_witness()) {
+        settings.set(pools.rule_files().map(|files| files.load(host.index, store.reader())));
         let (app, started) = pools.start(host.index, &machine);
         machine.app = app;
         pool.set(Some(started));
@@ -558,6 +559,9 @@ pub(super) async fn run_node(host: Rc<Host>) {
     let wired_host = host.clone();
     let adjust = move |wiring: &mut Wiring| {
         wiring.pool = pool.take();
+        if let Some(settings) = settings.take() {
+            wiring.settings.supervisor.settings = settings;
+        }
         wired_host.wire(wiring);
     };
     if host.standalone.get() {

@@ -15,7 +15,7 @@ use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::state::records;
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
-use baton_storage::Backend;
+use baton_storage::{Backend, Reader};
 use baton_wiring::wiring;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
@@ -23,8 +23,9 @@ use tokio::time::Instant;
 use super::abuse::Abuse;
 use super::careless::Careless;
 use super::fates::Fates;
+use super::files::Files;
 use super::{EvmChain, chain, open_with};
-use crate::app::{ChainApp, Sender, SimApp, SimPools};
+use crate::app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 use crate::cluster::{Cluster, HEARTBEAT};
 use crate::history::{Coverage, History};
 use crate::node::{Machine, QUEUE_BYTES};
@@ -46,6 +47,8 @@ pub(super) struct Boot {
     pub(super) shared: EvmHandle,
     /// Replaced whenever the engine restarts. `None` until it is opened.
     state: Arc<Mutex<Option<Arc<dyn Backend>>>>,
+    /// The source of the settings record, in a history with a rollout.
+    record: Option<Reader>,
 }
 
 impl Boot {
@@ -62,14 +65,14 @@ impl Boot {
     }
 
     pub(super) fn ledger(&self) -> StoreLedger {
-        StoreLedger::new(chain(), self.shared.senders.clone(), self.state())
+        StoreLedger::new(self.shared.chain.clone(), self.shared.senders.clone(), self.state())
     }
 }
 
 impl SimApp for Boot {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&state));
-        open_with(self.node, state, self.shared.clone())
+        open_with(self.node, state, self.shared.clone(), self.record.clone())
     }
 
     fn tx(&self, sender: Sender, number: u64, text: String) -> Tx {
@@ -126,6 +129,7 @@ pub(super) struct Pools {
     config: Config,
     fates: SharedFates,
     clients: RefCell<Careless>,
+    files: Option<Files>,
 }
 
 impl Pools {
@@ -147,6 +151,7 @@ impl Pools {
             abuse: Abuse::of(history),
             config,
             fates,
+            files: Files::draw(history),
             clients: RefCell::new(Careless::new(history, config.max_txs)),
         }
     }
@@ -225,9 +230,10 @@ pub(super) fn pass(cluster: &mut Cluster, time: Duration) {
 
 impl SimPools for Pools {
     fn start(&self, node: usize, machine: &Machine) -> (ChainApp, wiring::Pool) {
-        let (mut shared, pool) = (EvmHandle::new(chain()), Pool::new(self.config));
+        let (file, record) = self.files.as_ref().and_then(|files| files.loaded.take()).unzip();
+        let (mut shared, pool) = (EvmHandle::new(file.unwrap_or_else(chain)), Pool::new(self.config));
         shared.pool = pool.clone();
-        let boot = Boot { node, shared, state: Arc::default() };
+        let boot = Boot { node, shared, state: Arc::default(), record };
         self.fates.lock().started(node, boot.clone(), machine.oracle.clone());
         self.watch(node, &pool);
         let ledger = ObservedLedger { node, boot: boot.clone(), fates: self.fates.clone() };
@@ -258,6 +264,10 @@ impl SimPools for Pools {
         self.wait(cluster, members, keeps, |pending| pending.iter().all(BTreeSet::is_empty));
         self.abuse.run(cluster, members, |node| self.boot(node));
         self.check_same_blocks(members);
+    }
+
+    fn rule_files(&self) -> Option<&dyn RuleFiles> {
+        Some(self.files.as_ref()?)
     }
 
     fn coverage(&self) -> Coverage {

@@ -6,6 +6,7 @@
 //! Many features draw from their own random generator, so that adding a feature does not change the rest of
 //! an existing seed's history.
 
+mod clocks;
 mod full;
 mod keys;
 mod limits;
@@ -174,6 +175,7 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     };
     deeds.extend(stress::deeds(seed, &mut shape));
     deeds.extend(keys::deeds(seed, &mut shape));
+    deeds.extend(clocks::deeds(seed, &shape, &deeds));
     deeds.sort_by_key(|deed| deed.at_ms);
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
 }

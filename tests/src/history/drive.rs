@@ -136,6 +136,8 @@ pub(super) struct Driver {
     pub(super) full_faults: FullFaults,
     /// The rate of the slowest clock.
     slowest: Rate,
+    /// Whether a test changes the members' wiring. A replaced clock, DA layer or executor need not keep time.
+    pub(super) is_adjusted: bool,
     pub(super) voters: usize,
     /// The newest command version that each node supports. A change takes effect at the node's next start.
     /// The map is empty unless the history mixes versions.
@@ -163,6 +165,7 @@ impl Driver {
             net.lose(shape.weather.lost as f64 / 1_000.0);
             net
         });
+        let is_adjusted = adjust.member.is_some();
         let pools = app.pools(history);
         let plan = ClusterPlan {
             block_time: Duration::from_millis(shape.block_time_ms),
@@ -223,6 +226,7 @@ impl Driver {
             refusals: Refusals::default(),
             slowest: Rate { ppm: shape.rates_ppm.iter().copied().min().unwrap_or_default().min(0) },
             full_faults,
+            is_adjusted,
             voters: shape.voters,
             command_versions,
             newer_version,

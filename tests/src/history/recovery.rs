@@ -111,11 +111,14 @@ impl Driver {
         if history.seed.is_multiple_of(HAND_OFF_EVERY) {
             self.hand_off(block_time);
         }
+        self.check_chain_time(history);
         self.key_trial(history);
         self.record_trial();
         self.trial(history);
         self.second_trial(history);
         self.cluster.readers().inspect(|readers| readers.end());
+        self.clock_trial(history);
+        self.rollout_trial(history);
         self.mistake_trial(history);
         self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
         self.check_full_recovers();

@@ -60,6 +60,8 @@ pub(super) fn of(mutation: M) -> Directed {
         }
         M::BooleanLeadership => Common(include_str!("trial-of-a-flap.json")),
         M::LeadWithoutDa => Common(include_str!("trial-without-da.json")),
+        M::NoSecondOpinion => Common(include_str!("trial-of-wrong-clocks.json")),
+        M::HeightsNeverPass => Common(include_str!("trial-of-a-late-rule.json")),
         M::KeepIdentity => Common(include_str!("wiped-member.json")),
         M::FormAlone => Common(include_str!("apart-at-the-start.json")),
         M::GuardAfterSignature => Common(include_str!("crash-at-the-guard.json")),

@@ -3,6 +3,7 @@
 mod basics;
 mod censorship;
 mod chaos;
+mod clocks;
 mod corner_cases;
 mod da;
 mod damage;
@@ -21,6 +22,7 @@ mod record;
 mod recovery;
 mod regressions;
 mod removal;
+mod rule_heights;
 mod rules;
 mod settings;
 mod shared_queue;
