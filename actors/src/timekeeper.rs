@@ -41,7 +41,7 @@ crate::metrics! {
             /// An estimate. Zero while no new blocks arrive, or while old blocks are replayed. While another
             /// clock disputes this node's, or none confirms a long step, that difference takes its place.
             pub chain_offset: Gauge<f64, AtomicU64> => "chain_offset" in Seconds,
-                "Latest block time minus this node's time, while blocks arrive live";
+                "Latest block time minus this node's time, while blocks arrive live; or a disputed offset";
             pub held_back: Gauge<f64, AtomicU64> => "held_back" in Seconds,
                 "Lag of block times behind this node's clock, after the clock jumped ahead";
             pub alarms: Counter => "alarms", "Detected clock errors";

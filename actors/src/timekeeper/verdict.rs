@@ -1,7 +1,7 @@
 //! Decides which of several clocks is right (ADR 52).
 //!
 //! The member clock with the most agreement wins. A tie, or a dispute between that clock and the DA layer, goes
-//! to the earliest time that is not far behind the tip: a late timestamp heals, and an early one stays.
+//! to the earliest time that is not far behind the tip: a timestamp in the past heals, unlike a future one.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -95,7 +95,7 @@ settings! {
         .rule(Rule::Positive)
         .doc("Interval for polling an engine's own transaction pool.");
     NODE_MAX_CLOCK_DRIFT = own("node.max_clock_drift", Duration, "5s")
-        .doc("Tolerated clock error; `0s`: unlimited. After a larger forward jump of the clock, block timestamps advance at most at double speed. The node warns of such a jump, and of a larger difference between its clock and the timestamps.");
+        .doc("Tolerated clock error; `0s`: unlimited. The other members and the DA layer overrule a clock with a larger error. After a larger forward jump that they do not confirm, block timestamps advance at most at double speed. The node warns of such a jump, and of a larger difference between its clock and the timestamps.");
     NODE_CATCHUP_TIMEOUT = translated(
         "node.catchup_timeout",
         Duration,
