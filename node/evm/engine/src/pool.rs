@@ -22,6 +22,7 @@ mod run;
 mod select;
 mod sender;
 mod sponsors;
+mod substitutes;
 #[cfg(test)]
 mod tests;
 

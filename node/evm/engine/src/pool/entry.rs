@@ -24,6 +24,6 @@ pub(super) struct Entry {
     /// Position in the order of arrival.
     pub(super) arrival: u64,
     pub(super) since: Instant,
-    /// Whether the sponsor's balance, as last read, is too low for this transaction.
+    /// Whether the sponsor's balance, as last read, is too low for this transaction after the sponsor's earlier ones.
     pub(super) is_sponsor_short: bool,
 }

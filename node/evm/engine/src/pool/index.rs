@@ -165,7 +165,7 @@ impl Index {
         self.places.insert(tx.id, (tx.sender, tx.nonce));
         self.ids.insert(tx.hash, tx.id);
         self.decoded.entries().insert(tx.id, Arc::clone(tx));
-        self.pledges.add(tx);
+        self.pledges.add(&entry);
         self.queued_txs += 1;
         self.queued_bytes += tx.raw.0.len();
         self.change(tx.sender, |sender| sender.insert(entry));
@@ -177,7 +177,7 @@ impl Index {
         let entry = self.change(sender, |sender| sender.remove(nonce, id))?;
         self.ids.remove(&entry.tx.hash);
         self.decoded.entries().remove(id);
-        self.pledges.remove(&entry.tx);
+        self.pledges.remove(&entry);
         match entry.stage {
             Stage::Committed(height, index) => drop(self.committed.remove(&(height, index))),
             Stage::Storing | Stage::Stored => self.release(&entry.tx),
@@ -297,11 +297,14 @@ impl Index {
         }
     }
 
-    /// Compares the sponsored transactions of the reading's senders with their sponsors' balances.
+    /// Compares the balances of the reading's sponsors with the transactions that they pay for.
     pub(super) fn learn_sponsors(&mut self, reading: &Reading) {
-        for address in reading.accounts.keys() {
-            if self.senders.get(address).is_some_and(|sender| sender.sponsors().next().is_some()) {
-                self.change(*address, |sender| sender.learn_sponsors(&reading.accounts));
+        for (sponsor, account) in &reading.accounts {
+            let can_run = |tx: &PendingTx| {
+                tx.max_fee >= u128::from(self.head.base_fee) && self.senders[&tx.sender].is_gapless(tx.nonce)
+            };
+            for (tx, is_short) in self.pledges.allot(sponsor, account.balance, can_run) {
+                self.change(tx.sender, |sender| sender.set_sponsor_short(&tx, is_short));
             }
         }
     }

@@ -73,7 +73,7 @@ pub struct Mempool {
     /// The transactions that this pool has requested the sequencer to drop as expired.
     expiring: BTreeSet<Hash>,
     metrics: Metrics,
-    /// Senders whose accounts must be read again.
+    /// Senders and sponsors whose accounts must be read again.
     pub(super) stale: BTreeSet<Address>,
     /// The last sender that was reread in turn.
     reread_after: Option<Address>,
@@ -83,6 +83,8 @@ pub struct Mempool {
     /// A request for candidates that waits for the sequencer's report of the previous block.
     next_batch: Option<(NextBatch, oneshot::Sender<Batch>)>,
     max_candidates: usize,
+    /// Number of the last candidates that the engine could not run.
+    held_candidates: usize,
     waiters: BTreeMap<B256, Vec<oneshot::Sender<Option<Fate>>>>,
     waiter_count: usize,
 }
@@ -118,6 +120,7 @@ impl Mempool {
             changes_known_to: 0,
             next_batch: None,
             max_candidates: MAX_TXS,
+            held_candidates: 0,
             waiters: BTreeMap::new(),
             waiter_count: 0,
         }
@@ -273,7 +276,8 @@ impl Mempool {
         let index = self.pool.index();
         let changed = changed.unwrap_or_else(|| index.senders.keys().copied().collect());
         let is_stale = |address: &Address| {
-            index.senders.contains_key(address) && !reading.accounts.contains_key(address)
+            (index.senders.contains_key(address) || index.pledges.is_sponsor(address))
+                && !reading.accounts.contains_key(address)
         };
         self.stale.extend(changed.into_iter().chain(index.committed_senders(number)).filter(is_stale));
     }
@@ -324,12 +328,13 @@ impl Mempool {
         let is_scanned =
             |(request, _): &mut (NextBatch, _)| index.scanned == Some(request.height.previous().0);
         let Some((request, reply)) = self.next_batch.take_if(is_scanned) else { return };
-        let candidates = index.candidates(request.max_bytes, self.ledger.is_external());
+        let (max_bytes, is_external) = (request.max_bytes, self.ledger.is_external());
+        let mut txs: Vec<_> = index.candidates(max_bytes, is_external).take(self.max_candidates).collect();
+        // The engine's limit saves time, and candidates that cannot run take almost none.
+        let limit = self.max_candidates + std::mem::take(&mut self.held_candidates).min(self.max_candidates);
+        txs.extend(index.substitutes(&txs, limit - txs.len(), max_bytes, is_external));
         // The executor may have stopped.
-        let _ = reply.send(Batch {
-            txs: candidates.take(self.max_candidates).map(|tx| tx.raw.clone()).collect(),
-            current: true,
-        });
+        let _ = reply.send(Batch { txs: txs.iter().map(|tx| tx.raw.clone()).collect(), current: true });
     }
 }
 
@@ -423,6 +428,7 @@ impl Handler<HoldTxs> for Mempool {
     type Result = ();
 
     fn handle(&mut self, HoldTxs(ids): HoldTxs, ctx: &mut Context<Self>) {
+        self.held_candidates = ids.len();
         let index = self.pool.index();
         self.stale.extend(ids.iter().filter_map(|id| Some(index.entry(id)?.tx.sender)));
         drop(index);

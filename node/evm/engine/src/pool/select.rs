@@ -10,7 +10,7 @@ use super::sender::Sender;
 use super::{Order, PendingTx};
 
 /// Gas of a plain transfer, the minimum for any transaction.
-const TRANSFER_GAS: u64 = 21_000;
+pub(super) const TRANSFER_GAS: u64 = 21_000;
 
 /// Minimum gas per byte of calldata.
 const BYTE_GAS: u64 = 4;
@@ -20,16 +20,16 @@ const ENVELOPE_BYTES: u64 = 256;
 
 /// A transaction is doubtful if it declares more than one part in this many of a block. Any other one fits unless the
 /// block is well above its gas target, which raises the base fee.
-const DOUBTFUL_SHARE: u64 = 3;
+pub(super) const DOUBTFUL_SHARE: u64 = 3;
 
 /// Returns an estimate of the least gas that a transaction uses.
-fn least_gas(tx: &PendingTx) -> u64 {
+pub(super) fn least_gas(tx: &PendingTx) -> u64 {
     let bytes = (tx.raw.0.len() as u64).saturating_sub(ENVELOPE_BYTES);
     (TRANSFER_GAS + BYTE_GAS * bytes).min(tx.gas_limit)
 }
 
 /// Iterates over a sender's ready transactions that are in the queue.
-fn queued(sender: &Sender, base_fee: u64) -> impl Iterator<Item = &Entry> {
+pub(super) fn queued(sender: &Sender, base_fee: u64) -> impl Iterator<Item = &Entry> {
     let slots = sender.ready(base_fee).filter(|slot| !slot.is_committed());
     slots.map_while(|slot| slot.entries.iter().rfind(|entry| entry.stage == Stage::Stored))
 }

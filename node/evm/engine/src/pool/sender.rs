@@ -156,20 +156,17 @@ impl Sender {
         sponsorships.take(self.sponsored).map(|paid| paid.sponsor)
     }
 
-    /// Compares each sponsored transaction's gas with its sponsor's balance, if `accounts` has that.
-    pub(super) fn learn_sponsors(&mut self, accounts: &BTreeMap<Address, AccountState>) {
-        let entries = self.slots.values().flat_map(|slot| &slot.entries);
-        let sponsored = entries.filter(|entry| entry.tx.sponsorship.is_some()).take(self.sponsored);
-        let changed =
-            sponsored.filter(|entry| entry.tx.is_sponsor_short(accounts) == Some(!entry.is_sponsor_short));
-        for (nonce, id) in changed.map(|entry| (entry.tx.nonce, entry.tx.id)).collect::<Vec<_>>() {
-            self.edit(nonce, |entries| {
-                entries
-                    .iter_mut()
-                    .filter(|entry| entry.tx.id == id)
-                    .for_each(|entry| entry.is_sponsor_short ^= true);
-            });
-        }
+    pub(super) fn set_sponsor_short(&mut self, tx: &PendingTx, is_short: bool) {
+        self.edit(tx.nonce, |entries| {
+            if let Some(entry) = entries.iter_mut().find(|entry| entry.tx.id == tx.id) {
+                entry.is_sponsor_short = is_short;
+            }
+        });
+    }
+
+    /// Returns whether the transaction with this nonce follows the account's nonce without a gap.
+    pub(super) fn is_gapless(&self, nonce: u64) -> bool {
+        !self.is_used(nonce) && nonce < self.first_missing
     }
 
     /// Forgets the account, because the state from which it was read was rolled back.
