@@ -34,6 +34,7 @@ use baton_messages::engine::{EngineError, GetExecutionInfo};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
+use baton_messages::sequencer::CheckBacklog;
 use baton_messages::supervisor::{CheckAgain, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 pub use baton_ports::build;
@@ -198,6 +199,10 @@ pub struct Executor {
     last_block_at: Option<Instant>,
     /// The tip at which lazy mode last waited for transactions.
     waited_at: Option<Height>,
+    /// The app's pool, if it can report a backlog that waits for empty blocks.
+    check_backlog: Option<Recipient<CheckBacklog>>,
+    /// The last tip at which the pool reported such a backlog.
+    backlog_at: Option<Height>,
     pause: Option<String>,
     /// Whether a block is due, as reported to the supervisor. The value is false during a pause that would
     /// also stop any other leader. The supervisor then attempts no hand-off, which would be useless.
@@ -254,6 +259,8 @@ impl Executor {
             failover: Span::current(),
             last_block_at: None,
             waited_at: None,
+            check_backlog: None,
+            backlog_at: None,
             pause: None,
             due: true,
             awaits_forced: false,
@@ -388,7 +395,7 @@ impl Executor {
             info: self.info.clone(),
             backlog: self.backlog,
             executed: self.executed.clone(),
-            may_be_empty: !self.config.lazy || self.idle_for() >= self.config.lazy_interval,
+            may_be_empty: self.may_be_empty(),
         };
         let height = self.reader.tip().height.next().max(self.reader.initial_height());
         self.round = match self.last_block_at {

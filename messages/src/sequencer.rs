@@ -243,6 +243,24 @@ pub enum QueueChanged {
 #[rtype(result = "()")]
 pub struct AwaitTxs;
 
+/// Check whether empty blocks would let a queued transaction run, for example by lowering the base fee.
+///
+/// Sent by the executor to the app's pool in lazy mode. The reply is `false` until the pool knows the block `after`.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+#[non_exhaustive]
+pub struct CheckBacklog {
+    /// The height of the tip.
+    pub after: Height,
+}
+
+impl CheckBacklog {
+    #[must_use]
+    pub const fn after(after: Height) -> Self {
+        Self { after }
+    }
+}
+
 /// The stage that a transaction must reach before `AwaitTx` replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {

@@ -1,13 +1,17 @@
 //! Directed histories of an Ethereum chain. The random ones are in `histories.rs`.
 
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
+use alloy_primitives::{Address, U256};
+use baton_evm_engine::dev::Key;
 use baton_messages::engine::{EngineError, InitChain};
-use baton_messages::types::{Height, Timestamp};
+use baton_messages::types::{Height, Timestamp, Tx};
 use baton_storage::memory::Disk;
 use sim::evm::{self, EvmChain};
 use sim::history::{Deed, History, Left, Shape, What, Who};
-use sim::{SimApp, sim_run, story};
+use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run, sim_run, story};
 
 /// Runs the deeds with two seeds, which give the clients different transactions.
 fn holds(span_ms: u64, deeds: &[(u64, What)], adjust: impl Fn(&mut Shape)) {
@@ -41,6 +45,30 @@ fn a_committed_drop_that_a_snapshot_skips_is_no_loss() {
 fn refused_clients_do_not_run_out_of_accounts() {
     holds(4_000, &[(1_000, What::Apart { for_ms: 3_000 })], |shape| {
         (shape.clients, shape.client_ms, shape.limits.queue_txs) = (3, 5, 12);
+    });
+}
+
+#[test]
+fn a_lazy_chain_lowers_the_base_fee_for_its_backlog() {
+    cluster_run(1, |seed| {
+        let plan = ClusterPlan {
+            app: ChainApp::new(EvmChain),
+            pools: EvmChain.pools(&History::calm(seed)),
+            adjust: Some(Rc::new(|_, wiring| wiring.settings.executor.lazy = true)),
+            ..ClusterPlan::default()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.reach_everywhere(1);
+        let leader = cluster.wait_for_leader();
+        // The base fee starts at 1 gwei, and is below half of that in block 6. It never falls to 6 wei.
+        let [cheap, hopeless] = [(0, 500_000_000), (1, 6)]
+            .map(|(from, fee)| Tx(Key::of(from).transfer(31_337, 0, Address::ZERO, U256::ONE, fee).0));
+        cluster.submit_tx(leader, cheap.clone());
+        cluster.submit_tx(leader, hopeless);
+        cluster.pass(Duration::from_millis(1_500));
+        assert_eq!(cluster.heights(), [Height(6); 3]);
+        let block = cluster.reader(leader).block(Height(6)).expect("readable").expect("stored");
+        assert_eq!(block.txs(), [cheap]);
     });
 }
 

@@ -1,9 +1,11 @@
 //! Lazy mode: a block starts when a transaction arrives, but no sooner than one block time after the previous one.
+//! Empty blocks continue while they bring a queued transaction closer to running.
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
-use baton_messages::sequencer::AwaitTxs;
+use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use baton_messages::sequencer::{AwaitTxs, CheckBacklog};
+use futures::future::OptionFuture;
 use tokio::time::Instant;
 
 use super::{Executor, Phase};
@@ -13,6 +15,19 @@ use super::{Executor, Phase};
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Executor {
+    /// Sets the pool that reports whether its backlog waits for empty blocks.
+    #[must_use]
+    pub fn with_pool(self, check_backlog: Option<Recipient<CheckBacklog>>) -> Self {
+        Self { check_backlog, ..self }
+    }
+
+    /// Returns whether the next block is produced even if it has no transactions.
+    pub(super) fn may_be_empty(&self) -> bool {
+        !self.config.lazy
+            || self.idle_for() >= self.config.lazy_interval
+            || self.backlog_at == Some(self.reader.tip().height)
+    }
+
     /// Waits until transactions arrive, the lazy interval ends, or the inbox must be polled.
     pub(super) fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
         self.phase.enter(Phase::Scheduled);
@@ -26,14 +41,19 @@ impl Executor {
         let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
         let at_least = if self.waited_at.replace(tip) == Some(tip) { POLL_INTERVAL } else { Duration::ZERO };
         let not_before = Instant::now() + self.config.block_time.saturating_sub(idle).max(at_least);
+        let backlog =
+            self.check_backlog.as_ref().map(|pool| pool.send(CheckBacklog::after(tip)).timeout(at_most));
         let waiting = async move {
+            let has_backlog = OptionFuture::from(backlog).await == Some(Ok(true));
             let _ = available.await;
             // Even an expired timer can wait for the next millisecond.
             if Instant::now() < not_before {
                 tokio::time::sleep_until(not_before).await;
             }
+            has_backlog
         };
-        ctx.spawn(waiting.into_actor(self).map(|(), this, ctx| {
+        ctx.spawn(waiting.into_actor(self).map(move |has_backlog, this, ctx| {
+            this.backlog_at = has_backlog.then_some(tip);
             this.slot = Instant::now();
             this.begin_round(ctx);
         }));

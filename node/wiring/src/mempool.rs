@@ -7,7 +7,7 @@ use crate::wiring::{Pool, PoolLinks};
 /// Describes the actor that owns `pool`, for a node's wiring.
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
     pool.expect_actor();
-    Pool::new(move |links| {
+    Pool::ethereum(move |links| {
         let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs, find, relay }| Queue {
             post_each,
             forwarded,

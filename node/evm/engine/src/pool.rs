@@ -9,6 +9,7 @@
 //! See `docs/adr/0025-one-pool.md`.
 
 mod admit;
+mod backlog;
 mod entry;
 mod fate;
 mod index;

@@ -314,6 +314,7 @@ impl Wiring {
 
     fn producers(&mut self, actors: &Actors) -> Producers {
         Producers {
+            check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),
             world: self.parts.world.clone(),
             check_clock: port(&actors.timekeeper),
             inbox: actors.inbox.clone(),

@@ -57,6 +57,17 @@ impl Pool {
         Self(Box::new(|threads, links| PoolPorts::of(&start_blocking(threads, || make(links)))))
     }
 
+    /// Like `new`, for the Ethereum pool, which also reports its backlog.
+    #[cfg(feature = "evm")]
+    pub(crate) fn ethereum(
+        make: impl FnOnce(Option<PoolLinks>) -> baton_evm_engine::pool::Mempool + Send + 'static,
+    ) -> Self {
+        Self(Box::new(|threads, links| {
+            let actor = start_blocking(threads, || make(links));
+            PoolPorts { check_backlog: Some(actor.clone().recipient()), ..PoolPorts::of(&actor) }
+        }))
+    }
+
     /// Starts the pool of a full node.
     pub(super) fn start_alone(self, threads: Threads) -> PoolPorts {
         (self.0)(threads, None)

@@ -26,8 +26,8 @@ use baton_messages::raft::{
 };
 use baton_messages::relay::AdmitPosts;
 use baton_messages::sequencer::{
-    AwaitTx, AwaitTxs, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs, NextBatch,
-    PostEach, PostTxs, QueueChanged, SubmitTxs,
+    AwaitTx, AwaitTxs, CheckBacklog, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs,
+    NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs,
 };
 use baton_messages::settings::AdoptSettings;
 use baton_messages::signer::{
@@ -119,6 +119,9 @@ ports! {
         admit: AdmitPosts,
         changed: QueueChanged,
         executed: BlockExecuted,
+    } and {
+        /// Reports whether the backlog waits for empty blocks, if the pool can tell.
+        check_backlog: Option<Recipient<CheckBacklog>>,
     }
 }
 

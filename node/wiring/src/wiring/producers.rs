@@ -12,7 +12,7 @@ use baton_messages::chain;
 use baton_messages::clock::CheckClock;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
-use baton_messages::sequencer::HoldTxs;
+use baton_messages::sequencer::{CheckBacklog, HoldTxs};
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
 use baton_messages::types::Grant;
 use baton_storage::Reader;
@@ -35,6 +35,7 @@ pub(super) struct Producers {
     pub(super) patience: Patience,
     pub(super) sequencer: SequencerPorts,
     pub(super) hold_txs: Recipient<HoldTxs>,
+    pub(super) check_backlog: Option<Recipient<CheckBacklog>>,
     pub(super) raft: RaftPorts,
     pub(super) signer: SignerPorts,
     pub(super) da: DaPorts,
@@ -95,6 +96,7 @@ impl Producers {
 
     fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
         let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
+        let check_backlog = self.check_backlog.clone();
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
         let check_clock = self.check_clock.clone();
         checking_producer("executor", move |grant| {
@@ -109,6 +111,7 @@ impl Producers {
             )
             .with_engine(patience.clone(), info.clone())
             .checking_clock(check_clock.clone())
+            .with_pool(check_backlog.clone())
         })
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_consensus::{Header, Transaction};
+use alloy_eips::eip1559::BaseFeeParams;
 use alloy_eips::eip7702::constants::EIP7702_DELEGATION_DESIGNATOR;
 use alloy_primitives::{Address, B256, U256};
 use async_trait::async_trait;
@@ -94,9 +95,20 @@ pub trait Ledger: 'static {
     /// the pool also rereads all its senders in turn. `None` makes the pool reread all of them at once.
     fn changed(&self, from: u64, to: u64) -> Option<Vec<Address>>;
 
+    /// Returns the base fee that empty blocks after `head` lead to, or a lower bound of it.
+    fn lowest_base_fee(&self, head: &Header) -> u64 {
+        let _ = head;
+        last_base_fee(BaseFeeParams::ethereum())
+    }
+
     /// Returns whether an external client executes the blocks. Blocks are then filled by declared gas, and clients'
     /// transactions are accepted while the state cannot be read.
     fn is_external(&self) -> bool;
+}
+
+/// Returns the base fee whose decrease is rounded down to zero.
+fn last_base_fee(params: BaseFeeParams) -> u64 {
+    u64::try_from(params.max_change_denominator.saturating_sub(1)).unwrap_or(u64::MAX)
 }
 
 async fn decode_in_steps(ledger: &(impl Ledger + ?Sized), txs: &[Tx]) -> Vec<Result<PendingTx, Refusal>> {
@@ -277,6 +289,10 @@ impl Ledger for StoreLedger {
         let blocks = (to - from <= MAX_CHANGED_BLOCKS).then_some(from + 1..=to)?;
         let changes = blocks.map(|number| Some(state::undo(self.backend.as_ref(), number).ok()?.accounts));
         Some(changes.collect::<Option<Vec<_>>>()?.concat())
+    }
+
+    fn lowest_base_fee(&self, head: &Header) -> u64 {
+        last_base_fee(self.chain.base_fee_params(head.number + 1)).max(self.chain.next_min_base_fee(head))
     }
 
     fn is_external(&self) -> bool {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use alloy_consensus::{TxEip1559, TxLegacy};
 use alloy_primitives::{Address, TxKind};
-use baton_messages::types::Tx;
+use baton_messages::sequencer::CheckBacklog;
+use baton_messages::types::{Height, Tx};
 use baton_storage::memory::Disk;
 
-use super::rig::{GWEI, Rig, by_tip, signed, transfer};
+use super::rig::{FUNDED, GWEI, Rig, by_tip, signed, transfer};
 use crate::EvmHandle;
 use crate::dev::Key;
 use crate::fixtures::extensions::{MINIMUM, extended, owned_by};
@@ -77,6 +78,19 @@ async fn after_a_change_pending_txs_wait_or_are_dropped() {
         rig.mine().await;
     }
     assert!(rig.is_mined(&cheap));
+}
+
+#[actix::test]
+async fn only_a_reachable_fee_cap_asks_for_empty_blocks() {
+    let edit =
+        |file: &mut serde_json::Value| file["config"]["evolve"] = serde_json::json!({ "minBaseFee": 1_000 });
+    let rig = Rig::with_genesis(by_tip(100), edit).await;
+    let has_backlog = async |tip| rig.mempool.send(CheckBacklog::after(Height(tip))).await.unwrap();
+    let gapped = TxEip1559 { nonce: 1, ..capped(1_000) };
+    rig.forward(&[signed(1, capped(999)), signed(2, gapped), signed(FUNDED, capped(1_000))]).await.unwrap();
+    assert!(!has_backlog(0).await);
+    rig.accepted(3, capped(1_000)).await;
+    assert_eq!([has_backlog(0).await, has_backlog(1).await], [true, false]);
 }
 
 #[test]
