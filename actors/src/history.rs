@@ -6,6 +6,7 @@
 //!
 //! Only the last write of a round runs on the engine's thread. The backfill does not affect eligibility.
 
+mod large;
 mod plan;
 mod round;
 mod serving;
@@ -31,6 +32,7 @@ use tracing::{debug, error, info, warn};
 
 use self::round::{Cause, Error, Local, Outcome};
 use crate::blocking::blocking;
+use crate::history_pieces;
 use crate::log_throttle::LogThrottle;
 
 /// Interval between rounds while there is nothing to fetch. A snapshot import can create a gap at any time.
@@ -109,6 +111,7 @@ pub struct History {
     logged_at: Option<Instant>,
     invalid_throttle: LogThrottle,
     reads: Arc<Semaphore>,
+    large: Option<large::Cached>,
 }
 
 impl History {
@@ -130,6 +133,7 @@ impl History {
             logged_at: None,
             invalid_throttle: LogThrottle::default(),
             reads: Arc::new(Semaphore::new(MAX_READS)),
+            large: None,
         }
     }
 
@@ -258,10 +262,16 @@ impl Handler<GetHistoryView> for History {
 impl Handler<ReadHistory> for History {
     type Result = ResponseFuture<Vec<HistoryItem>>;
 
-    fn handle(&mut self, wanted: ReadHistory, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, wanted: ReadHistory, ctx: &mut Context<Self>) -> Self::Result {
         let (Some(local), Ok(permit)) = (self.local.clone(), self.reads.clone().try_acquire_owned()) else {
             return Box::pin(std::future::ready(vec![]));
         };
+        if let Some(index) = history_pieces::index(wanted) {
+            let pieces = self.large_item(local, wanted, permit, ctx);
+            return Box::pin(
+                async move { Vec::from_iter(pieces.await.and_then(|pieces| pieces.get(index))) },
+            );
+        }
         Box::pin(blocking(self.reader.completion(), move || {
             let _permit = permit;
             serving::read(&local, wanted).unwrap_or_else(|error| {

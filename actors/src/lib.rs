@@ -17,6 +17,7 @@ pub mod da_submitter;
 pub mod engine;
 pub mod executor;
 pub mod history;
+mod history_pieces;
 pub mod inbox;
 pub mod journal;
 pub mod key_tracker;

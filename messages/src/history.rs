@@ -36,6 +36,12 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
     /// Returns an error if the store fails.
     fn record(&self, height: Height) -> Result<Option<Bytes>, EngineError>;
 
+    /// Returns an upper bound of the size of a block's record, in bytes. A node buffers no larger reply.
+    fn max_record_bytes(&self, height: Height) -> u64 {
+        let _ = height;
+        256 << 20
+    }
+
     /// Verifies the records of consecutive blocks. The first block is the one below [`HistoryRange::first`], and
     /// the heights descend. Stores nothing.
     ///
@@ -112,6 +118,9 @@ pub enum Parts {
 ///
 /// Sent by Raft and by the peer-to-peer actor to the history actor. The reply ends at a size limit or at the
 /// first missing item. It is empty if the node lacks `from` or is busy.
+///
+/// An item that exceeds the size limit by itself is sent in pieces. A request for piece `n` has the empty range with
+/// `down_to = from + 1 + n`, to which earlier versions reply with no items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Message)]
 #[rtype(result = "Vec<HistoryItem>")]
 pub struct ReadHistory {
@@ -142,6 +151,7 @@ impl HistoryItem {
 /// Fetch history from the first node that has it. The reply is unverified, and `None` if no node has it.
 ///
 /// The history actor sends this to Raft on a member, and to the peer-to-peer actor on a full node.
+/// If `wanted` names a piece, the reply is one item, assembled from at most the pieces up to that one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Option<FetchedHistory>")]
 pub struct FetchHistory {

@@ -22,6 +22,7 @@ use tracing::warn;
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
 use crate::blocking::blocking;
+use crate::history_pieces;
 
 /// Timeout for a fetch, which may try several nodes, and for the engine's write.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(180);
@@ -124,7 +125,14 @@ pub(super) async fn run(
         Some(Batch::Verified(verified)) => verified,
         Some(Batch::Missing(wanted, blocks)) => {
             let fetch = fetch.ok_or(Error::NoSource(wanted.from))?;
-            let fetched = fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
+            let mut fetched = fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
+            if fetched.is_none() {
+                // The first item may be too large for one reply.
+                let (wanted, within) =
+                    history_pieces::up_to(wanted, local.engine.max_record_bytes(wanted.from));
+                fetched =
+                    fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT + within).await?;
+            }
             let fetched = fetched.ok_or(Error::NoSource(wanted.from))?;
             let top = fetched.items.first().and_then(|item| item.block.as_ref());
             if let (Some(headers), Some(top)) = (&headers, top) {

@@ -7,8 +7,9 @@ use baton_messages::types::Height;
 
 use super::plan::{MAX_BLOCKS, MAX_BYTES, MAX_TXS};
 use super::round::{Error, Local};
+use crate::history_pieces::Pieces;
 
-/// Maximum size of a reply, in bytes. A block that is larger with its record is not served.
+/// Maximum size of a reply, in bytes. A block that is larger with its record is served in pieces.
 const MAX_REPLY_BYTES: usize = MAX_SNAPSHOT_ANSWER - (64 << 10);
 
 /// Reads one batch. Unverified records are left out, because the receiver would penalise this node for them.
@@ -28,6 +29,15 @@ pub(super) fn read(local: &Local, wanted: ReadHistory) -> Result<Vec<HistoryItem
         }
     }
     Ok(items)
+}
+
+/// Reads the first wanted item, if it is verified and too large for a batch.
+pub(super) fn read_large(local: &Local, wanted: ReadHistory) -> Result<Option<Pieces>, Error> {
+    if wanted.from < local.engine.range()?.first {
+        return Ok(None);
+    }
+    let item = item(local, wanted.from, wanted.parts)?;
+    Ok(item.filter(|item| item.weight() > MAX_REPLY_BYTES).as_ref().map(Pieces::of))
 }
 
 fn item(local: &Local, height: Height, parts: Parts) -> Result<Option<HistoryItem>, Error> {

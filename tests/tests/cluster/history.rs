@@ -1,5 +1,7 @@
 //! Tests that nodes of an Ethereum chain fetch the history below their snapshot.
 
+mod large;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,17 +14,20 @@ use baton_messages::types::Height;
 use baton_storage::Snapshots;
 use baton_storage::memory::Keep;
 use sim::evm::EvmChain;
-use sim::{
-    ChainApp, Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sender, SimApp, Sources, cluster_run, name,
-};
+use sim::{ChainApp, Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sender, Sources, cluster_run, name};
 
 /// Height of the first snapshot. It leaves out blocks 1 to 24.
 const SNAPSHOT: u64 = 280;
 
 /// Starts three members with one transfer in an early block, and waits until all offer a snapshot.
 fn with_a_snapshot(seed: u64, plan: ClusterPlan) -> Cluster {
+    with_a_snapshot_of(ChainApp::new(EvmChain), seed, plan)
+}
+
+fn with_a_snapshot_of(app: ChainApp, seed: u64, plan: ClusterPlan) -> Cluster {
+    let tx = app.tx(Sender::Sitting(0), 0, String::new());
     let plan = ClusterPlan {
-        app: ChainApp::new(EvmChain),
+        app,
         block_time: Duration::from_millis(20),
         snapshot_after: 20,
         keep_entries: 10,
@@ -32,7 +37,7 @@ fn with_a_snapshot(seed: u64, plan: ClusterPlan) -> Cluster {
     let mut cluster = Cluster::start_with(3, seed, plan);
     cluster.reach_everywhere(1);
     let leader = cluster.wait_for_leader();
-    cluster.submit_tx(leader, EvmChain.tx(Sender::Sitting(0), 0, String::new()));
+    cluster.submit_tx(leader, tx);
     cluster.reach(SNAPSHOT);
     cluster.until("a snapshot on every member", |cluster| {
         (0..3).map(|index| cluster.machine(index)).all(|machine| {

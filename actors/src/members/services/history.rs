@@ -11,8 +11,10 @@ use baton_messages::history::{
 };
 use baton_messages::snapshot::MAX_SNAPSHOT_ANSWER;
 use baton_messages::types::{Member, MemberId};
+use tracing::debug;
 
 use super::Services;
+use crate::history_pieces;
 use crate::members::question;
 use crate::members::shared::ClusterState;
 use crate::members::transport::transfer_time;
@@ -28,11 +30,16 @@ fn servers(shared: &ClusterState) -> Vec<Member> {
 
 pub(crate) async fn fetch(shared: &ClusterState, message: FetchHistory) -> Option<FetchedHistory> {
     let within = shared.times.request_timeout + transfer_time(MAX_SNAPSHOT_ANSWER);
-    let sources = shared.ranked(servers(shared), message.attempt, |_| true);
-    let accept = |name: &str, items: Vec<HistoryItem>| {
-        (!items.is_empty()).then(|| FetchedHistory { source: HistorySource::Member(name.to_owned()), items })
-    };
-    shared.ask_any(sources, &question::history(message.wanted).within(within), accept).await
+    for member in &shared.ranked(servers(shared), message.attempt, |_| true) {
+        let ask = |wanted| async move {
+            let reply = shared.ask(member, &question::history(wanted).within(within)).await;
+            reply.inspect_err(|error| debug!(name = member.name, %error, "a member sent no history")).ok()
+        };
+        if let Some(items) = history_pieces::fetch(message.wanted, ask).await {
+            return Some(FetchedHistory { source: HistorySource::Member(member.name.clone()), items });
+        }
+    }
+    None
 }
 
 pub(crate) async fn compare(services: &Services) -> BTreeMap<String, HistoryView> {

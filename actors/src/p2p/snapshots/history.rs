@@ -1,7 +1,7 @@
 //! Transfer of an engine's history between peers. It shares the snapshot protocol and its limits.
 
 use actix::{Addr, AsyncContext, Context, Handler, Recipient, ResponseFuture};
-use baton_messages::history::{FetchHistory, FetchedHistory, HistorySource, ReadHistory};
+use baton_messages::history::{FetchHistory, FetchedHistory, HistoryItem, HistorySource, ReadHistory};
 use baton_messages::p2p::PeerId;
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use futures::FutureExt;
@@ -9,6 +9,7 @@ use futures::future::LocalBoxFuture;
 use tracing::debug;
 
 use super::{Exchange, MAX_QUERIED_PEERS, P2p, ask};
+use crate::history_pieces;
 
 impl P2p {
     /// Enables serving this node's history to peers.
@@ -43,13 +44,19 @@ impl Handler<FetchHistory> for P2p {
 
 async fn fetch(own: Addr<P2p>, peers: Vec<PeerId>, wanted: ReadHistory) -> Option<FetchedHistory> {
     for peer in peers {
-        match ask(&own, &peer, SnapshotRequest::History(wanted)).await.ok()? {
-            Ok(SnapshotAnswer::History(items)) if !items.is_empty() => {
-                return Some(FetchedHistory { source: HistorySource::Peer(peer), items });
-            }
-            Ok(_) => debug!(%peer, from = wanted.from.0, "a peer lacks this history, or is busy"),
-            Err(failure) => debug!(%peer, ?failure, "a peer sent no history"),
+        if let Some(items) = history_pieces::fetch(wanted, |wanted| request(&own, &peer, wanted)).await {
+            return Some(FetchedHistory { source: HistorySource::Peer(peer), items });
         }
+        debug!(%peer, from = wanted.from.0, "a peer lacks this history, or is busy");
     }
     None
+}
+
+async fn request(own: &Addr<P2p>, peer: &PeerId, wanted: ReadHistory) -> Option<Vec<HistoryItem>> {
+    let answer = ask(own, peer, SnapshotRequest::History(wanted)).await.ok()?;
+    match answer.inspect_err(|failure| debug!(%peer, ?failure, "a peer sent no history")).ok()? {
+        SnapshotAnswer::History(items) => Some(items),
+        SnapshotAnswer::Busy => Some(vec![]),
+        SnapshotAnswer::Offers(_) | SnapshotAnswer::Chunk(_) => None,
+    }
 }

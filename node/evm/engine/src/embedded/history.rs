@@ -25,8 +25,15 @@ use crate::execution::block;
 use crate::execution::build::store_block;
 use crate::rules::chain::Chain;
 use crate::rules::envelope::{self, Sent};
+use crate::rules::fees::MAX_GAS_LIMIT;
 use crate::state::records::{self, FIRST_BLOCK, FIRST_VERIFIED, first_complete};
 use crate::state::tables::{self, BlockRecord, Key, ReceiptRecord};
+
+/// Minimum gas per byte of receipts. A byte of a log costs 8 gas, of which refunds return up to a fifth.
+const MIN_GAS_PER_BYTE: u64 = 6;
+
+/// Upper bound of the size of a record without transactions.
+const MAX_HEADER_BYTES: u64 = 1_024;
 
 /// A block's record between nodes, encoded with RLP.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
@@ -72,6 +79,12 @@ impl EngineHistory for StoredHistory {
         Ok(block.zip(receipts).map(|(BlockRecord { header, included, .. }, receipts)| {
             tables::encode(&WireRecord { header, included, receipts: receipts.into() })
         }))
+    }
+
+    fn max_record_bytes(&self, height: Height) -> u64 {
+        let gas =
+            if self.chain.has_admin_at(height.0) { MAX_GAS_LIMIT } else { self.chain.genesis().gas_limit };
+        gas / MIN_GAS_PER_BYTE + MAX_HEADER_BYTES
     }
 
     fn verify(&self, blocks: &[OldBlock]) -> Result<VerifiedHistory, HistoryError> {
