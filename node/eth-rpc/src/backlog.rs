@@ -4,20 +4,30 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Number of a client's transactions that may wait however long that takes, such as during an election.
+/// Default number of a client's transactions that may wait beyond `MAX_DELAY`.
 const PATIENT_TXS: usize = 2_048;
 
 /// Time for which a larger backlog may wait before it stops growing.
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// The submissions without a reply. Only clients with such a submission have an entry.
-#[derive(Debug, Default)]
-pub(super) struct Backlog(Mutex<HashMap<IpAddr, Share>>);
+/// The submissions without a reply.
+#[derive(Debug)]
+pub(super) struct Backlog(Mutex<State>);
+
+#[derive(Debug)]
+struct State {
+    /// Zero disables the limit.
+    patient_txs: usize,
+    /// The sequence number of the last submission.
+    number: u64,
+    /// Only clients with a submission have an entry.
+    clients: HashMap<IpAddr, Share>,
+}
 
 #[derive(Debug, Default)]
 struct Share {
@@ -35,28 +45,52 @@ pub(super) struct Waiting {
     txs: usize,
 }
 
+impl Default for Backlog {
+    fn default() -> Self {
+        Self(Mutex::new(State { patient_txs: PATIENT_TXS, number: 0, clients: HashMap::new() }))
+    }
+}
+
 impl Backlog {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_limit(&self, txs: usize) {
+        self.state().patient_txs = txs;
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.state().clients.is_empty()
+    }
+
+    /// Stops counting the submissions that wait now.
+    pub(super) fn excuse(&self) {
+        self.state().clients.clear();
+    }
+
     /// Adds a submission, unless the client's backlog is both large and old.
     pub(super) fn add(self: &Arc<Self>, client: IpAddr, txs: usize) -> Option<Waiting> {
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let share = clients.entry(client).or_default();
+        let state = &mut *self.state();
+        let share = state.clients.entry(client).or_default();
         let is_late = share.arrivals.values().next().is_some_and(|oldest| oldest.elapsed() >= MAX_DELAY);
-        if is_late && share.txs >= PATIENT_TXS {
+        if is_late && state.patient_txs > 0 && share.txs >= state.patient_txs {
             return None;
         }
-        let number = share.arrivals.last_key_value().map_or(0, |(last, _)| last + 1);
-        share.arrivals.insert(number, Instant::now());
+        state.number += 1;
+        share.arrivals.insert(state.number, Instant::now());
         share.txs += txs;
-        Some(Waiting { backlog: Arc::clone(self), client, number, txs })
+        Some(Waiting { backlog: Arc::clone(self), client, number: state.number, txs })
     }
 }
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        let mut clients = self.backlog.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let clients = &mut self.backlog.state().clients;
         let Some(share) = clients.get_mut(&self.client) else { return };
-        share.arrivals.remove(&self.number);
-        share.txs -= self.txs;
+        if share.arrivals.remove(&self.number).is_some() {
+            share.txs -= self.txs;
+        }
         if share.arrivals.is_empty() {
             clients.remove(&self.client);
         }
@@ -78,6 +112,6 @@ mod tests {
         assert!(add(2, 1).is_some() && add(3, 1).is_some());
         drop((flood, few));
         assert!(add(1, 1).is_some());
-        assert!(backlog.0.lock().unwrap().is_empty());
+        assert!(backlog.is_empty());
     }
 }

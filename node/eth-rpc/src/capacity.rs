@@ -14,6 +14,7 @@ use super::error::RpcError;
 use super::grouping::Grouping;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
+use super::turns::{Turn, Turns};
 
 const MIB: usize = 1 << 20;
 
@@ -115,6 +116,7 @@ struct Resources {
     socket_memory: Arc<Budget>,
     rates: Rates,
     backlog: Arc<Backlog>,
+    turns: Arc<Turns>,
     grouping: Grouping<PendingTx>,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
@@ -144,6 +146,7 @@ impl Capacity {
             socket_memory: Budget::new(64 * MIB, 64 * MIB),
             rates: Rates::default(),
             backlog: Arc::default(),
+            turns: Turns::new(),
             grouping: Grouping::new(),
             requests: Arc::default(),
             sockets: Arc::default(),
@@ -250,10 +253,21 @@ impl Capacity {
     ///
     /// Returns an error if the client submits faster than the node can accept.
     pub(super) fn begin_submission(&self, txs: usize) -> Result<Waiting, RpcError> {
-        let refuse = || {
-            RpcError::limit("the node is overloaded: the transaction was not accepted, send it again later")
-        };
-        self.resources.backlog.add(self.client(), txs).ok_or_else(refuse)
+        self.resources.backlog.add(self.client(), txs).ok_or_else(overloaded)
+    }
+
+    /// Returns the submissions of all clients that have no reply yet.
+    pub(super) fn backlog(&self) -> &Arc<Backlog> {
+        &self.resources.backlog
+    }
+
+    /// Waits for the client's turn to pass transactions to the pool.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the wait takes too long.
+    pub(super) async fn take_turn(&self, txs: usize) -> Result<Turn, RpcError> {
+        self.resources.turns.take(self.client(), txs).await.ok_or_else(overloaded)
     }
 
     /// Returns the submissions of all clients that have not reached the pool yet.
@@ -299,6 +313,10 @@ impl Capacity {
     pub(super) fn answer_buffer(&self) -> Buffer {
         Buffer::new(self.answer_memory())
     }
+}
+
+fn overloaded() -> RpcError {
+    RpcError::limit("the node is overloaded: the transaction was not accepted, send it again later")
 }
 
 /// Returns whether a request's parameters may name the pending block. JSON escapes could hide the tag.

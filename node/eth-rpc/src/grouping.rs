@@ -68,11 +68,11 @@ impl<T> Grouping<T> {
 
 impl<T: Send + Sync + 'static> Grouping<T> {
     /// Adds transactions to the open group, and returns their results. Only the first submission's `store` is called.
-    pub(super) async fn submit<F: Future<Output = Results> + Send + 'static>(
-        &self,
-        txs: Vec<T>,
-        store: impl FnOnce(Vec<T>) -> F + Send + 'static,
-    ) -> Results {
+    pub(super) fn submit<S, F>(&self, txs: Vec<T>, store: S) -> impl Future<Output = Results> + use<T, S, F>
+    where
+        S: FnOnce(Vec<T>) -> F + Send + 'static,
+        F: Future<Output = Results> + Send + 'static,
+    {
         let ((reply, results), count, mut is_first) = (oneshot::channel(), txs.len(), false);
         self.update(|state| {
             is_first = state.replies.is_empty();
@@ -83,8 +83,8 @@ impl<T: Send + Sync + 'static> Grouping<T> {
             // The group must be stored even if its first client disconnects.
             tokio::spawn(Self(self.0.clone()).store_when_complete(store));
         }
-        let stopping = |_| vec![Err(Refusal::Unavailable("the node is stopping".to_owned())); count];
-        results.await.unwrap_or_else(stopping)
+        let stopping = move |_| vec![Err(Refusal::Unavailable("the node is stopping".to_owned())); count];
+        async move { results.await.unwrap_or_else(stopping) }
     }
 
     async fn store_when_complete<F: Future<Output = Results>>(self, store: impl FnOnce(Vec<T>) -> F) {

@@ -21,6 +21,7 @@ mod capabilities;
 mod capacity;
 pub mod clients;
 mod cursor;
+mod elections;
 pub mod error;
 mod estimate;
 mod feed;
@@ -71,7 +72,9 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod traces;
+mod turns;
 mod txpool;
+mod unfunded;
 mod unsigned;
 mod view;
 mod watch;

@@ -1,6 +1,6 @@
 //! Submits signed transactions to this member's queue, or forwards them to a member from a full node.
 //!
-//! `verify the signature -> offer to the external Ethereum client, if any -> pool -> durable queue`
+//! `verify the signature -> check funds, or offer to the external client -> the client's turn -> pool -> durable queue`
 
 use std::time::Duration;
 
@@ -17,13 +17,21 @@ use super::forward::Forward;
 use super::freshness::Pass;
 use super::gateway::Gateway;
 use super::table::{Answer, to_raw};
-use super::{Api, Server, Submission};
+use super::{Api, Server, Submission, unfunded};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 impl Server {
+    /// Sets the number of a client's transactions without a reply at which further ones are refused, once the oldest has
+    /// waited for a second. Zero disables the limit, and the default is 2 048.
+    #[must_use]
+    pub fn with_client_backlog(self, txs: usize) -> Self {
+        self.capacity().backlog().set_limit(txs);
+        self
+    }
+
     /// Submits a signed transaction.
     ///
     /// On success, the transaction is durable on a member. That member forwards the transaction to each new
@@ -42,12 +50,17 @@ impl Server {
         };
         let expected = self.capacity().grouping().announce();
         let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
-        let verified = self.capacity().run(Cost::Submit, move || Ok(raw.into_iter().map(verify).collect()));
-        let txs: Vec<Result<PendingTx, RpcError>> = match verified.await {
-            Ok(txs) => txs,
+        let ledger = self.ledger_for_funds();
+        let verified = self.capacity().run(Cost::Submit, move || {
+            let txs: Vec<Result<PendingTx, RpcError>> = raw.into_iter().map(verify).collect();
+            Ok((ledger.map(|ledger| unfunded::suspects(&ledger, &txs)).unwrap_or_default(), txs))
+        });
+        let (suspects, mut txs) = match verified.await {
+            Ok(verified) => verified,
             Err(error) => return vec![Err(error); count],
         };
         drop(expected);
+        self.refuse_unfunded(&mut txs, &suspects).await;
         let hashes: Vec<Option<B256>> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| tx.hash)).collect();
         let mut answers = self.send_verified(txs).await;
         for (answer, hash) in answers.iter_mut().zip(hashes) {
@@ -60,7 +73,10 @@ impl Server {
         answers
     }
 
-    async fn send_verified(&self, mut txs: Vec<Result<PendingTx, RpcError>>) -> Vec<Result<B256, RpcError>> {
+    pub(super) async fn send_verified(
+        &self,
+        mut txs: Vec<Result<PendingTx, RpcError>>,
+    ) -> Vec<Result<B256, RpcError>> {
         match self {
             Self::Embedded(api) => {
                 if let Submission::Forward(members) = &*api.submission {
@@ -104,9 +120,10 @@ impl Server {
             hashes.push(tx.as_ref().map(|tx| tx.hash).map_err(Clone::clone));
             txs.extend(tx);
         }
-        let pool = self.pool().clone();
-        let store = move |txs| async move { pool.submit(txs).await };
-        let mut submitted = self.capacity().grouping().submit(txs, store).await.into_iter();
+        let mut submitted = match self.submit_in_turn(txs).await {
+            Ok(submitted) => submitted.into_iter(),
+            Err(error) => return hashes.into_iter().map(|hash| hash.and(Err(error.clone()))).collect(),
+        };
         let mut answer = |hash: B256| match submitted.next().expect("one answer for each") {
             Ok(()) => Ok(hash),
             // The reaper may have been faster, with the copy in the external client's pool.
@@ -114,6 +131,22 @@ impl Server {
             Err(refusal) => Err(refusal.into()),
         };
         hashes.into_iter().map(|hash| hash.and_then(&mut answer)).collect()
+    }
+
+    async fn submit_in_turn(&self, txs: Vec<PendingTx>) -> Result<Vec<Result<(), Refusal>>, RpcError> {
+        if txs.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (turn, pool) = (self.capacity().take_turn(txs.len()).await?, self.pool().clone());
+        let store = move |txs| async move { pool.submit(txs).await };
+        let results = self.capacity().grouping().submit(txs, store);
+        // The transactions stay in flight if the client disconnects, so they must keep their part of the window.
+        let finished = tokio::spawn(async move {
+            let results = results.await;
+            turn.finish();
+            results
+        });
+        finished.await.map_err(|error| RpcError::internal(&error))
     }
 
     /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.

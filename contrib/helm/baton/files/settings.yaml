@@ -56,6 +56,7 @@ eth.hosts: text
 eth.namespaces: text
 eth.client_rate: number
 eth.client_concurrency: number
+eth.client_backlog: number
 eth.exempt_clients: text
 eth.proxies: text
 eth.proxy_header: text

@@ -12,6 +12,7 @@ mod admit;
 mod backlog;
 mod entry;
 mod fate;
+mod funds;
 mod index;
 mod intake;
 mod ledger;

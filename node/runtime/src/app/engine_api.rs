@@ -127,13 +127,19 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 }
 
 /// Builds the JSON-RPC server for wallets.
-fn serve(config: &remote::Config, rpc: rpc::Config, shared: RemoteHandle, queued: Vec<Tx>) -> Serve {
+fn serve(
+    config: &remote::Config,
+    rpc: rpc::Config,
+    backlog: usize,
+    shared: RemoteHandle,
+    queued: Vec<Tx>,
+) -> Serve {
     let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
     Box::new(move |intake| {
         let client = client.expect("the engine has made such a client");
         let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
-        super::eth_server::router(Server::External(gateway), intake)
+        super::eth_server::router(Server::External(gateway).with_client_backlog(backlog), intake)
     })
 }
 
@@ -207,7 +213,9 @@ impl App for EngineApi {
         let client = Client::new(&config.eth_url, None, LEDGER_WITHIN).map_err(ExitError::retry_later)?;
         let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));
         let rpc = super::eth_server::config(settings)?;
-        let server = server.map(|address| (address, serve(&config, rpc, shared.clone(), queued.clone())));
+        let backlog = super::eth_server::client_backlog(settings);
+        let server =
+            server.map(|address| (address, serve(&config, rpc, backlog, shared.clone(), queued.clone())));
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let opened = pool::add(Opened::engine(engine), pool, ledger);
         Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })

@@ -40,9 +40,15 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
     Ok(Config { origins, hosts, history, namespaces, clients, ..Config::default() })
 }
 
+/// Returns the limit of one client's transactions without a reply.
+pub(super) fn client_backlog(settings: &Settings) -> usize {
+    usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX)
+}
+
 /// Returns the routes of the Ethereum port. Neither `eth.hosts` nor the limits per client apply to the health
 /// checks.
 pub(super) fn router(server: Server, intake: &Intake) -> Router {
+    tokio::spawn(server.track_elections(intake.status.clone()));
     server.sharing_filters(intake.app_calls.clone()).router().merge(intake.probes.clone())
 }
 

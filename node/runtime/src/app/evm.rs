@@ -153,6 +153,7 @@ impl App for EvmApp {
                 Arc::new(Accounts::new(api, reader, network))
             })
         };
+        let backlog = super::eth_server::client_backlog(settings);
         let serve = |store: Arc<dyn Backend>| -> Serve {
             Box::new(move |intake| {
                 // A node with a queue submits transactions to that queue. A full node has no queue, so it
@@ -168,7 +169,7 @@ impl App for EvmApp {
                 tokio::spawn(api.track_sync(intake.status.clone()));
                 tokio::spawn(api.maintain_address_index());
                 tokio::spawn(api.maintain_bloom_index());
-                super::eth_server::router(rpc::Server::Embedded(api), intake)
+                super::eth_server::router(rpc::Server::Embedded(api).with_client_backlog(backlog), intake)
             })
         };
         let server = server.map(|address| (address, serve(Arc::clone(store))));

@@ -221,6 +221,7 @@ settings! {
         recommended("1000", ETHEREUM, "one client cannot use up the server; behind a proxy, also set eth.proxies");
     ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "0").doc("Requests or batches in progress from one client address; 0: no limit."),
         recommended("256", ETHEREUM, "one client's slow requests cannot delay the others");
+    ETH_CLIENT_BACKLOG = own("eth.client_backlog", Count, "2048").doc("Unanswered transactions from one client address at which further ones are refused, once the oldest has waited for a second; 0: no limit. Transactions that wait during an election do not count.");
     ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate` and `eth.client_concurrency` do not apply. List the full nodes that forward to this node."),
         recommended("127.0.0.1,::1", ETHEREUM, "local tools are not limited; also list the full nodes that forward to this node");
     ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted. Without it, all users of a proxy count as one client.");
