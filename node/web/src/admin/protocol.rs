@@ -380,7 +380,10 @@ impl From<ChangeError> for Refusal {
             ChangeError::Refused(_) => Kind::Refused,
             ChangeError::Unconfirmed(_) => Kind::Unconfirmed,
         };
-        let message = error.to_string();
+        let message = match &error {
+            ChangeError::Refused(reason) => reason.clone(),
+            error => error.to_string(),
+        };
         let leader = match error {
             ChangeError::NotLeader(leader) => leader,
             _ => None,
@@ -485,6 +488,12 @@ mod tests {
         let command = Command::Change { change, version: Some(7), force: true, dry_run: false };
         assert_eq!(command.words(), "replace b d (version 7) by force");
         assert!(command.is_mutating());
+    }
+
+    #[test]
+    fn the_audit_text_of_a_refused_change_has_one_prefix() {
+        let answer = Answer::Refused(ChangeError::Refused("two voters".to_owned()).into());
+        assert_eq!(answer.words(), "refused: two voters");
     }
 
     #[test]
