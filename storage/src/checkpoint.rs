@@ -11,7 +11,8 @@ use std::sync::Arc;
 use baton_messages::chain::Signer;
 use baton_messages::codec::encode;
 use baton_messages::command::{COMMAND_VERSION, ForcedPosition, HeaderSignature, Lane};
-use baton_messages::types::{DaHeight, Hash};
+use baton_messages::types::{DaHeight, Hash, Height};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::backend::{Backend, Batch, Family, StoreError};
@@ -20,7 +21,7 @@ use crate::jobs::Kind;
 use crate::log::block_of;
 use crate::migrate::{self, FORMAT, STEPS};
 use crate::raft_types::Entry;
-use crate::records::{Applied, IdentityRecord, body_key, meta, number_key};
+use crate::records::{Applied, IdentityRecord, body_key, decode, meta, number_key};
 use crate::rocks::Rocks;
 use crate::store::{OpenError, OpenOptions, Store, open_rocks};
 use crate::writer::put_signature;
@@ -51,6 +52,27 @@ const CLUSTER_RECORDS: &[&[u8]] = &[
 /// Number of DA blocks that a converted store reads again. Submissions run concurrently, so the blobs of a later block
 /// may have a slightly lower DA height.
 const DA_OVERLAP_BLOCKS: u64 = 16;
+
+/// The state of a backup's cluster that blocks do not record. The default is the state before the first block.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RestorePoint {
+    /// The backup's last block.
+    pub height: Height,
+    /// The forced-inclusion position after that block.
+    pub forced: ForcedPosition,
+    /// The operator's reason for pausing production.
+    pub pause: Option<String>,
+}
+
+impl RestorePoint {
+    /// Returns the backup's pause, unless a chain that ends at `tip` must have been resumed. One block can be in
+    /// flight when a pause begins.
+    #[must_use]
+    pub fn pause_at(&self, tip: Height) -> Option<String> {
+        self.pause.clone().filter(|_| tip <= self.height.next())
+    }
+}
 
 fn io_error(path: &Path, error: &std::io::Error) -> StoreError {
     StoreError::Io(format!("{}: {error}", path.display()))
@@ -130,6 +152,16 @@ impl Store {
         Ok(store)
     }
 
+    /// Returns the state that [`Store::leave_cluster`] has kept for the takeover, or the default without one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the record is damaged.
+    pub fn restore_point(&self) -> Result<RestorePoint, StoreError> {
+        let bytes = self.inner.backend.get(Family::Meta, meta::RESTORE_POINT)?;
+        bytes.map_or_else(|| Ok(RestorePoint::default()), |bytes| decode("restore point", &bytes))
+    }
+
     /// Returns the log entries that are not applied.
     pub(crate) fn unapplied(&self) -> Result<Vec<Entry>, StoreError> {
         let from = self.reader().applied().map_or(0, |(index, _)| index.0 + 1);
@@ -172,6 +204,9 @@ impl Store {
         self.accepted()?.replace_queue(&mut batch);
         if reader.follow().is_none() {
             let (tip, da) = (reader.tip(), reader.da_progress());
+            let pause = reader.pause().as_deref().map(str::to_owned);
+            let point = RestorePoint { height: tip.height, forced: reader.forced(), pause };
+            batch.put(Family::Meta, meta::RESTORE_POINT, encode(&point));
             batch.put(
                 Family::Meta,
                 meta::APPLIED,

@@ -47,7 +47,7 @@ mod writer;
 pub use accepted::Accepted;
 pub use backend::{Backend, Batch, Direction, Family, StoreError, View};
 pub use base::Base;
-pub use checkpoint::CHECKPOINT_MARK;
+pub use checkpoint::{CHECKPOINT_MARK, RestorePoint};
 pub use da_notes::{LaneNotes, Submitting};
 pub use filler::Filler;
 #[doc(hidden)]
@@ -74,5 +74,5 @@ pub use state::{KeyRange, Record, StateExport};
 pub use state_machine::{Snapshot, StateMachine};
 pub use stats::Stats;
 pub use store::{ClusterError, Identity, OpenError, OpenOptions, Store};
-pub use takeover::TakeOverError;
+pub use takeover::{Continuation, TakeOverError};
 pub use writer::{AppliedEvent, Backfill, BackfillError, Notify, Writer};

@@ -96,6 +96,8 @@ pub(crate) mod meta {
     pub(crate) const SHARED_QUEUE: &[u8] = b"shared_queue";
     /// The public keys of proposers, as a list of `Signer`s. Older versions ignore this key.
     pub(crate) const SIGNERS: &[u8] = b"signers";
+    /// A `RestorePoint`, from a restore until its takeover. Older versions ignore this key.
+    pub(crate) const RESTORE_POINT: &[u8] = b"restore_point";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

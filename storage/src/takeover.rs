@@ -9,16 +9,18 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use baton_messages::codec::encode;
+use baton_messages::command::{FORCED_VERSION, ForcedPosition};
 use baton_messages::types::{Hash, Height, Member, MemberId, Term};
 use uuid::Uuid;
 
+use crate::accepted::Accepted;
 use crate::backend::{Batch, Family, StoreError};
 use crate::chain;
 use crate::head::Head;
 use crate::jobs::Kind;
 use crate::raft_types::{Membership, StoredMembership, log_id};
 use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta};
-use crate::writer::Writer;
+use crate::writer::{Writer, put_command_version, put_pause};
 
 /// An error from a takeover. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,6 +61,18 @@ pub enum TakeOverError {
     Store(#[from] StoreError),
 }
 
+/// The state with which a new cluster continues the chain, beside its blocks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Continuation {
+    /// The forced-inclusion position after the tip, if the chain uses forced inclusion.
+    pub forced: Option<ForcedPosition>,
+    /// The reason for starting with production paused.
+    pub pause: Option<String>,
+    /// Whether the queued transactions are removed.
+    pub clears_queue: bool,
+}
+
 impl Writer {
     /// Converts the store into that of a cluster whose sole voter is `member`. The tip must have the given
     /// `height` and `hash`.
@@ -79,9 +93,26 @@ impl Writer {
         cluster: Uuid,
         guard_term: Term,
     ) -> Result<(), TakeOverError> {
+        self.take_over_with(height, hash, member, cluster, guard_term, Continuation::default()).await
+    }
+
+    /// Like [`Writer::take_over`], and applies `continuation` in the same write.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Writer::take_over`].
+    pub async fn take_over_with(
+        &self,
+        height: Height,
+        hash: Hash,
+        member: Member,
+        cluster: Uuid,
+        guard_term: Term,
+        continuation: Continuation,
+    ) -> Result<(), TakeOverError> {
         let inner = &*self.inner;
         let _maintenance = inner.maintenance_lock.lock().await;
-        let batch = self.take_over_batch(height, hash, member, cluster, guard_term)?;
+        let batch = self.take_over_batch(height, hash, member, cluster, guard_term, continuation)?;
         Ok(inner.jobs.run(Kind::Other, batch, true).await?)
     }
 
@@ -92,6 +123,7 @@ impl Writer {
         member: Member,
         cluster: Uuid,
         guard_term: Term,
+        Continuation { forced, pause, clears_queue }: Continuation,
     ) -> Result<Batch, TakeOverError> {
         let inner = &*self.inner;
         let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -136,6 +168,13 @@ impl Writer {
         let membership = StoredMembership::new(Some(first), membership);
         let mut applied = here.applied;
         applied.log = Some(LogIdRecord::from(first));
+        applied.forced = forced.unwrap_or(applied.forced);
+        // Forced transactions may be overdue, so the first block cannot wait for an activation. This version also
+        // allows a pause.
+        let command_version = match forced.is_some() || pause.is_some() {
+            true => here.command_version.max(FORCED_VERSION),
+            false => here.command_version,
+        };
         let head = Head {
             genesis_hash: inner.identity.genesis_hash,
             log: applied.log,
@@ -146,13 +185,23 @@ impl Writer {
             da: applied.da,
             forced: applied.forced,
             replay_horizon: inner.genesis.initial_height,
-            command_version: here.command_version,
-            pause: None,
+            command_version,
+            pause,
             shared_queue: None,
             settings: None,
             keys: Default::default(),
         };
         let mut batch = Batch::default();
+        if command_version != here.command_version {
+            put_command_version(&mut batch, command_version);
+        }
+        if head.pause.is_some() {
+            put_pause(&mut batch, head.pause.as_deref());
+        }
+        if clears_queue {
+            Accepted { txs: vec![], checked: height }.replace_queue(&mut batch);
+        }
+        batch.delete(Family::Meta, meta::RESTORE_POINT);
         // The follow record may hold the only copy of a public key.
         crate::signers::put(&mut batch, &here.known_signers().cloned().collect::<Vec<_>>());
         batch.delete(Family::Meta, meta::FOLLOW);

@@ -701,11 +701,11 @@ pub(crate) fn put_signature(batch: &mut Batch, height: Height, hash: Hash, signa
     batch.put(Family::Signatures, number_key(height.0), encode(&SignatureRecord { hash, signature }));
 }
 
-fn put_command_version(batch: &mut Batch, version: u8) {
+pub(crate) fn put_command_version(batch: &mut Batch, version: u8) {
     batch.put(Family::Meta, meta::COMMAND_VERSION, Bytes::copy_from_slice(&[version]));
 }
 
-fn put_pause(batch: &mut Batch, pause: Option<&str>) {
+pub(crate) fn put_pause(batch: &mut Batch, pause: Option<&str>) {
     batch.put(Family::Meta, meta::PAUSE, encode(&pause));
 }
 

@@ -93,6 +93,8 @@ async fn a_converted_checkpoint_has_the_chain_and_no_vote() {
         assert!(reader.follow().is_some());
         assert_eq!(reader.block(reader.tip().height).unwrap().as_ref(), Some(tip));
         assert_eq!(restored.queue().load().unwrap(), [(0, tx(b"waits"))]);
+        let point = baton_messages::codec::encode(&restored.restore_point().unwrap());
+        assert_eq!(point[..], [1, u8::try_from(tip.height().0).unwrap(), 0, 0, 0], "the encoding is stable");
         let own = Member { storage: NEW_STORAGE, ..Member::default() };
         let writer = restored.writer(no_notify());
         writer.take_over(tip.height(), tip.hash(), own, Uuid::from_u128(2), Term(3)).await.unwrap();

@@ -34,8 +34,10 @@ pub fn begins_at(
             record.from.display()
         )));
     };
+    // The record of a restored sequencer names no old key. Its takeover has derived the position.
+    let is_imported = !record.old_key.as_os_str().is_empty();
     match reader.hash(finished.height)? {
-        _ if forces && reader.forced() == ForcedPosition::default() => Err(forced()),
+        _ if forces && is_imported && reader.forced() == ForcedPosition::default() => Err(forced()),
         Some(hash) if hash != finished.hash => Err(ExitError::integrity(format!(
             "the chain was taken over at height {} with block {}, but this store has {hash} there, so it belongs to another \
              chain: stop every node with this key and find out which chain is right",

@@ -20,6 +20,8 @@ mod shutdown;
 mod signing;
 mod snapshots;
 mod spending;
+#[doc(hidden)]
+pub mod takeover;
 
 use std::mem::ManuallyDrop;
 use std::rc::Rc;

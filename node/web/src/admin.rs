@@ -18,6 +18,7 @@ mod idempotency;
 pub mod keys;
 pub mod protocol;
 pub mod queue;
+mod restoring;
 pub mod routing;
 pub mod show;
 pub mod socket;

@@ -66,7 +66,7 @@ const RULES: &str = "
 - `node.block_time` >= `1s` with `engine.kind: engine-api` and `evm.dialect: testing`.
 - `node.archive` excludes `node.light` and `raft.witness`. With it, `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` are 0 or have their defaults.
 - `node.keep_blocks` >= 2 x `sequencer.replay_window`, or 0.
-- `node.catchup_timeout` excludes `raft.enable`, `da.forced_inclusion_namespace`, and a passphrase from stdin.
+- `node.catchup_timeout` excludes `raft.enable` and a passphrase from stdin.
 - `node.catchup_timeout`, `raft.enable` and `raft.witness` need `node.aggregator`. `node.light` excludes `node.aggregator`.
 - `block.max_bytes` + 64 KiB <= `da.max_blob_bytes`: a block must fit into a blob. Members accept blocks up to 48 MiB, whatever their settings.
 - `da.batch_min_items` <= half of `node.max_pending_headers_and_data`, unless `da.batching_strategy` is `immediate`.

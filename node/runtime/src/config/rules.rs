@@ -355,20 +355,11 @@ fn check(config: &Config) -> Result<(), ConfigError> {
     check_security(config)
 }
 
-/// Refuses `node.catchup_timeout` in combination with forced inclusion or a passphrase from stdin.
+/// Refuses `node.catchup_timeout` in combination with a passphrase from stdin.
 fn check_catch_up(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     if config.node.catch_up.is_none() {
         return Ok(());
-    }
-    if config.da.forced_namespace.is_some() {
-        let rule = "the progress of forced inclusion cannot be restored from the chain: forced transactions would be included twice";
-        return Err(contradiction(
-            s,
-            table::NODE_CATCHUP_TIMEOUT,
-            table::DA_FORCED_INCLUSION_NAMESPACE,
-            rule,
-        ));
     }
     if config.passphrase_file.as_deref() == Some(Path::new("-")) {
         let rule = "the node restarts itself once it has caught up, and cannot read stdin again";

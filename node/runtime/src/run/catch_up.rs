@@ -8,18 +8,17 @@ use std::time::Duration;
 use baton_actors::da_submitter::batching::Strategy;
 use baton_actors::signer::FileGuard;
 use baton_actors::world::World;
-use baton_messages::genesis::Genesis;
-use baton_messages::types::{Hash, Height, Member};
+use baton_messages::command::ForcedPosition;
+use baton_messages::follow::ProductionWaits;
 use baton_storage::Store;
-use tracing::info;
-use uuid::Uuid;
+use tracing::{info, warn};
 
+use super::takeover;
 use crate::catch_up::plan::Plan;
 use crate::catch_up::{CatchUp, Links};
 use crate::config::Config;
 use crate::exit::ExitError;
 use crate::following::FullNode;
-use crate::import;
 use crate::import::record::{Finished, Record};
 use crate::place::open_options;
 use crate::start::Start;
@@ -28,6 +27,9 @@ use crate::start::Start;
 /// `MIN_IDLE_TIME`.
 const IDLE_BLOCK_TIMES: u32 = 10;
 const MIN_IDLE_TIME: Duration = Duration::from_secs(5);
+
+/// The chain's last block, and the forced-inclusion position after it.
+type CaughtUp = (Finished, Option<ForcedPosition>);
 
 /// Returns whether a sequencer must catch up before it produces: `node.catchup_timeout` is set and the store
 /// belongs to no cluster.
@@ -62,8 +64,9 @@ pub(super) fn is_due(start: &Start) -> Result<bool, ExitError> {
 pub(super) fn begin(
     config: &Config,
     node: &FullNode,
+    store: &Store,
     world: World,
-) -> Result<Option<impl Future<Output = (Height, Hash)> + use<>>, ExitError> {
+) -> Result<Option<impl Future<Output = Result<CaughtUp, ExitError>> + use<>>, ExitError> {
     let Some(patience) = config.node.catch_up.filter(|_| config.node.aggregator) else { return Ok(None) };
     let between = match config.node.lazy_mode {
         true => config.node.lazy_block_interval * 2,
@@ -92,30 +95,31 @@ pub(super) fn begin(
         guard: FileGuard::open(&config.files.guard()).map_err(ExitError::retry_later)?,
         world,
     };
-    Ok(Some(catch_up.done_with_keys(move |address| held.contains(address))))
+    let (filter, waits, store) = (node.engine.filter.clone(), node.waits.clone(), store.clone());
+    let config = config.clone();
+    Ok(Some(async move {
+        let (height, hash) = catch_up.done_with_keys(move |address| held.contains(address)).await;
+        let reason = "looking for the forced transactions that the chain has included";
+        waits.do_send(ProductionWaits {
+            reasons: config.da.forced_namespace.iter().map(|_| reason.to_owned()).collect(),
+        });
+        let within = config.engine.call_timeout * 2;
+        let filter =
+            async |txs| Ok(filter.send(txs).timeout(within).await.map_err(ExitError::retry_later)??);
+        Ok((Finished { height, hash }, takeover::forced_position(&config, &store, filter).await?))
+    }))
 }
 
-/// Makes this node the sequencer for all blocks above the given block.
-///
-/// The guard is updated first, so that the key never signs below that block. The store is then updated in one
-/// batch. If the node crashes between these steps, it repeats the takeover.
-///
-/// # Errors
-///
-/// Returns an error if the guard or the store refuses the takeover. The store then remains a full node's
-/// store, and the takeover can be retried.
+/// Takes over the chain of a node that has caught up and stopped.
 pub(super) async fn take_over(
     config: &Config,
-    genesis: &Genesis,
     store: &Store,
-    (height, hash): (Height, Hash),
+    (last, forced): CaughtUp,
 ) -> Result<(), ExitError> {
-    let seen = import::guard(&config.files, genesis, &store.reader(), Finished { height, hash })?;
-    let member =
-        Member { name: config.raft.node_id.clone(), storage: store.identity().storage, ..Member::default() };
-    let writer = store.writer(Box::new(|_| {}));
-    writer.take_over(height, hash, member, Uuid::new_v4(), seen).await.map_err(ExitError::retry_later)?;
-    info!(height = height.0, %hash, "took over the chain: restarting the node to produce");
+    for note in takeover::take_over(config, store, last, forced, ExitError::retry_later).await? {
+        warn!("{note}");
+    }
+    info!(height = last.height.0, hash = %last.hash, "took over the chain: restarting the node to produce");
     Ok(())
 }
 

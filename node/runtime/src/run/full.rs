@@ -23,7 +23,7 @@ use super::ports::Servers;
 use super::resources::{Resources, Running};
 use super::settings::largest_forced;
 use super::shutdown::{Alarm, Signals, close, stop};
-use super::{catch_up, seed};
+use super::{bind_admin, catch_up, seed};
 use crate::app::Intake;
 use crate::clock::SystemClock;
 use crate::config::celestia::celestia_config;
@@ -36,7 +36,7 @@ use crate::rpc::{self, Limits};
 use crate::start::Start;
 use crate::status::following as board;
 use crate::wiring::Threads;
-use crate::{failpoints, p2p};
+use crate::{admin, failpoints, p2p};
 
 /// Follows the chain until the node stops.
 ///
@@ -94,6 +94,9 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     following.metrics.register(outside.registry.registry());
     let engine_metrics = following.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
+    let socket = catches_up
+        .then(|| bind_admin(&config, admin::Metrics::default(), &mut outside.registry))
+        .transpose()?;
     let ports = outside.bind().await?;
     let on_omission = match config.settings.value(table::DA_FORCED_OMISSION).as_str() {
         "wait" => following::OnOmission::Wait,
@@ -140,16 +143,19 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         engine_metrics,
     };
     let mut servers = Servers::new();
+    if let Some(socket) = socket {
+        servers.add(|closed| socket.serve_progress(condition.node_status.clone(), closed));
+    }
     let reports = outside.serve(ports, running, &mut servers);
 
     let stop_requested = Notify::new();
     let stopped = signals.wait_for_stop(alarmed, &stop_requested, newcomer.keep_comparing(store.reader()));
-    let ended = match catch_up::begin(&config, &node, world)? {
+    let ended = match catch_up::begin(&config, &node, &store, world)? {
         None => stopped.await.map(|()| None),
         Some(catch_up) => tokio::select! {
             biased;
             ended = stopped => ended.map(|()| None),
-            last = catch_up => Ok(Some(last)),
+            last = catch_up => last.map(Some),
         },
     };
     let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
@@ -157,7 +163,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     servers.close();
     stop(&node.shutdown).await;
     let taken = match &ended {
-        Ok(Some(last)) => catch_up::take_over(&config, &genesis, &store, *last).await,
+        Ok(Some(last)) => catch_up::take_over(&config, &store, *last).await,
         Ok(None) | Err(_) => Ok(()),
     };
     close(&store).await;
@@ -215,7 +221,11 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             ..follow::Config::default()
         },
         gatherer: peer_sync::Config::default(),
-        keep_blocks: config.node.keep_blocks,
+        // A takeover searches the fetched blocks for forced transactions.
+        keep_blocks: config
+            .node
+            .keep_blocks
+            .filter(|_| !config.node.aggregator || config.da.forced_namespace.is_none()),
         snapshots: super::snapshots::config(config, reply_within)
             .map(|taken| syncer::snapshots::Config { together: 4, ..taken }),
         p2p: None,

@@ -8,13 +8,12 @@
 //!
 //! The comments are optional. `since` is a height up to which no block contains one of the transactions.
 
-use std::fmt::Write;
 use std::io::Read;
 use std::path::Path;
 
 use baton_actors::signer::files;
 
-use crate::admin::queue::{Hex, MAX_TXS_LINE_BYTES, PAGE_BYTES};
+use crate::admin::queue::{Hex, MAX_TXS_LINE_BYTES, PAGE_BYTES, export};
 use crate::config::text;
 use crate::exit::ExitError;
 
@@ -83,12 +82,8 @@ impl Saved {
     }
 
     pub(super) fn text(&self) -> String {
-        let chain = self.chain_id.iter().map(|chain_id| format!("# chain: {chain_id}\n"));
-        let mut text: String = chain.chain(self.since.map(|since| format!("# since: {since}\n"))).collect();
-        for tx in self.txs.iter().filter_map(|(_, tx)| tx.as_ref().ok()) {
-            let _ = writeln!(text, "0x{}", hex::encode(&tx.0));
-        }
-        text
+        let txs = self.txs.iter().filter_map(|(_, tx)| Some(&tx.as_ref().ok()?.0[..]));
+        export(self.chain_id.as_deref(), self.since, txs)
     }
 }
 

@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::signer::files::{self, Overwrite};
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{Height, Member};
-use baton_runtime::import::{check_guard, guard};
+use baton_messages::types::Height;
+use baton_runtime::import::check_guard;
+use baton_runtime::run::takeover;
 use baton_storage::{Reader, Store};
-use uuid::Uuid;
 
 use super::facts::{self, Old};
 use super::judge::{Facts, Refusal, Seen, Waived, judge};
@@ -36,7 +36,7 @@ use crate::import::ImportArgs;
 use crate::keys::{self, KeysError};
 use crate::logging::{note, print};
 use crate::place::open_options;
-use crate::this_thread;
+use crate::{app, this_thread};
 
 /// Takes over the chain at height `at`.
 pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitError> {
@@ -119,7 +119,10 @@ fn take_over(
                 tip.height, progress.included, config.da.namespace
             ))));
         }
-        let old = facts::old_sequencer(&record.old_rpc).await;
+        let old = match record.old_rpc.as_str() {
+            "" => Old::Unknown("a restored home does not know its address: set --old-rpc".to_owned()),
+            address => facts::old_sequencer(address).await,
+        };
         // The old home may have been copied from another machine. A loopback address in its configuration
         // then refers to the original machine, but the connection attempt went to the local machine. So a
         // refused connection does not prove that the old sequencer has stopped.
@@ -158,14 +161,16 @@ fn take_over(
     notes.iter().for_each(|warning| note(&format!("warning: {warning}")));
     let finished = Finished { height: tip.height, hash: tip.hash };
     check_guard(files, genesis, &reader, finished)?;
+    let mut forced = None;
+    if config.node.catch_up.is_some() && config.da.forced_namespace.is_some() {
+        let mut engine = app::engine(files, &config.settings, genesis, store)?;
+        let filter = async |txs| Ok(engine.filter_txs(txs).await?);
+        forced = runtime.block_on(takeover::forced_position(config, store, filter))?;
+    }
     record.finished = Some(finished);
     record.write(files, Overwrite::Replace)?;
-    let seen = guard(files, genesis, &reader, finished)?;
-    let member =
-        Member { name: config.raft.node_id.clone(), storage: store.identity().storage, ..Member::default() };
-    let writer = store.writer(Box::new(|_| {}));
-    let taken = writer.take_over(finished.height, finished.hash, member, Uuid::new_v4(), seen);
-    runtime.block_on(taken).map_err(ExitError::config)?;
+    let notes = runtime.block_on(takeover::take_over(config, store, finished, forced, ExitError::config))?;
+    notes.iter().for_each(|text| note(text));
     Ok(finished)
 }
 

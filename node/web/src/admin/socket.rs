@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::Recipient;
 use baton_messages::control::Principal;
+use baton_messages::status::GetNodeStatus;
 use prometheus_client::metrics::counter::Counter;
 use rustix::fs::{Mode, OFlags};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -21,6 +23,7 @@ use crate::admin::answer::AdminService;
 use crate::admin::call::Call;
 use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
+use crate::admin::restoring;
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -72,6 +75,13 @@ pub struct BindError {
     pub source: io::Error,
 }
 
+/// The receiver of a socket's commands.
+#[derive(Clone)]
+enum Service {
+    Member(Arc<AdminService>),
+    Restoring(Recipient<GetNodeStatus>),
+}
+
 /// A bound admin socket that is not serving requests yet.
 #[derive(Debug)]
 pub struct Admin {
@@ -97,8 +107,16 @@ impl Admin {
 
     /// Serves requests until `closed` completes, then removes the socket file.
     pub async fn serve(self, desk: impl Into<Arc<AdminService>>, closed: impl Future<Output = ()>) {
-        let (desk, metrics) = (desk.into(), self.metrics);
-        let config = Arc::new(self.config);
+        self.accept(Service::Member(desk.into()), closed).await;
+    }
+
+    /// Like [`Self::serve`], for a restored sequencer that is catching up. Every reply is a refusal with its progress.
+    pub async fn serve_progress(self, board: Recipient<GetNodeStatus>, closed: impl Future<Output = ()>) {
+        self.accept(Service::Restoring(board), closed).await;
+    }
+
+    async fn accept(self, service: Service, closed: impl Future<Output = ()>) {
+        let (config, metrics) = (Arc::new(self.config), self.metrics);
         let slots = Arc::new(Semaphore::new(config.connections));
         tokio::pin!(closed);
         loop {
@@ -123,9 +141,9 @@ impl Admin {
                 tokio::spawn(reply_and_close(stream, busy));
                 continue;
             };
-            let (desk, config, metrics) = (desk.clone(), config.clone(), metrics.clone());
+            let (service, config, metrics) = (service.clone(), config.clone(), metrics.clone());
             tokio::spawn(async move {
-                if let Err(error) = handle_connection(stream, &desk, &config, &metrics).await {
+                if let Err(error) = handle_connection(stream, &service, &config, &metrics).await {
                     debug!(%error, "a connection to the admin socket ended");
                 }
                 drop(slot);
@@ -138,7 +156,7 @@ impl Admin {
 /// Authorises the client, then serves its requests one at a time.
 async fn handle_connection(
     stream: UnixStream,
-    desk: &AdminService,
+    service: &Service,
     config: &Config,
     metrics: &Metrics,
 ) -> io::Result<()> {
@@ -148,7 +166,9 @@ async fn handle_connection(
     if !config.users.contains(&uid) {
         metrics.turned_away.inc();
         let why = format!("user {uid} is not allowed to control this node");
-        desk.turned_away(principal, &why).await;
+        if let Service::Member(desk) = service {
+            desk.turned_away(principal, &why).await;
+        }
         reply_and_close(stream, Answer::Refused(Refusal::new(Kind::Forbidden, why))).await;
         return Ok(());
     }
@@ -168,11 +188,12 @@ async fn handle_connection(
         };
         let request = read(&line);
         let is_mutating = request.as_ref().is_ok_and(|request| request.command.is_mutating());
-        let answer = match request {
-            Ok(Request { command, options, .. }) => {
+        let answer = match (request, service) {
+            (Ok(Request { command, options, .. }), Service::Member(desk)) => {
                 desk.answer(Call { command, options, principal: principal.clone(), via: None }).await
             }
-            Err(refusal) => Answer::Refused(refusal),
+            (Ok(_), Service::Restoring(board)) => restoring::answer(board).await,
+            (Err(refusal), _) => Answer::Refused(refusal),
         };
         match &answer {
             Answer::Refused(_) => metrics.refused.inc(),
@@ -181,7 +202,7 @@ async fn handle_connection(
         };
         let stops = answer == Answer::Stopping;
         let written = write(&mut writing, answer, config.line_within).await;
-        if stops {
+        if stops && let Service::Member(desk) = service {
             desk.links.stop.notify_one();
             // Keep the connection open until the process exits, so that the client can detect the exit.
             std::future::pending::<()>().await;

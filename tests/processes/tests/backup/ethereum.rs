@@ -100,6 +100,10 @@ async fn a_destroyed_cluster_continues_its_chain_from_a_backup() {
     let (members, eth) = (&cluster.members, &cluster.eth[leader]);
     members.until("a block of the restored node", || async { members.height_of(leader).await > tip }).await;
     assert_eq!(eth.block(tip).await, last);
+    // The backup's queue runs only on request.
+    assert_eq!(eth.get("eth_getTransactionByHash", json!([keccak256(transfer(1, 1))])).await, Value::Null);
+    let queue = home.root().join("restored-queue.txt");
+    run_in(home.root(), 0, &["queue", "import", show(&queue)]).await.reports("1 queued");
     eth.get("eth_sendRawTransaction", json!([transfer(1, 0)])).await;
     eth.get("eth_sendRawTransaction", json!([transfer(0, sent)])).await;
     for node in [eth, &public] {

@@ -2,8 +2,6 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use sim::process::Site;
-
 use super::*;
 
 fn mode(path: &Path) -> u32 {
@@ -83,16 +81,7 @@ async fn a_restored_node_signs_no_height_that_da_has() {
     run_in(site.home.root(), 0, &["backup", "create", show(&backup)]).await.reports("--with-key");
     assert!(!backup.join("config/signer.json").exists() && !backup.join("config/node_key.json").exists());
     assert_eq!(site.post("after=1", "executed").await.0, 200);
-    let pause = ["pause", "--home", show(site.home.root())];
-    let is_paused = || async {
-        tokio::process::Command::new(baton()).args(pause).output().await.is_ok_and(|ran| ran.status.success())
-    };
-    site.until("a pause", is_paused).await;
-    let is_on_da = || async {
-        site.status().await.is_some_and(|status| status["da"]["included"] == status["tip"]["height"])
-    };
-    site.until("every block on DA", is_on_da).await;
-    let tip = site.height().await;
+    let tip = run_out(&site).await;
     node.kill().await;
     copy(&site.home.root().join("config"), &keys);
 

@@ -3,12 +3,13 @@
 mod ethereum;
 mod files;
 mod queue;
+mod takeover;
 
 use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use sim::process::{CALM_FLAGS, Child, Members, PATIENCE, Wish, baton};
+use sim::process::{CALM_FLAGS, Child, Members, PATIENCE, Site, Wish, baton};
 
 /// Flags for short blocks, and for a short wait before a restored sequencer takes over.
 const FAST: [&str; 3] =
@@ -56,6 +57,20 @@ async fn run_in(home: &Path, code: i32, words: &[&str]) -> Ran {
 /// Starts a node with the settings in its home alone.
 fn start(home: &Path, log: &Path) -> Child {
     Child::start("restored", &["start", "--home", show(home)].map(str::to_owned), &[], log)
+}
+
+/// Pauses the node, and returns its last height once DA has it.
+async fn run_out(site: &Site) -> u64 {
+    let pause = ["pause", "--home", show(site.home.root())];
+    let is_paused = || async {
+        tokio::process::Command::new(baton()).args(pause).output().await.is_ok_and(|ran| ran.status.success())
+    };
+    site.until("a pause", is_paused).await;
+    let is_on_da = || async {
+        site.status().await.is_some_and(|status| status["da"]["included"] == status["tip"]["height"])
+    };
+    site.until("every block on DA", is_on_da).await;
+    site.height().await
 }
 
 fn show(path: &Path) -> &str {

@@ -1,0 +1,100 @@
+//! Derives the forced-inclusion position of a restored chain, which only the lost log has recorded.
+//!
+//! Leaders include forced transactions in DA order, and omit only those that the engine rejects. The search starts at
+//! the backup's position and block, and ends before the first valid transaction that the later blocks lack.
+
+use baton_actors::da::DaLayer;
+use baton_actors::da::celestia::Celestia;
+use baton_actors::inbox::stream::Stream;
+use baton_messages::command::ForcedPosition;
+use baton_messages::da::Namespace;
+use baton_messages::engine::{FilterStatus, FilterTxs};
+use baton_messages::epoch::Epochs;
+use baton_messages::forced::ForcedTx;
+use baton_messages::types::{DaHeight, Height, Tx};
+use baton_storage::{Reader, Store};
+use futures::StreamExt;
+use tokio::time::timeout;
+
+use crate::config::Config;
+use crate::config::celestia::celestia_config;
+use crate::exit::ExitError;
+use crate::run::settings::largest_forced;
+
+/// Number of DA heights that are read concurrently.
+const IN_FLIGHT: usize = 8;
+
+/// Returns the position after the store's tip, or `None` without forced inclusion. `filter` calls the engine.
+///
+/// # Errors
+///
+/// Returns an error if DA or the engine is unavailable, or if a block after the backup is not stored.
+pub async fn forced_position(
+    config: &Config,
+    store: &Store,
+    mut filter: impl AsyncFnMut(FilterTxs) -> Result<Vec<FilterStatus>, ExitError>,
+) -> Result<Option<ForcedPosition>, ExitError> {
+    let Some(namespace) = &config.da.forced_namespace else { return Ok(None) };
+    let (namespace, point, reader) = (Namespace::of(namespace), store.restore_point()?, store.reader());
+    let (da, within) =
+        (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
+    let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
+    let known = reader.da_progress().da_height;
+    if head < known {
+        return Err(unreadable(format!("the DA node is at block {head}, but the chain has reached {known}")));
+    }
+    let (epochs, max_bytes) = (Epochs::of(reader.genesis()), config.da.max_blob_bytes);
+    let mut stream = Stream::new(epochs, point.forced, largest_forced(max_bytes, reader.chain_id()));
+    let mut chain = Cursor { height: point.height.next().max(reader.initial_height()), index: 0, reader };
+    let read = |height| async move { timeout(within, da.get_all(DaHeight(height), &[namespace])).await };
+    let open_epoch = epochs.at(DaHeight(head.0.saturating_add(1))).start;
+    let mut heights = futures::stream::iter(stream.next().0..open_epoch.0).map(read).buffered(IN_FLIGHT);
+    while let Some(blobs) = heights.next().await {
+        let blobs = blobs.map_err(unreadable)?.map_err(unreadable)?.into_iter();
+        stream.push(blobs.filter(|blob| blob.namespace == namespace).map(|blob| blob.data));
+        while let Some(ForcedTx { tx, after }) = stream.show(head, 0).txs.pop() {
+            let statuses = filter(FilterTxs { txs: vec![tx.clone()], max_bytes, forced: 1 }).await?;
+            if statuses != [FilterStatus::Remove] && !chain.pass(&tx, epochs.at(after.da_height).end).await? {
+                return Ok(Some(ForcedPosition { tx_index: after.tx_index - 1, ..after }));
+            }
+            stream.taken(after);
+        }
+    }
+    Ok(Some(stream.show(head, 0).end))
+}
+
+fn unreadable(error: impl std::fmt::Display) -> ExitError {
+    ExitError::retry_later(format!("cannot read the forced transactions from DA: {error}"))
+}
+
+/// A place among the transactions of the stored blocks.
+struct Cursor {
+    reader: Reader,
+    height: Height,
+    index: usize,
+}
+
+impl Cursor {
+    /// Moves behind the next occurrence of `tx`, whose epoch ends at `end`. Returns whether there is one.
+    async fn pass(&mut self, tx: &Tx, end: DaHeight) -> Result<bool, ExitError> {
+        while self.height <= self.reader.tip().height {
+            // A block that reached DA earlier has the same bytes from a client, or from an earlier epoch.
+            if self.reader.da_heights(self.height)?.is_none_or(|(header, data)| header.max(data) >= end) {
+                let block = self.reader.block(self.height)?.ok_or_else(|| {
+                    ExitError::config(format!(
+                        "block {} is pruned, so its forced transactions are unknown: restore a member's backup",
+                        self.height
+                    ))
+                })?;
+                if let Some(skipped) = block.txs()[self.index..].iter().position(|other| other == tx) {
+                    self.index += skipped + 1;
+                    return Ok(true);
+                }
+            }
+            (self.height, self.index) = (self.height.next(), 0);
+            // The node's actors share this thread.
+            tokio::task::yield_now().await;
+        }
+        Ok(false)
+    }
+}
