@@ -10,6 +10,7 @@ pub mod net_info;
 mod profile;
 pub mod queue;
 mod remote;
+mod remote_backup;
 pub mod rotation;
 mod running;
 pub mod snapshot;
@@ -24,7 +25,7 @@ use std::io;
 pub use baton_core::place;
 use baton_core::signer_service::{self, args::SignerArgs};
 use baton_core::{start, this_thread};
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::args::{Cli, Command, DaArgs, NodeArgs, StoreCommand};
@@ -42,11 +43,12 @@ use crate::{
 /// and the remedy.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse_from(std::env::args_os().map(expand_tilde)) {
-        Ok(cli) => cli,
+    let matches = Cli::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
+    let (cli, matches) = match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
+        Ok(parsed) => parsed,
         Err(error) => return refuse(&error),
     };
-    let ended = run(cli);
+    let ended = run(cli, &matches);
     logging::end();
     match ended {
         Ok(()) => ExitCode::Clean,
@@ -87,7 +89,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
     ExitCode::Usage
 }
 
-fn run(cli: Cli) -> Result<(), ExitError> {
+fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
     let before = cli.home;
     refuse_home(before.is_some(), &cli.command)?;
     let with_home = |mut args: NodeArgs| {
@@ -186,7 +188,14 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             }
             command => snapshot::run(&command),
         },
-        Command::Backup(args) => backup::run(args.command, before),
+        Command::Backup(args) => {
+            let remote =
+                remote_backup::flags(matches).map_or(Ok(None), |flags| flags.client(before.as_deref()))?;
+            match (args.command, remote) {
+                (backup::BackupCommand::Create(args), Some(remote)) => remote_backup::run(&args, &remote),
+                (command, _) => backup::run(command, before),
+            }
+        }
         Command::Queue(args) => run_client(queue::run(args.command, before)),
         Command::Tls(args) => tls_tool::run(&args.command),
         Command::Rollback(mut args) => {
@@ -314,6 +323,7 @@ fn block_on(work: impl Future<Output = Result<(), ExitError>>) -> Result<(), Exi
 mod tests {
     use baton_actors::signer::guard::Refusal;
     use baton_messages::types::Height;
+    use clap::Parser;
 
     use super::*;
 

@@ -1,15 +1,29 @@
-//! The checkpoint directory, which a node and `baton backup` share.
+//! The checkpoint directory and the list of a backup's files, which a node and `baton backup` share.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use baton_web::control::download;
 use rustix::fs::{FlockOperation, flock};
 use tracing::warn;
 
+use crate::app;
+use crate::config::settings::Setting;
+use crate::config::template::partial_template;
+use crate::config::{Config, Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::keys::layout;
 use crate::logging::note;
+
+// Paths in a backup.
+pub const SETTINGS: &str = "config/evnode.yaml";
+pub const GENESIS: &str = "config/genesis.json";
+pub const GUARD: &str = "config/guard";
+pub const SIGNER: &str = "config/signer.json";
+pub const CONFIG: &str = "config";
+pub const STORE: &str = "store";
 
 /// The exclusive right to a home's checkpoint directory, which is removed on drop.
 #[derive(Debug)]
@@ -55,6 +69,72 @@ pub(crate) fn remove_stale_checkpoint(files: &Home) {
     {
         warn!(%error, "keeping the checkpoint of a backup");
     }
+}
+
+/// Returns the files to copy beside the settings: the path of each in the backup, and in the home.
+pub fn sources(
+    home: &Home,
+    settings: &Settings,
+    with_key: bool,
+) -> Result<Vec<(String, PathBuf)>, ExitError> {
+    let in_config =
+        |path: PathBuf| (format!("{CONFIG}/{}", path.file_name().unwrap_or_default().display()), path);
+    let produces = settings.value(table::NODE_AGGREGATOR);
+    // The guard is first, so that it is hardly newer than the checkpoint.
+    let mut optional = vec![(GUARD.to_owned(), home.guard()), in_config(home.import_record())];
+    let mut required = vec![(GENESIS.to_owned(), home.genesis())];
+    if with_key {
+        optional.extend([home.node_key(), home.old_node_key()].map(in_config));
+        optional.extend((!produces).then(|| (SIGNER.to_owned(), home.signer())));
+    }
+    if produces {
+        // The public key and the settings of an external key are no secret.
+        let names = layout::names(home, settings)?.into_iter();
+        let names = names.filter(|name| with_key || !name.ends_with(layout::KEY_FILE));
+        required.extend(names.map(|name| (format!("{CONFIG}/{name}"), home.signer_directory().join(name))));
+    }
+    let app = app::find(&settings.value(table::ENGINE_KIND)).filter(|_| !settings.value(table::NODE_LIGHT));
+    if let Some(file) = app.and_then(app::App::chain_file) {
+        let defaults =
+            Settings::gather(None, &Flags::default(), &Env::default()).expect("the defaults are valid");
+        required.push((in_config(file.path(home, &defaults)).0, file.path(home, settings)));
+    }
+    optional.retain(|(_, path)| path.exists());
+    let store = names(&home.checkpoint())?;
+    required.extend(store.iter().map(|name| (format!("{STORE}/{name}"), home.checkpoint().join(name))));
+    Ok([optional, required].concat())
+}
+
+/// A member's home, as the control API serves it: without private keys and credentials.
+pub(crate) struct ServedHome(pub(crate) Config);
+
+impl download::Source for ServedHome {
+    fn lock(&self) -> Result<Box<dyn Send>, ExitError> {
+        Ok(Box::new(CheckpointLock::take(&self.0.files)?))
+    }
+
+    fn files(&self) -> Result<Vec<(String, PathBuf)>, ExitError> {
+        sources(&self.0.files, &self.0.settings, false)
+    }
+
+    fn settings(&self) -> (String, Vec<String>) {
+        let is_public = |one: &Setting| one.shown() == one.value.to_string();
+        let withheld =
+            self.0.settings.iter().filter(|one| !is_public(one)).map(|one| one.key.name.to_owned());
+        (partial_template(&self.0.settings, is_public), withheld.collect())
+    }
+}
+
+/// Returns the sorted names in a directory, or none if it does not exist.
+pub fn names(directory: &Path) -> Result<Vec<String>, ExitError> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(vec![]),
+        entries => entries.map_err(failed("list", directory))?,
+    };
+    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let mut names = names.collect::<io::Result<Vec<_>>>().map_err(failed("list", directory))?;
+    names.sort();
+    Ok(names)
 }
 
 /// Returns a function that describes a failed operation on `path`.

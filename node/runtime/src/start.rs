@@ -140,6 +140,22 @@ pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls
     Ok(Some((settings, tls)))
 }
 
+/// Checks the settings and credentials of the node's listeners and clients, without connecting.
+///
+/// # Errors
+///
+/// Returns the error with which `baton start` would fail.
+#[doc(hidden)]
+pub fn check_services(config: &Config) -> Result<(), ExitError> {
+    check_certificates(config)?;
+    config.raft.record.check()?;
+    crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    if !config.raft.witness && !config.da.address.is_empty() {
+        Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;
+    }
+    Ok(())
+}
+
 /// Runs the checks of `prepare` for `baton config check`, without decrypting the key.
 ///
 /// # Errors
@@ -147,12 +163,7 @@ pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls
 /// Returns the error with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     config.check_start()?;
-    check_certificates(config)?;
-    config.raft.record.check()?;
-    crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
-    if !config.raft.witness && !config.da.address.is_empty() {
-        Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;
-    }
+    check_services(config)?;
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;
     if config.raft.witness || !config.node.aggregator {

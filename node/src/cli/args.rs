@@ -97,6 +97,7 @@ pub enum Command {
     /// Take, list and restore snapshots of the engine's state.
     Snapshot(SnapshotArgs),
     /// Create, verify and restore a backup of everything that is needed to rebuild the chain.
+    #[command(mut_subcommand("create", super::remote_backup::with_flags))]
     Backup(BackupArgs),
     /// List, export, import and drop accepted transactions that wait for a block.
     Queue(QueueArgs),

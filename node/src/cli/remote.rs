@@ -139,12 +139,22 @@ impl Remote {
 
     /// Fetches a route of the RPC port from the first member that answers. With a `body`, the request is a POST.
     pub(super) async fn fetch(&self, path: &str, body: Option<&Value>) -> Result<Vec<u8>, ExitError> {
+        self.fetch_within(path, body, QUERY_TIMEOUT).await
+    }
+
+    /// Like [`Self::fetch`], with a timeout for each member.
+    pub(super) async fn fetch_within(
+        &self,
+        path: &str,
+        body: Option<&Value>,
+        within: Duration,
+    ) -> Result<Vec<u8>, ExitError> {
         let mut refusals = vec![];
         for url in &self.urls {
             let target = format!("{url}{path}");
             let request =
                 body.map_or_else(|| self.client.get(&target), |body| self.client.post(&target).json(body));
-            refusals.push(match exchange(url, request.timeout(QUERY_TIMEOUT)).await {
+            refusals.push(match exchange(url, request.timeout(within)).await {
                 Ok(Ok(bytes)) => return Ok(bytes),
                 Ok(Err(refusal)) => refusal,
                 Err(failure) => failure.into_refusal(false),

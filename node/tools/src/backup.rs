@@ -9,8 +9,11 @@
 //! A restored home never continues as the member that was backed up: see `docs/adr/0033-restoring-a-backup.md`.
 
 mod create;
+mod download;
 mod manifest;
+mod rehearsal;
 mod restore;
+mod settings;
 mod transfer;
 mod verify;
 
@@ -18,6 +21,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+#[doc(hidden)]
+pub use self::download::download;
 use crate::exit::ExitError;
 use crate::place::NodeArgs;
 
@@ -34,7 +39,7 @@ pub struct BackupArgs {
 pub enum BackupCommand {
     /// Copy genesis files, settings, guard and store of a running or stopped node into a new directory.
     Create(Box<CreateArgs>),
-    /// Check every file of a backup, and the chain in its store. Changes nothing.
+    /// Check every file of a backup and the chain in its store, and rehearse its restore. Changes nothing.
     Verify {
         /// The backup.
         #[arg(value_name = "DIR")]

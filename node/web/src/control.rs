@@ -6,6 +6,8 @@
 
 pub mod access_file;
 mod dispatch;
+#[doc(hidden)]
+pub mod download;
 mod evnode;
 mod methods;
 pub mod rate_limit;
@@ -116,6 +118,19 @@ pub fn router(
     metrics: Metrics,
     fallback: Router,
 ) -> Router {
+    router_with_backups(config, service, now, metrics, fallback, None)
+}
+
+/// Like [`router`], and serves backups of `home`.
+#[doc(hidden)]
+pub fn router_with_backups(
+    config: Config,
+    service: Arc<AdminService>,
+    now: Now,
+    metrics: Metrics,
+    fallback: Router,
+    home: Option<Arc<dyn download::Source>>,
+) -> Router {
     let limiter = Mutex::new(RateLimiter::per_minute(config.rate_limit));
     let (viewers, operators) = (Semaphore::new(MAX_REQUESTS), Semaphore::new(MAX_REQUESTS));
     let commands = Arc::new(Semaphore::new(4 * MAX_REQUESTS));
@@ -133,11 +148,13 @@ pub fn router(
             request,
         )
     });
-    Router::new()
-        .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
-        .route_service("/baton.admin.v1.AdminService/{method}", by_role)
-        .fallback_service(fallback)
-        .layer(middleware::from_fn_with_state(api, admit))
+    home.map_or_else(Router::new, |home| {
+        Router::new().route(download::PATH, download::route(api.clone(), home))
+    })
+    .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
+    .route_service("/baton.admin.v1.AdminService/{method}", by_role)
+    .fallback_service(fallback)
+    .layer(middleware::from_fn_with_state(api, admit))
 }
 
 /// Identifies the caller before the body is read, and bounds the number and duration of requests.

@@ -19,6 +19,17 @@ const NO_TRACING: &str = "spans are not exported yet";
 const ONLY_FULL_NODES: &str = "for full nodes only";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
+/// The treatment of a backup's setting in a restored home.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Restore {
+    /// The value refers to the old cluster, or to files that may be the old node's. It returns to the default.
+    Reset,
+    /// The value enables a service whose files are in no backup. It is reset if the node would not start with it.
+    KeepIfUsable,
+}
+
 /// Maps a [`Kind`] to the Rust type of its values.
 macro_rules! value_type {
     (Bool) => { bool };
@@ -33,14 +44,15 @@ macro_rules! value_type {
 /// Defines [`KEYS`] and one [`TypedKey`] constant per row.
 ///
 /// A row has the form `CONSTANT = constructor(name, kind, default, ..).option(..);`, where the constructor and
-/// the options are functions of [`Key`]. Two optional columns follow: `scope(binding, roles).option(..)` defines a
-/// [`SharedKey`], and `recommended(value, nodes, reason)` a [`Recommendation`].
+/// the options are functions of [`Key`]. Three optional columns follow: `scope(binding, roles).option(..)` defines a
+/// [`SharedKey`], `recommended(value, nodes, reason)` a [`Recommendation`], and `restore(rule)` a [`Restore`].
 macro_rules! settings {
     ($(
         $constant:ident = $constructor:ident($name:literal, $kind:ident, $($argument:tt)*)
         $(.$option:ident($($value:tt)*))*
         $(, scope($($scope:tt)*) $(.$scope_option:ident($($scope_value:tt)*))*)?
-        $(, recommended($($recommended:tt)*))?;
+        $(, recommended($($recommended:tt)*))?
+        $(, restore($restore:ident))?;
     )*) => {
         /// All keys, in the order of the documentation.
         pub const KEYS: &[Key] =
@@ -51,6 +63,10 @@ macro_rules! settings {
             &[$($(SharedKey::new($name, $($scope)*)$(.$scope_option($($scope_value)*))*,)?)*];
 
         pub(super) const RECOMMENDED: &[Recommendation] = &[$($(Recommendation::new($name, $($recommended)*),)?)*];
+
+        /// The keys that a restored home does not simply take from its backup.
+        #[doc(hidden)]
+        pub const RESTORE: &[(&str, Restore)] = &[$($(($name, Restore::$restore),)?)*];
 
         $(
             #[doc = concat!("The key of `", $name, "`.")]
@@ -63,7 +79,8 @@ macro_rules! settings {
 }
 
 settings! {
-    DB_PATH = same("db_path", Text, "data").rule(Rule::NotEmpty).doc("Store directory.");
+    DB_PATH = same("db_path", Text, "data").rule(Rule::NotEmpty).doc("Store directory."),
+        restore(Reset);
     CLEAR_CACHE = ignored("clear_cache", Bool, "false", "DA progress is in the log")
         .doc("Forget at start what is known about DA inclusion.");
     // node
@@ -188,7 +205,8 @@ settings! {
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
     // control
-    CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off.");
+    CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off."),
+        restore(KeepIfUsable);
     CONTROL_ACCESS = own("control.access", Text, "config/control-access").rule(Rule::NotEmpty).doc("File with lines `ROLE NAME…` and `revoked FINGERPRINT`. It is read at every request.");
     CONTROL_RATE_LIMIT = own("control.rate_limit", Count, "60").rule(Rule::Between(1, 60_000)).doc("Changes per minute that this member accepts from one certificate.");
     CONTROL_TLS_CA = own("control.tls.ca", Text, "").doc("PEM file with the authorities of client certificates; empty: `raft.tls.ca`. Changed `control.tls` files are reloaded.");
@@ -213,7 +231,8 @@ settings! {
     ETH_PUBLIC_URL = own("eth.public_url", Text, "").rule(Rule::Url).doc("JSON-RPC URL that the page's *Add to wallet* publishes, with `evm`; empty: the page's host with the port of `eth.address`.");
     ETH_COIN_SYMBOL = own("eth.coin_symbol", Text, "ETH").rule(Rule::NotEmpty).doc("Symbol of the native coin, for the explorer and *Add to wallet*, with `evm`."),
         scope(Shared, EXECUTORS).with(&["evm"]);
-    ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`.");
+    ETH_GENESIS = own("eth.genesis", Text, "").doc("Ethereum genesis in geth's format, same on every node; empty: `config/eth-genesis.json`."),
+        restore(Reset);
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
     ETH_NAMESPACES = own("eth.namespaces", List, "*").doc("Namespaces served at `eth.address`, such as `eth,net,web3`; `*`: all.");
@@ -284,8 +303,10 @@ settings! {
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
     SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
     // audit
-    AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures.");
-    AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections.");
+    AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures."),
+        restore(Reset);
+    AUDIT_EVENTS_PATH = own("audit.events_path", Text, "audit-events.jsonl").rule(Rule::NotEmpty).doc("Record of blocks, leadership, membership, commands and refused connections."),
+        restore(Reset);
     AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
     AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Number of renamed files to keep per audit file.");
     AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "1").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files. `baton init` writes 100."),
@@ -316,7 +337,8 @@ settings! {
     LOG_FILTER = own("log.filter", Text, "").rule(Rule::LogFilter).doc("Directives per module, added to `log.level`: `libp2p=warn,baton::rpc=debug`.");
     // signer
     SIGNER_SIGNER_TYPE = same("signer.signer_type", Text, "file").rule(Rule::OneOf(&["file", "kms", "vault", "pkcs11", "grpc"])).doc("Location of the key: `file`, `kms`, `vault`, `pkcs11` or `grpc`.");
-    SIGNER_SIGNER_PATH = same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of the key files and the double-sign guard.");
+    SIGNER_SIGNER_PATH = same("signer.signer_path", Text, "config").rule(Rule::NotEmpty).doc("Directory of the key files and the double-sign guard."),
+        restore(Reset);
     SIGNER_PASSPHRASE_FILE = same("signer.passphrase_file", Text, "")
         .doc("File with the passphrase of `signer.json`, readable by its owner only; `-`: stdin. Required with a key file.");
     SIGNER_MAX_UNSIGNED_BLOCKS = own("signer.max_unsigned_blocks", Count, "0").rule(Rule::Between(0, 1000))
@@ -363,7 +385,8 @@ settings! {
     SIGNER_GRPC_MAX_RETRIES = own("signer.grpc.max_retries", Count, "3").doc("Retries after a temporary failure.");
     // raft
     RAFT_ENABLE = translated("raft.enable", Bool, "false", "Raft always runs; `true` opens `raft.raft_addr` to other members")
-        .doc("Be a cluster member; implied by `raft.join` and `raft.witness`.");
+        .doc("Be a cluster member; implied by `raft.join` and `raft.witness`."),
+        restore(Reset);
     RAFT_NODE_ID = same("raft.node_id", Text, "")
         .rule(Rule::Name).doc("The node's name, unique in the cluster and listed in the node's certificate; empty: `baton`.");
     RAFT_RAFT_ADDR = translated("raft.raft_addr", Text, "", "may be a wildcard (`0.0.0.0`, `[::]`, `:5001`) with `raft.advertise`")
@@ -378,9 +401,12 @@ settings! {
         "",
         "may include this node. Used only until the node belongs to a cluster. If a peer has a cluster, the node joins it. If all peers reply that they have none, they form a new cluster",
     )
-    .doc("Initial members of the cluster, as `id@host:port`. Ignored without `raft.enable`.");
-    RAFT_DIAL = own("raft.dial", List, "").doc("Addresses to dial instead of the members' advertised ones: `id@host:port`.");
-    RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`.");
+    .doc("Initial members of the cluster, as `id@host:port`. Ignored without `raft.enable`."),
+        restore(Reset);
+    RAFT_DIAL = own("raft.dial", List, "").doc("Addresses to dial instead of the members' advertised ones: `id@host:port`."),
+        restore(Reset);
+    RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`."),
+        restore(Reset);
     RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
     RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
         .when(RAFT_ENABLE)
@@ -415,7 +441,8 @@ settings! {
     RAFT_TLS_INSECURE_LOOPBACK = own("raft.tls.insecure_loopback", Bool, "false").doc("No TLS between members. Refused unless all cluster addresses are loopback.");
     // raft.record
     RAFT_RECORD_URL = own("raft.record.url", Text, "")
-        .doc("Third vote of a cluster with two machines: `kubernetes://namespace/name` (a Lease) or `etcd://host:port[,host:port]/key`.");
+        .doc("Third vote of a cluster with two machines: `kubernetes://namespace/name` (a Lease) or `etcd://host:port[,host:port]/key`."),
+        restore(Reset);
     RAFT_RECORD_KUBECONFIG = own("raft.record.kubeconfig", Text, "").doc("Kubeconfig file for the Lease; empty: the pod's service account.");
     RAFT_RECORD_CONTEXT = own("raft.record.context", Text, "").doc("Context of `raft.record.kubeconfig`; empty: its current one.");
     RAFT_RECORD_CA = own("raft.record.ca", Text, "").doc("PEM file with etcd's certificate authorities; empty: no TLS.");

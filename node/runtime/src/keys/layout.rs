@@ -151,6 +151,11 @@ impl StoredKeys for HomeKeys {
     }
 }
 
+/// Returns whether the home's files have this key or its location. No service is contacted.
+pub fn holds(home: &Home, address: Hash) -> bool {
+    HomeKeys(home.clone()).contains(address)
+}
+
 /// Returns whether the configured key is a key file that is not retired.
 pub(super) fn uses_key_file(home: &Home, settings: &Settings) -> Result<bool, ExitError> {
     if is_external(settings) {

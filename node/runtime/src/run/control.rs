@@ -12,6 +12,7 @@ use tracing::{debug, info};
 
 use super::ports::{Servers, bind_on_own_threads};
 use crate::admin::answer::AdminService;
+use crate::backup::ServedHome;
 use crate::config::control::Control;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
@@ -27,6 +28,7 @@ pub(super) struct ControlPort {
     threads: Handle,
     metrics: Metrics,
     now: Now,
+    home: Arc<dyn control::download::Source>,
 }
 
 impl ControlPort {
@@ -52,15 +54,23 @@ impl ControlPort {
         )
         .await?;
         let listener = listener.with_fair_shares().with_handshake(handshake(Arc::new(tls), metrics.clone()));
+        let home = Arc::new(ServedHome(config.clone()));
         let config = control::Config { access, rate_limit, version: crate::version(), refusals };
-        Ok(Some(Self { config, listener, threads, metrics, now }))
+        Ok(Some(Self { config, listener, threads, metrics, now, home }))
     }
 
     /// Starts to serve commands, and the routes of the RPC port.
     pub(super) fn serve(self, service: Arc<AdminService>, servers: &mut Servers) {
-        let Self { config, listener, threads, metrics, now } = self;
+        let Self { config, listener, threads, metrics, now, home } = self;
         info!(address = %listener.local_addr(), "serving the control API");
-        let router = control::router(config, service, now, metrics, servers.rpc_routes.clone());
+        let router = control::router_with_backups(
+            config,
+            service,
+            now,
+            metrics,
+            servers.rpc_routes.clone(),
+            Some(home),
+        );
         let _on_its_threads = threads.enter();
         servers.add(|closed| listener.serve(router, closed));
     }

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files::{self, Overwrite};
-use baton_runtime::backup::CheckpointLock;
+use baton_runtime::backup::{CheckpointLock, sources};
 use baton_storage::{OpenError, Store};
 
 use super::CreateArgs;
-use super::manifest::{CONFIG, FORMAT, GENESIS, GUARD, Listed, Manifest, SETTINGS, SIGNER, STORE};
-use super::transfer;
+use super::manifest::{CONFIG, FORMAT, Listed, Manifest, SETTINGS};
 use super::verify::Contents;
+use super::{rehearsal, transfer};
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::config::template::template;
@@ -23,13 +23,23 @@ use crate::home::Home;
 use crate::keys::layout;
 use crate::logging::{note, print};
 use crate::place::{StoppedNode, home_to_write};
-use crate::{app, this_thread};
+use crate::this_thread;
 
 pub(super) fn run(args: &CreateArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     place.genesis()?;
-    let backup =
-        std::path::absolute(&args.backup).map_err(|error| ExitError::usage(format!("DIR: {error}")))?;
+    assemble(&args.backup, |to| copy_home(&place, args, to))
+}
+
+/// The files that were copied into a backup, and a note on those that were left out.
+pub(super) type Copied = (Vec<Listed>, Option<String>);
+
+/// Creates a backup of the files that `copy` writes into the directory that it is given.
+pub(super) fn assemble(
+    backup: &Path,
+    copy: impl FnOnce(&Path) -> Result<Copied, ExitError>,
+) -> Result<(), ExitError> {
+    let backup = std::path::absolute(backup).map_err(|error| ExitError::usage(format!("DIR: {error}")))?;
     let (Some(name), true) = (backup.file_name(), transfer::names(&backup)?.is_empty()) else {
         return Err(ExitError::usage(format!("{} is not empty: name a new directory", backup.display())));
     };
@@ -41,7 +51,9 @@ pub(super) fn run(args: &CreateArgs) -> Result<(), ExitError> {
         )));
     }
     files::create_directory(&partial).map_err(ExitError::other)?;
-    let written = write(&place, args, &partial)
+    let created = jiff::Timestamp::now().to_string();
+    let written = copy(&partial)
+        .and_then(|copied| complete(&partial, created, copied))
         .and_then(|written| transfer::rename(&partial, &backup).map(|()| written));
     let (manifest, omissions) = written.inspect_err(|_| {
         // The first error is the one to report.
@@ -53,37 +65,48 @@ pub(super) fn run(args: &CreateArgs) -> Result<(), ExitError> {
     print(&format!("{}\n", backup.display()))
 }
 
-/// Writes a backup into `to`. Returns its manifest, and notes on what it lacks.
-fn write(place: &StoppedNode, args: &CreateArgs, to: &Path) -> Result<(Manifest, Vec<String>), ExitError> {
+/// Writes the settings of the backup in `to`.
+pub(super) fn write_settings(to: &Path, settings: &str) -> Result<Listed, ExitError> {
+    files::write_private(&to.join(SETTINGS), settings.as_bytes(), Overwrite::Refuse)
+        .map_err(ExitError::other)?;
+    Ok(Listed { path: SETTINGS.to_owned(), digest: transfer::digest(&to.join(SETTINGS))? })
+}
+
+fn copy_home(place: &StoppedNode, args: &CreateArgs, to: &Path) -> Result<Copied, ExitError> {
     if !place.files.store().exists() {
         return Err(OpenError::NotInitialised(place.files.store()).into());
     }
-    let lock = CheckpointLock::take(&place.files)?;
-    let settings = checkpoint(place)?;
-    let created = jiff::Timestamp::now().to_string();
-    files::write_private(&to.join(SETTINGS), settings.as_bytes(), Overwrite::Refuse)
-        .map_err(ExitError::other)?;
+    let _lock = CheckpointLock::take(&place.files)?;
+    let mut files = vec![write_settings(to, &checkpoint(place)?)?];
     let settings = Settings::gather(Some(&to.join(SETTINGS)), &Flags::default(), &Env::default())?;
     if settings.value(table::RAFT_WITNESS) {
         return Err(ExitError::usage("a witness has no engine and no key: back up another member"));
     }
-    let mut sources = home_files(&settings.files(place.files.root()), &settings, args.with_key)?;
+    let sources = sources(&settings.files(place.files.root()), &settings, args.with_key)?;
     let left_out = left_out(&place.files, &sources)?;
-    let store = transfer::names(&lock.path)?;
-    sources.extend(store.iter().map(|name| (format!("{STORE}/{name}"), lock.path.join(name))));
-    let mut files = vec![Listed { path: SETTINGS.to_owned(), digest: transfer::digest(&to.join(SETTINGS))? }];
     for (path, from) in sources {
         files.push(Listed { digest: transfer::copy(&from, &to.join(&path))?, path });
     }
-    drop(lock);
+    Ok((files, left_out))
+}
+
+/// Checks the copied files, and writes their manifest. Returns it with notes on what the backup lacks.
+fn complete(
+    to: &Path,
+    created: String,
+    (files, left_out): Copied,
+) -> Result<(Manifest, Vec<String>), ExitError> {
     let directories: BTreeSet<_> =
         files.iter().flat_map(|file| Path::new(&file.path).ancestors().skip(1)).collect();
     directories.into_iter().try_for_each(|directory| transfer::sync_directory(&to.join(directory)))?;
     let contents = Contents::open(to)?;
     let manifest =
         Manifest { format: FORMAT, created, baton: crate::version(), summary: contents.check_tip()?, files };
+    let omissions = rehearsal::omissions(&contents)?;
+    // A restore can correct the settings with flags, so the backup is worth keeping.
+    let warning = rehearsal::check_settings(&contents).err().map(|error| format!("warning: {error}"));
     manifest.write(to)?;
-    Ok((manifest, contents.omissions().into_iter().chain(left_out).collect()))
+    Ok((manifest, omissions.into_iter().chain(left_out).chain(warning).collect()))
 }
 
 /// Writes a checkpoint of the store, and returns the node's settings as a configuration file.
@@ -117,34 +140,6 @@ fn checkpoint(place: &StoppedNode) -> Result<String, ExitError> {
         Err(error @ client::Error::Forbidden { .. }) => Err(ExitError::usage(error)),
         Err(error) => Err(ExitError::retry_later(error)),
     }
-}
-
-/// Returns the files to copy beside store and settings: the path of each in the backup, and in the home.
-fn home_files(home: &Home, settings: &Settings, with_key: bool) -> Result<Vec<(String, PathBuf)>, ExitError> {
-    let in_config =
-        |path: PathBuf| (format!("{CONFIG}/{}", path.file_name().unwrap_or_default().display()), path);
-    let produces = settings.value(table::NODE_AGGREGATOR);
-    // The guard is first, so that it is hardly newer than the checkpoint.
-    let mut optional = vec![(GUARD.to_owned(), home.guard()), in_config(home.import_record())];
-    let mut required = vec![(GENESIS.to_owned(), home.genesis())];
-    if with_key {
-        optional.extend([home.node_key(), home.old_node_key()].map(in_config));
-        optional.extend((!produces).then(|| (SIGNER.to_owned(), home.signer())));
-    }
-    if produces {
-        // The public key and the settings of an external key are no secret.
-        let names = layout::names(home, settings)?.into_iter();
-        let names = names.filter(|name| with_key || !name.ends_with(layout::KEY_FILE));
-        required.extend(names.map(|name| (format!("{CONFIG}/{name}"), home.signer_directory().join(name))));
-    }
-    let app = app::find(&settings.value(table::ENGINE_KIND)).filter(|_| !settings.value(table::NODE_LIGHT));
-    if let Some(file) = app.and_then(app::App::chain_file) {
-        let defaults =
-            Settings::gather(None, &Flags::default(), &Env::default()).expect("the defaults are valid");
-        required.push((in_config(file.path(home, &defaults)).0, file.path(home, settings)));
-    }
-    optional.retain(|(_, path)| path.exists());
-    Ok([optional, required].concat())
 }
 
 /// Names the files in the home's `config` that the backup omits, unless a restored node needs none of them.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use baton_actors::signer::files::{self, FileError, Overwrite};
+pub(super) use baton_runtime::backup::{CONFIG, GENESIS, GUARD, SETTINGS, SIGNER, STORE};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::ExitError;
@@ -12,12 +13,6 @@ use crate::exit::ExitError;
 pub(super) const FORMAT: u32 = 1;
 
 pub(super) const MANIFEST: &str = "manifest.json";
-pub(super) const SETTINGS: &str = "config/evnode.yaml";
-pub(super) const GENESIS: &str = "config/genesis.json";
-pub(super) const GUARD: &str = "config/guard";
-pub(super) const SIGNER: &str = "config/signer.json";
-pub(super) const CONFIG: &str = "config";
-pub(super) const STORE: &str = "store";
 
 /// Maximum size of a manifest, in bytes.
 const MAX_BYTES: u64 = 64 << 20;
@@ -73,14 +68,27 @@ pub(super) struct Digest {
 impl Listed {
     /// Returns whether the file belongs to a sequencer key.
     pub(super) fn is_key(&self) -> bool {
-        self.path.strip_prefix("config/").is_some_and(crate::keys::layout::is_name)
+        is_key(&self.path)
     }
 
     /// Returns the file's name if it is in `directory`.
     pub(super) fn name_in(&self, directory: &str) -> Option<&str> {
-        let name = self.path.strip_prefix(directory)?.strip_prefix('/')?;
-        (!matches!(name, "" | "." | "..") && !name.contains('/')).then_some(name)
+        name_in(&self.path, directory)
     }
+}
+
+fn is_key(path: &str) -> bool {
+    path.strip_prefix("config/").is_some_and(crate::keys::layout::is_name)
+}
+
+fn name_in<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+    let name = path.strip_prefix(directory)?.strip_prefix('/')?;
+    (!matches!(name, "" | "." | "..") && !name.contains('/')).then_some(name)
+}
+
+/// Returns whether a backup can have a file at this path.
+pub(super) fn is_path(path: &str) -> bool {
+    name_in(path, CONFIG).or(name_in(path, STORE)).is_some() || is_key(path)
 }
 
 impl Manifest {
@@ -121,11 +129,7 @@ impl Manifest {
             )));
         }
         let manifest: Self = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
-        if let Some(file) = manifest
-            .files
-            .iter()
-            .find(|file| file.name_in(CONFIG).or(file.name_in(STORE)).is_none() && !file.is_key())
-        {
+        if let Some(file) = manifest.files.iter().find(|file| !is_path(&file.path)) {
             return Err(damaged(&format!("{:?} is not a path in a backup", file.path)));
         }
         match [SETTINGS, GENESIS, "store/CURRENT"].into_iter().find(|path| !manifest.has(path)) {

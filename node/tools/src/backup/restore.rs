@@ -13,16 +13,17 @@ use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
 use baton_runtime::import::read_guard;
+use baton_runtime::run::takeover::QUEUE_FILE;
 use baton_storage::{OpenOptions, Store};
 use uuid::Uuid;
 
 use super::RestoreArgs;
 use super::manifest::{CONFIG, GUARD, Listed, Manifest, SETTINGS, SIGNER, STORE};
+use super::settings::configure;
 use super::transfer;
 use super::verify::{Contents, difference, verify};
-use crate::config::settings::Source;
 use crate::config::template::template;
-use crate::config::{Config, Env, Flags, Settings, signer, table};
+use crate::config::{Config, Env, Flags, Settings, signer};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::member::mark;
@@ -31,26 +32,10 @@ use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::profile::chain_file;
 use crate::recover::first_reachable;
-use crate::{keys, this_thread};
+use crate::{keys, start, this_thread};
 
 /// The name of the file that marks a home as being restored. It has the paths that the restore writes to.
 const UNFINISHED: &str = "restore-unfinished";
-
-/// The `node.catchup_timeout` of a restored sequencer, unless it is set.
-const CATCHUP_TIMEOUT: &str = "2m";
-
-/// Settings that refer to the old cluster, or to files that may be the old node's. They return to their defaults.
-const RESET: [&str; 9] = [
-    table::DB_PATH.name,
-    table::SIGNER_SIGNER_PATH.name,
-    table::AUDIT_PATH.name,
-    table::AUDIT_EVENTS_PATH.name,
-    table::ETH_GENESIS.name,
-    table::RAFT_ENABLE.name,
-    table::RAFT_PEERS.name,
-    table::RAFT_JOIN.name,
-    table::RAFT_DIAL.name,
-];
 
 /// The sequencer's keys, and the newest record of what they have signed.
 struct Signing {
@@ -66,7 +51,9 @@ struct Signing {
 pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
     let (manifest, contents) = verify(&args.backup)?;
-    let config = configure(&root, args, &contents)?;
+    let mut flags = args.node.flags.clone();
+    absolute_paths(&mut flags)?;
+    let (config, disabled) = configure(&root, flags, &Env::of_process(), &contents)?;
     check_target(&config.files)?;
     let signing = config.node.aggregator.then(|| signing(args, &config, &contents)).transpose()?;
     if signing.is_some() {
@@ -77,7 +64,11 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     write_files(&args.backup, &manifest, &config, signing.as_ref())?;
     let height = write_store(&args.backup, &manifest, files, &contents.genesis, signing.as_ref())?;
     transfer::remove(&root.join(UNFINISHED))?;
-    contents.external_state().iter().for_each(|omission| note(omission));
+    contents.external_state().iter().chain(&disabled).for_each(|omission| note(omission));
+    // A flag may name a file that can only be put into the home now.
+    if let Err(error) = start::check_services(&config) {
+        note(&format!("warning: correct this before the start: {error}"));
+    }
     let home = root.display();
     note(&format!(
         "restored chain {} up to block {height}; start the node with `baton start --home {home}`",
@@ -92,48 +83,25 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     }
     if signing.is_some() {
         note(&format!(
-            "The node first fetches later blocks from DA and from p2p.peers, and produces once it has them all; /health/ready \
-             shows what it waits for.\nIf no full node is left as a peer, stop it when it has read DA, and run `baton import \
+            "The node first fetches later blocks from DA and from p2p.peers, and produces once it has them all; `baton cluster \
+             status` shows what it waits for.\nIf no full node is left as a peer, stop it when it has read DA, and run `baton import \
              --home {home} --finish --at HEIGHT --unreachable-ok` with the newest block that anyone has seen.\nFor a cluster, \
              then replace node.catchup_timeout by raft.enable, and let new members join."
         ));
+        if let Some(reason) = contents.store.reader().pause() {
+            note(&format!(
+                "The chain was paused ({reason}). Unless later blocks show that it resumed, it waits for `baton resume`."
+            ));
+        }
+        if manifest.summary.queued > 0 {
+            note(&format!(
+                "Queued transactions may have been dropped or replaced since the backup, so none of them runs. The node \
+                 moves those that are in no later block to {}, for `baton queue import`.",
+                root.join(QUEUE_FILE).display()
+            ));
+        }
     }
     print(&format!("{home}\n"))
-}
-
-/// Builds the new home's configuration: that of the backup without [`RESET`], then the environment and the flags.
-fn configure(root: &Path, args: &RestoreArgs, contents: &Contents) -> Result<Config, ExitError> {
-    let (file, env, mut flags) = (args.backup.join(SETTINGS), Env::of_process(), args.node.flags.clone());
-    absolute_paths(&mut flags)?;
-    let given = Settings::gather(Some(&file), &flags, &env)?;
-    flags.0.extend(adjustments(&given).0);
-    // The key may come from a home that has only the later proposer's.
-    let (proposer, rotated) = (contents.store.reader().tip_proposer()?, table::SIGNER_ROTATED_ADDRESS);
-    if proposer != contents.genesis.proposer_address && given.non_empty(rotated).is_none() {
-        flags.0.insert(rotated.name, hex::encode(proposer));
-    }
-    let (config, _) = Config::load_file(&file, root, &flags, &env)?;
-    if !config.node.aggregator && contents.store.reader().follow().is_none() {
-        return Err(ExitError::usage(
-            "the backup is a sequencer's, so node.aggregator must be true: start a full node from a snapshot instead",
-        ));
-    }
-    // The keys are not in the home yet. Opening them reports a missing passphrase.
-    Config { passphrase_file: Some(PathBuf::new()), ..config.clone() }.check_start()?;
-    Ok(config)
-}
-
-fn adjustments(given: &Settings) -> Flags {
-    let from_backup = RESET
-        .iter()
-        .map(|name| given.get(name))
-        .filter(|setting| matches!(setting.source, Source::File { .. }));
-    let mut flags =
-        Flags(from_backup.map(|setting| (setting.key.name, setting.key.default.to_owned())).collect());
-    if given.value(table::NODE_AGGREGATOR) && given.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
-        flags.0.insert(table::NODE_CATCHUP_TIMEOUT.name, CATCHUP_TIMEOUT.to_owned());
-    }
-    flags
 }
 
 /// Returns the paths that settings can move out of the home.
@@ -190,10 +158,10 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
         }
         error
     })?;
-    let proposer = contents.store.reader().tip_proposer()?;
+    let proposer = contents.next_proposer()?;
     if ring.entries().iter().all(|entry| entry.address().to_bytes() != proposer) {
         note(&format!(
-            "warning: key {} of the backup's last block is missing: unless the chain has rotated since, add it with \
+            "warning: key {} of the backup's next block is missing: unless the chain has rotated since, add it with \
              `baton keys add`",
             hex::encode(proposer)
         ));
@@ -341,19 +309,5 @@ mod tests {
         assert!(check_target(&keys_elsewhere).is_err(), "the interrupted restore did not write that guard");
         fs::create_dir(home.store()).unwrap();
         assert!(check_target(&home).is_err());
-    }
-
-    #[test]
-    fn a_restored_home_drops_the_old_paths_and_cluster() {
-        let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("evnode.yaml");
-        let old =
-            "db_path: /old\nnode:\n  aggregator: true\nsigner:\n  signer_path: /old\nraft:\n  enable: true\n";
-        fs::write(&file, old).unwrap();
-        let flags = Flags([("db_path", "/new".to_owned())].into());
-        let given = Settings::gather(Some(&file), &flags, &Env::default()).unwrap();
-        let expected =
-            [("node.catchup_timeout", "2m"), ("raft.enable", "false"), ("signer.signer_path", "config")];
-        assert_eq!(adjustments(&given), Flags(expected.map(|(key, value)| (key, value.to_owned())).into()));
     }
 }

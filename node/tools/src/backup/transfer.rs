@@ -1,12 +1,12 @@
 //! Copies and hashes the files of a backup. Only their owner can access the copies.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use baton_actors::signer::files::create_directory;
-pub(super) use baton_runtime::backup::{failed, remove};
+pub(super) use baton_runtime::backup::{failed, names, remove};
 use sha2::{Digest as _, Sha256};
 
 use super::manifest::Digest;
@@ -33,11 +33,15 @@ pub(super) fn digest(path: &Path) -> Result<Digest, ExitError> {
     read(path, |_| Ok(()))
 }
 
+/// Creates a file, and its directory.
+pub(super) fn create(path: &Path) -> Result<File, ExitError> {
+    path.parent().map_or(Ok(()), create_directory).map_err(ExitError::other)?;
+    File::options().write(true).create_new(true).mode(0o600).open(path).map_err(failed("create", path))
+}
+
 /// Copies a file to the new path `to`, and syncs its contents. Returns the digest of the copied bytes.
 pub(super) fn copy(from: &Path, to: &Path) -> Result<Digest, ExitError> {
-    to.parent().map_or(Ok(()), create_directory).map_err(ExitError::other)?;
-    let mut file =
-        File::options().write(true).create_new(true).mode(0o600).open(to).map_err(failed("create", to))?;
+    let mut file = create(to)?;
     let digest = read(from, |bytes| file.write_all(bytes).map_err(failed("write", to)))?;
     file.sync_all().map_err(failed("sync", to))?;
     Ok(digest)
@@ -51,16 +55,4 @@ pub(super) fn sync_directory(path: &Path) -> Result<(), ExitError> {
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), ExitError> {
     fs::rename(from, to).map_err(failed("create", to))?;
     to.parent().map_or(Ok(()), sync_directory)
-}
-
-/// Returns the sorted names in a directory, or none if it does not exist.
-pub(super) fn names(directory: &Path) -> Result<Vec<String>, ExitError> {
-    let entries = match fs::read_dir(directory) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(vec![]),
-        entries => entries.map_err(failed("list", directory))?,
-    };
-    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    let mut names = names.collect::<io::Result<Vec<_>>>().map_err(failed("list", directory))?;
-    names.sort();
-    Ok(names)
 }

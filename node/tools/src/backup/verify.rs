@@ -10,21 +10,24 @@ use baton_messages::types::{Hash, Height};
 use baton_runtime::import::read_guard;
 use baton_storage::verdict::agrees_with_itself;
 use baton_storage::{OpenOptions, Reader, Store};
+use bytes::Bytes;
 use futures::executor::block_on;
 
 use super::manifest::{CONFIG, Digest, Listed, Manifest, SETTINGS, STORE, Summary};
-use super::transfer;
+use super::{rehearsal, transfer};
 use crate::app::StoppedEngine;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::import::proposers::after_tip;
 use crate::logging::{note, print};
 use crate::place::open_options;
-use crate::{app, genesis, keys};
+use crate::{app, genesis, keys, this_thread};
 
 pub(super) fn run(backup: &Path) -> Result<(), ExitError> {
     let (manifest, contents) = verify(backup)?;
-    contents.omissions().iter().for_each(|omission| note(omission));
+    let omissions = [rehearsal::omissions(&contents)?, rehearsal::check_settings(&contents)?].concat();
+    omissions.iter().for_each(|omission| note(omission));
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
         let path = backup.join(&file.path);
         if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o077 != 0) {
@@ -169,7 +172,7 @@ impl Contents {
 
     fn check_engine(&self) -> Result<(), ExitError> {
         let reader = self.store.reader();
-        if reader.is_headers_only() || reader.tip().height == Height(0) || !self.has_engine_state() {
+        if !self.can_open_engine() {
             return Ok(());
         }
         let StoppedEngine { mut engine, rules, .. } =
@@ -211,23 +214,22 @@ impl Contents {
                 || names.iter().any(|name| name != keys::layout::PUBLIC_FILE))
     }
 
-    /// Describes everything that a restored node needs beside this backup.
-    pub(super) fn omissions(&self) -> Vec<String> {
-        let secrets = self.settings.value(table::NODE_AGGREGATOR).then(|| match self.has_keys() {
-            true if keys::layout::key_files(&self.files, &self.settings).is_empty() => {
-                "not included: any private key, and the credentials for the external signer"
+    /// Returns the proposer of the block after the tip. Without an engine at the tip, that is the tip's proposer.
+    pub(super) fn next_proposer(&self) -> Result<Bytes, ExitError> {
+        let reader = self.store.reader();
+        if self.can_open_engine() {
+            let mut engine =
+                app::stopped_engine(&self.files, &self.settings, &self.genesis, &self.store)?.engine;
+            if let Some(next) = this_thread()?.block_on(after_tip(engine.as_mut(), &reader)) {
+                return Ok(next);
             }
-            true => "not included: the key's passphrase. Keep it in another place",
-            false => {
-                "not included: the sequencer's key and its passphrase. Keep signer.json, or add --with-key"
-            }
-        });
-        let is_forced =
-            secrets.is_some() && self.settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE).is_some();
-        let forced = is_forced.then_some(
-            "warning: a sequencer with forced inclusion cannot be restored, because blocks do not record its progress",
-        );
-        secrets.into_iter().chain(forced).map(str::to_owned).chain(self.external_state()).collect()
+        }
+        Ok(reader.tip_proposer()?)
+    }
+
+    fn can_open_engine(&self) -> bool {
+        let reader = self.store.reader();
+        !reader.is_headers_only() && reader.tip().height > Height(0) && self.has_engine_state()
     }
 
     /// Describes the engine's state if the backup cannot hold it.

@@ -31,7 +31,7 @@ impl Checkpoints {
 }
 
 /// Runs work on the store on a thread of its own, because the socket shares its threads with Raft.
-pub(super) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, Refusal> {
     let (sender, receiver) = oneshot::channel();

@@ -1,6 +1,7 @@
 //! Tests the control API of real nodes, with `baton --remote`, an HTTP client, `curl` and `grpcurl`.
 
 mod access;
+mod backup;
 mod blue_green;
 mod clients;
 mod cluster;

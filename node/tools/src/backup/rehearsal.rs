@@ -1,0 +1,69 @@
+//! Rehearses a restore: builds the new home's settings, and looks for the keys that it needs.
+//!
+//! A rehearsal writes no file, opens no connection and decrypts no key.
+
+use std::collections::BTreeSet;
+
+use baton_messages::types::Height;
+
+use super::settings::configure;
+use super::verify::Contents;
+use crate::config::{Env, Flags, table};
+use crate::exit::ExitError;
+use crate::keys::layout;
+use crate::{keys, start};
+
+/// Checks that a restored home would start with the backup's settings. Returns notes on those that it would lack.
+pub(super) fn check_settings(contents: &Contents) -> Result<Vec<String>, ExitError> {
+    let (mut flags, mut notes) = (Flags::default(), vec![]);
+    // A remote backup omits an address that may hold credentials.
+    if !contents.settings.setting(table::DA_ADDRESS).is_set() {
+        flags.0.insert(table::DA_ADDRESS.name, "http://localhost".to_owned());
+        notes.push("not included: da.address. Give it to the restore".to_owned());
+    }
+    // The backup has the same files as a home that was just restored.
+    let root = std::path::absolute(contents.files.root()).map_err(ExitError::other)?;
+    let checked = configure(&root, flags, &Env::default(), contents)
+        .and_then(|(config, disabled)| start::check_services(&config).map(|()| [notes, disabled].concat()));
+    checked.map_err(|error| {
+        ExitError::config(format!("a restore needs flags that correct the backup's settings: {error}"))
+    })
+}
+
+/// Describes everything that a restored node needs beside the backup. Fails if a backup with private keys lacks one.
+pub(super) fn omissions(contents: &Contents) -> Result<Vec<String>, ExitError> {
+    let Contents { files, settings, .. } = contents;
+    if !settings.value(table::NODE_AGGREGATOR) {
+        return Ok(contents.external_state().into_iter().collect());
+    }
+    let has_key_file = layout::key_files(files, settings).iter().any(|file| file.exists());
+    let secrets = match missing_keys(contents)?.join(" and ").as_str() {
+        "" if has_key_file => "not included: the key's passphrase. Keep it in another place".to_owned(),
+        "" => "not included: any private key, and the credentials for the external signer".to_owned(),
+        missing if has_key_file || files.node_key().exists() => {
+            return Err(ExitError::config(format!(
+                "the backup cannot continue the chain, because its keys do not include {missing}: back up a member that \
+                 has that key (`baton keys status`), or restore with --signer-from"
+            )));
+        }
+        missing => format!(
+            "not included: the sequencer's key {missing} and its passphrase. Keep its signer.json, or add --with-key"
+        ),
+    };
+    Ok([secrets].into_iter().chain(contents.external_state()).collect())
+}
+
+/// Returns the addresses that must sign the next block or an unsigned one, and whose keys the backup lacks.
+fn missing_keys(contents: &Contents) -> Result<Vec<String>, ExitError> {
+    let reader = contents.store.reader();
+    let signed = keys::committed(&reader)?.last_signed;
+    let first = signed.map_or(reader.initial_height(), |(height, _)| height.next());
+    let mut needed = BTreeSet::from([contents.next_proposer()?]);
+    for height in (first.0..=reader.tip().height.0).map(Height) {
+        needed.extend(reader.header(height)?.map(|header| header.proposer_address));
+    }
+    let is_held = |address: &str| {
+        keys::parse_address(address).is_ok_and(|address| layout::holds(&contents.files, address))
+    };
+    Ok(needed.iter().map(hex::encode).filter(|address| !is_held(address)).collect())
+}
