@@ -27,3 +27,5 @@ pub(crate) mod voter;
 pub mod wire;
 
 pub use baton_ports::transport;
+#[doc(hidden)]
+pub use record::fence;

@@ -11,6 +11,7 @@
 //! 6. A record that is missing, replaced or restored does not vote (`rules`).
 
 pub(crate) mod duty;
+pub mod fence;
 pub(crate) mod link;
 pub(crate) mod rules;
 #[cfg(test)]

@@ -467,6 +467,12 @@ impl ClusterState {
                 matched: matched(id),
             }
         });
+        // A follower is behind the record whenever its leader uses that, so only a member without one reports it.
+        let refusal = || {
+            let last =
+                self.reader().last_log().map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
+            self.record.refusal(last).filter(|_| self.live_leader(&view).is_none())
+        };
         ClusterView {
             cluster,
             version: version(&view),
@@ -477,7 +483,7 @@ impl ClusterState {
             waits_for,
             silent_after_ms: u64::try_from(self.silent_after().as_millis()).unwrap_or(u64::MAX),
             da_trouble: self.da_trouble(&view),
-            record_trouble: self.record.trouble(),
+            record_trouble: self.record.trouble().or_else(refusal),
             record_asked: self.record.is_asked(),
         }
     }

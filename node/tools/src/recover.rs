@@ -6,6 +6,7 @@
 //! height (P1).
 
 mod queues;
+mod record;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -22,6 +23,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use self::queues::Queues;
+use self::record::CheckedRecord;
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::BootstrapMode;
 use crate::config::{Config, Env};
@@ -46,7 +48,7 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "HEX", requires = "at")]
     pub hash: Option<String>,
 
-    /// Continue although DA cannot show whether there are later blocks.
+    /// Continue although DA or the vote record cannot show whether there are later blocks.
     #[arg(long)]
     pub unreachable_ok: bool,
 
@@ -258,6 +260,7 @@ fn recover(
     if let Some(member) = runtime.block_on(first_reachable(config, &rest.others)) {
         return Err(Refusal::MemberReachable(member).into());
     }
+    let record = runtime.block_on(CheckedRecord::read(config, store, &rest, args.unreachable_ok))?;
     let reader = store.reader();
     let proposers = Proposers::read(config, store, rest.last)?;
     if let Some(address) = proposers.missing_key().filter(|_| !config.raft.witness).map(hex::encode) {
@@ -296,9 +299,13 @@ fn recover(
         ));
         return Err(ExitError::usage("nothing was changed: add --others-are-gone to continue"));
     }
+    let cluster = Uuid::new_v4();
+    if let Some(record) = record {
+        runtime.block_on(record.fence(&rest, cluster))?;
+    }
     // Merge first: the command can be repeated only until the membership has changed.
     runtime.block_on(queues.merge(store))?;
-    Ok((runtime.block_on(store.go_on_alone(Uuid::new_v4())).map_err(refused)?, queues.total()))
+    Ok((runtime.block_on(store.go_on_alone(cluster)).map_err(refused)?, queues.total()))
 }
 
 fn refused(error: RecoverError) -> ExitError {

@@ -172,6 +172,7 @@ fn a_machine_that_is_behind_does_not_take_over() {
         cluster.kill(leader);
         cluster.restart(1 - leader);
         assert_halted(cluster, SECOND * 3);
+        assert!(trouble(cluster, 1 - leader).contains("start the other machine"));
         cluster.restart(leader);
         let leader = wait_for_spare(cluster);
         assert!((0..2).any(|index| cluster.metrics(index).raft.snapshots_installed.get() > 0));

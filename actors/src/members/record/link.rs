@@ -7,6 +7,7 @@ use baton_messages::types::Member;
 use baton_storage::{LogIdRecord, VoteRecord};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
+use tracing::warn;
 use uuid::Uuid;
 
 use super::duty::Need;
@@ -19,6 +20,10 @@ pub(super) const MAX_QUEUED: usize = 32;
 
 /// Age up to which the outcome of a request describes the record. One late renewal is tolerated.
 pub(super) const VALID_FOR: Duration = RENEW_INTERVAL.saturating_mul(2);
+
+/// The reason why the record refuses a machine that is behind.
+const BEHIND: &str = "the other machine has committed entries that this one lacks: start the other machine, or \
+                      restore the connection to it";
 
 /// A request for the worker.
 #[derive(Debug)]
@@ -57,6 +62,8 @@ pub(super) struct Status {
     pub(super) ended_at: Option<Instant>,
     /// The reason why the configured record is not in the membership.
     absence: Option<String>,
+    /// The end of this member's log when the record last refused it as too short.
+    refused_log: Option<LogIdRecord>,
 }
 
 impl Status {
@@ -131,6 +138,11 @@ impl RecordLink {
         status.trouble.as_ref().map(Trouble::to_string).or(late).or_else(|| status.absence.clone())
     }
 
+    /// Returns the reason why the record refuses its vote to a log that ends with `last`.
+    pub(crate) fn refusal(&self, last: Option<LogIdRecord>) -> Option<String> {
+        self.status().current().filter(|seen| last < seen.state.last).map(|_| BEHIND.to_owned())
+    }
+
     /// Starts a request whose outcome only updates the status, unless another request is under way. Returns whether
     /// it did.
     pub(super) fn begin(&self, identity: Uuid, change: Option<Change>) -> bool {
@@ -184,6 +196,11 @@ impl RecordLink {
             None => self.request(identity, None).await?,
         };
         let unchanged_for = self.status().seen.map_or(Duration::ZERO, |seen| seen.changed_at.elapsed());
+        if ballot.last < state.last
+            && std::mem::replace(&mut self.status().refused_log, ballot.last) != ballot.last
+        {
+            warn!("the vote record refuses its vote, because {BEHIND}");
+        }
         let granted = state.pre_votes(ballot, unchanged_for, self.election_max);
         Ok(VoteReply { vote: state.vote, granted, last: state.last })
     }

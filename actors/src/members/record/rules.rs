@@ -27,7 +27,7 @@ const REMEDY: &str = "while both machines run, replace it with `baton cluster re
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordState {
     format: u8,
-    cluster: Uuid,
+    pub(super) cluster: Uuid,
     /// The term of the leader that made this record a voter, and its last log index at that time.
     claim: LogIdRecord,
     /// Increases with every write.
@@ -96,7 +96,7 @@ impl RecordState {
         serde_json::to_string(self).expect("the record has no map and no float")
     }
 
-    fn decode(text: &str) -> Option<Self> {
+    pub(super) fn decode(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok().filter(|state: &Self| state.format == FORMAT)
     }
 

@@ -23,7 +23,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of writes per request that may end in a conflict.
 const MAX_ATTEMPTS: usize = 4;
 
-async fn call<T>(reply: Reply<T>) -> Result<T, VoteStoreError> {
+pub(super) async fn call<T>(reply: Reply<T>) -> Result<T, VoteStoreError> {
     let late = || VoteStoreError::Unavailable(format!("no reply within {CALL_TIMEOUT:?}"));
     timeout(CALL_TIMEOUT, reply).await.map_err(|_| late())?
 }

@@ -1,5 +1,6 @@
 //! Tests two members whose third vote is a record in a real etcd or a real Kubernetes API server.
 
+mod recovery;
 mod stores;
 mod trial;
 
