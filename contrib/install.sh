@@ -17,6 +17,7 @@ die() {
     echo "install.sh: $1" >&2
     exit 78
 }
+is_retired() { grep -qs '"retired":true' "$1/config/signer.pub"; }
 has_systemd() { [ -d /run/systemd/system ]; }
 
 from=$(cd "$(dirname "$0")" && pwd)
@@ -54,10 +55,17 @@ fi
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
 for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
-# With an external signer, the node compares the keys itself.
+# With an external signer or after a rotation, the node compares the keys itself.
 [ -e "$from/home/config/signer.pub" ] || same "$home/config/signer.json" "$from/home/config/signer.json"
 if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
 if [ -e "$from/passphrase" ]; then same "$passphrase" "$from/passphrase"; fi
+# Without a passphrase, the new unit cannot start a node that still uses a key file.
+in_use() { [ ! -e "$1" ] || [ -e "$from/passphrase" ] || die "the plan has no passphrase for $1: retire that key first; nothing was changed"; }
+if is_retired "$from/home" && [ ! -e "$home/config/signer.pub" ]; then in_use "$home/config/signer.json"; fi
+for key in "$home"/config/keys/*; do
+    # A signer may have the same key, as an added or as the configured one.
+    [ -e "$key/signer.yaml" ] || grep -qiF "${key##*/}" "$settings" || in_use "$key/signer.json"
+done
 
 if [ -n "$system" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
@@ -87,14 +95,16 @@ put() { # source, path in the home
     # shellcheck disable=SC2016  # the inner shell expands $1
     as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
 }
-for file in "$from"/home/config/* "$from"/home/config/tls/*; do
+for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}
     case $name in
         config/evnode.yaml | config/guard | config/lives.json) ;;
-        # The node's own signer.pub may mark the plan's key as retired.
-        config/signer.pub) [ -e "$home/$name" ] || put "$file" "$name" ;;
-        config/signer.json) [ -e "$home/$name" ] || grep -qs '"retired":true' "$home/config/signer.pub" || put "$file" "$name" ;;
+        config/keys/*) [ -e "$home/$name" ] || put "$file" "$name" ;;
+        # Only `baton keys retire` takes a key file from a node, because it checks that the chain no longer needs it.
+        config/signer.pub) [ -e "$home/$name" ] || { is_retired "$from/home" && [ -e "$home/config/signer.json" ]; } || put "$file" "$name" ;;
+        # Beside a signer.pub, the key file is left from an earlier copy of this directory.
+        config/signer.json) [ -e "$home/$name" ] || is_retired "$home" || [ -e "${file%.json}.pub" ] || put "$file" "$name" ;;
         *) cmp -s "$file" "$home/$name" || put "$file" "$name" ;;
     esac
 done

@@ -55,12 +55,18 @@ manifest() { kubectl create --namespace "$namespace" "$@" --dry-run=client --out
 # A client-side apply would copy the contents into an annotation.
 apply() { printf '%s\n' "$@" | kubectl apply --server-side --filename -; }
 
-set -- --from-file "$config/signer.json" --from-file "$directory/passphrase"
-# With an external signer, the Secret has only the public key.
+set -- --from-file "$config/signer.json"
+# Of an external or retired key, the Secret has only the public key.
 if [ -e "$config/signer.pub" ]; then set -- --from-file "$config/signer.pub"; fi
+# A Secret has no directories, so an added key's files are named ADDRESS.FILE.
+for file in "$config"/keys/*/signer.*; do
+    if [ -e "$file" ]; then set -- "$@" --from-file "$(basename "${file%/*}").${file##*/}=$file"; fi
+done
+case $* in *signer.json*) set -- "$@" --from-file "$directory/passphrase" ;; esac
 # The API server refuses another key for an immutable Secret. The key goes first, so that nothing else changes then.
 object=$(manifest secret generic "$name-key" "$@")
-apply "$object" 'immutable: true'
+apply "$object" 'immutable: true' ||
+    die 78 "the keys were not uploaded; if you have added or retired one in $directory, delete the Secret $name-key first"
 
 object=$(manifest secret generic "$name-tls" --type kubernetes.io/tls --from-file "ca.crt=$directory/tls/ca.pem" \
     --from-file "tls.crt=$directory/tls/node.pem" --from-file "tls.key=$directory/tls/node.key")

@@ -266,6 +266,56 @@ fn a_plan_with_an_external_signer_has_no_key_file() {
     assert_eq!(site.keys("a"), [site.kms_address()]);
 }
 
+#[test]
+fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
+    let site = Site::new();
+    let plan = |signer: &str| {
+        let (da, hosts) = (&site.addresses()[0], "{a: 127.0.0.2, b: 127.0.0.3, c: 127.0.0.4}");
+        let head =
+            format!("chain: {{id: one}}\nda: {{address: 'http://{da}', namespace: ns}}\nhosts: {hosts}");
+        site.write("out.yaml", &format!("{head}\nsigner: {{data_key_from: 1, {signer}}}"));
+        "cluster plan out.yaml --insecure-fast-kdf"
+    };
+    let run_script =
+        |host| site.command("sh", &format!("out/hosts/{host}/install.sh --home {host}")).output().unwrap();
+    let install = |host| {
+        let installed = run_script(host);
+        assert!(installed.status.success(), "{installed:?}");
+        site.keys(host)
+    };
+    site.ok(plan(""));
+    let first = install("a").remove(0);
+    site.refused(plan(&format!("rotated_address: {}", "ab".repeat(32))), 78, "lacks that key");
+
+    let add = "keys add --home out/chain --generate --insecure-fast-kdf --signer.passphrase_file=out/chain/passphrase";
+    let second = site.ok(add)[..64].to_owned();
+    site.ok(&format!("keys retire {first} --home out/chain"));
+    site.ok(plan(""));
+    assert!(
+        site.ok(plan("")).starts_with("unchanged")
+            && !site.path("out/hosts/a/home/config/signer.json").exists()
+    );
+    assert_eq!(install("a"), [&*first, &*second], "only the member can tell whether it needs the first key");
+    assert_eq!(install("b"), [&*second]);
+
+    site.ok(&format!("keys add --home out/chain {}", site.aws()));
+    site.ok(&format!("keys retire {second} --home out/chain"));
+    site.ok(plan(""));
+    assert!(!site.has_private_key("out/hosts"));
+    assert_eq!(install("c"), [site.kms_address()]);
+    for host in ["a", "b"] {
+        assert!(String::from_utf8_lossy(&run_script(host).stderr).contains("nothing was changed"));
+    }
+    site.ok(&format!("keys add --home b {}", site.aws()));
+    site.ok(&format!("keys retire {second} --home b"));
+    assert_eq!(install("b"), [site.kms_address()]);
+
+    let (address, arn, endpoint) = (site.kms_address(), AwsKms::ARN, site.kms.endpoint());
+    let kms = format!("{{provider: aws, aws: {{key_id: '{arn}', endpoint: '{endpoint}'}}}}");
+    site.ok(plan(&format!("signer_type: kms, rotated_address: '{address}', kms: {kms}")));
+    assert_eq!(install("b"), [address]);
+}
+
 #[cfg(feature = "evm")]
 #[test]
 fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {

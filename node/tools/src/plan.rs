@@ -31,7 +31,7 @@ use clap::Args;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::{keys, p2p};
-use chain::{ChainFiles, KeyFiles};
+use chain::ChainFiles;
 use file::Plan;
 use nodes::{Node, PeerIds};
 
@@ -128,9 +128,9 @@ fn lock(out: &Path) -> Result<File, ExitError> {
 
 fn next_steps(out: &Path, nodes: &[Node<'_>], chain: &ChainFiles) -> String {
     let (out, name) = (out.display(), &nodes[0].host.name);
-    let secrets = match chain.key {
-        KeyFiles::Encrypted { .. } => "the chain's key and its passphrase",
-        KeyFiles::External(_) => "the cluster's certificate authority",
+    let secrets = match chain.key.passphrase {
+        Some(_) => "the chain's key and its passphrase",
+        None => "the cluster's certificate authority",
     };
     match chain.change {
         Change::New => format!(

@@ -55,6 +55,15 @@ install_key() {
     elif [ -L "$home/config/signer.json" ]; then
         rm "$home/config/signer.json"
     fi
+    # The links to added keys follow the Secret. Files that `baton keys add` wrote to the volume stay.
+    for file in "$home"/config/keys/*/signer.*; do
+        if [ -L "$file" ]; then rm "$file"; fi
+    done
+    for file in "$key"/*.signer.*; do
+        name=${file##*/}
+        link=$home/config/keys/${name%%.*}/${name#*.}
+        if [ -e "$file" ] && [ ! -e "$link" ]; then mkdir -p "${link%/*}" && ln -s "$file" "$link"; fi
+    done
 }
 
 install_chain() {

@@ -187,7 +187,7 @@ impl Keyring {
         {
             return Err(ExitError::config(format!(
                 "the {} has address {address}, but this home's key has address {}: correct the settings; to change the \
-                 key, use `baton keys add` and `baton keys rotate`",
+                 key, use `baton keys add` and `baton keys rotate`, and then set signer.rotated_address",
                 service.provider,
                 Hash::of(&old)
             )));

@@ -9,8 +9,9 @@ use futures::future::join_all;
 use super::finding::Finding;
 use crate::config::text::quoted;
 use crate::config::{Config, table};
+use crate::keys::layout;
 use crate::profile::fetch::{self, Fetched, Route, Session, Source};
-use crate::profile::{Standing, judge};
+use crate::profile::{Role, Standing, judge};
 
 const CHECK: &str = "peer";
 
@@ -87,6 +88,15 @@ fn compare(config: &Config, genesis: &Genesis, peer: &str, fetched: &Fetched) ->
             found,
             "correct the address, or make this home with that node's genesis",
         );
+    }
+    let signs = Role::of(config) == Role::Member;
+    if let Some(proposer) =
+        fetched.proposer.filter(|proposer| signs && !layout::holds(&config.files, *proposer))
+    {
+        let found = format!("{peer} reports a rotation, and this home lacks the proposer's key {proposer}");
+        let remedy =
+            "run `baton keys add` here, and on the directory of the plan or chart that made this home";
+        return Finding::failure(CHECK, found, remedy);
     }
     let differences = judge::fixed_differences(config, &fetched.settings);
     if differences.is_empty() {

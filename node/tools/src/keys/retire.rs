@@ -69,6 +69,11 @@ pub fn retire(address: Hash, node: &NodeArgs) -> Result<(), ExitError> {
     note(
         "the key stays in memory until the node restarts; copies, backups and external keys are not deleted",
     );
+    if place.files.guard().exists() {
+        note(
+            "a plan or chart hands out this key until you repeat `keys add` and `keys retire` on its directory",
+        );
+    }
     let is_other_file = |entry: &Entry| entry.source == Source::File && entry.address() != address;
     if ring.needs_passphrase() && !ring.entries().iter().any(is_other_file) {
         note("the node no longer needs a passphrase");
@@ -82,6 +87,10 @@ fn need(place: &StoppedNode, ring: &Keyring, address: Hash) -> Result<Option<Nee
         Ok(Answer::Keys(status)) => need_of_cluster(&status, address),
         Ok(answer) => {
             Err(ExitError::retry_later(format!("the node does not report its keys: {}", answer.words())))
+        }
+        // No node has run in the directory of a plan or chart. Its members keep their own copies.
+        Err(client::Error::NotRunning { .. }) if !files.data().exists() && !files.guard().exists() => {
+            Ok(None)
         }
         Err(client::Error::NotRunning { .. }) => {
             let store = place.open_store(&place.genesis()?)?;

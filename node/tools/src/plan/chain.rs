@@ -10,9 +10,11 @@ use rand::RngExt;
 use zeroize::Zeroizing;
 
 use super::file::{Plan, Role};
+use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::{Change, names_in, update};
-use crate::config::{Config, Env, Flags, Source, rules, signer, table};
+use crate::config::template::partial_template;
+use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
@@ -44,14 +46,12 @@ pub(super) struct ChainFiles {
     pub(super) key: KeyFiles,
 }
 
-/// The files that give a member the sequencer's key.
-pub(super) enum KeyFiles {
-    Encrypted {
-        signer: Zeroizing<Vec<u8>>,
-        passphrase: Zeroizing<Vec<u8>>,
-    },
-    /// The `signer.pub` of an external key.
-    External(Vec<u8>),
+/// The files that give a member the sequencer's keys.
+pub(super) struct KeyFiles {
+    /// Each file with its path below the directory of keys.
+    pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
+    /// The passphrase, unless all keys are external.
+    pub(super) passphrase: Option<Zeroizing<Vec<u8>>>,
 }
 
 /// Creates the chain in the first run, and otherwise checks that the plan still describes it.
@@ -92,25 +92,45 @@ pub(super) fn provide(
     }
     let home = Home::new(&root);
     let genesis = files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?;
-    let check_key = || {
-        let ring = Keyring::of(&home, &at(&root, member)?.settings)?;
-        ring.check(&genesis::load(&home.genesis())?)?;
-        ring.leftovers().iter().for_each(|leftover| note(&format!("warning: {leftover}")));
-        ring.remember()
-    };
-    let key = if keys::is_external(&member.settings) {
-        check_key()?;
-        let public = files::read_public(&home.signer_directory().join(layout::PUBLIC_FILE), MAX_BYTES);
-        let unconfirmed =
-            |error| ExitError::retry_later(format!("the signer has not sent its public key: {error}"));
-        KeyFiles::External(public.map_err(unconfirmed)?)
-    } else {
-        let signer = files::read_private(&home.signer(), MAX_BYTES).map_err(lost)?;
-        let passphrase = files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?;
-        check_key()?;
-        KeyFiles::Encrypted { signer, passphrase }
-    };
-    Ok(ChainFiles { change, genesis, engine_file: engine_file(plan, member, &home)?, key })
+    let key = key_files(&home, &at(&root, member)?.settings, lost)?;
+    let engine_file = engine_file(plan, member, &home)?;
+    // With these settings, `baton keys add` and `retire` work on the directory.
+    let signer = partial_template(&member.settings, |one| one.key.section() == "signer");
+    update(&home.config(), format!("{GENERATED}{signer}").as_bytes())?;
+    Ok(ChainFiles { change, genesis, engine_file, key })
+}
+
+/// Reads the chain's keys, including those that were added for a rotation.
+fn key_files(
+    home: &Home,
+    settings: &Settings,
+    lost: impl Fn(files::FileError) -> ExitError,
+) -> Result<KeyFiles, ExitError> {
+    let read = |path: PathBuf| files::read_private(&path, MAX_BYTES).map_err(&lost);
+    layout::key_files(home, settings).into_iter().try_for_each(|path| read(path).map(drop))?;
+    let ring = Keyring::of(home, settings)?;
+    ring.check(&genesis::load(&home.genesis())?)?;
+    let rotated = keys::parse_address(&settings.value(table::SIGNER_ROTATED_ADDRESS)).ok();
+    if let Some(address) = rotated.filter(|address| ring.get(*address).is_none()) {
+        return Err(ExitError::config(format!(
+            "signer.rotated_address is {address}, but the plan lacks that key: run `baton keys add --home {}`",
+            home.root().display()
+        )));
+    }
+    ring.leftovers().iter().for_each(|leftover| note(&format!("warning: {leftover}")));
+    ring.remember()?;
+    let mut files = BTreeMap::new();
+    for name in layout::names(home, settings)? {
+        let bytes = files::read_public(&home.signer_directory().join(&name), MAX_BYTES).map_err(&lost)?;
+        files.insert(name, Zeroizing::new(bytes));
+    }
+    if files.contains_key(layout::KEY_FILE) {
+        files.remove(layout::PUBLIC_FILE);
+    } else if !files.contains_key(layout::PUBLIC_FILE) {
+        return Err(ExitError::retry_later("the signer has not sent its public key"));
+    }
+    let passphrase = ring.needs_passphrase().then(|| read(home.root().join(PASSPHRASE))).transpose()?;
+    Ok(KeyFiles { files, passphrase })
 }
 
 /// Returns an empty place for a new chain. Any other file in `out` may belong to a chain whose key was removed.

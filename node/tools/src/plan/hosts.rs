@@ -45,7 +45,7 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     let settings = |settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
     let key = (role == Role::Member).then_some(&chain.key);
-    let unit = unit(matches!(key, Some(KeyFiles::Encrypted { .. })));
+    let unit = unit(key.is_some_and(|key| key.passphrase.is_some()));
     let mut files = vec![
         (home.genesis(), &chain.genesis[..]),
         (directory.join("baton.service"), unit.as_bytes()),
@@ -54,17 +54,24 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     if let Some((kind, bytes)) = chain_file(&node.config).zip(chain.engine_file.as_deref()) {
         files.push((kind.path(home, &node.config.settings), bytes));
     }
-    match key {
-        Some(KeyFiles::Encrypted { signer, passphrase }) => {
-            files.extend([(home.signer(), &signer[..]), (directory.join("passphrase"), &passphrase[..])]);
+    let mut change = Change::Unchanged;
+    if let Some(KeyFiles { files: keys, passphrase }) = key {
+        let (place, passphrase_file) = (home.signer_directory(), directory.join("passphrase"));
+        files.extend(keys.iter().map(|(name, bytes)| (place.join(name), &bytes[..])));
+        files.extend(passphrase.iter().map(|bytes| (passphrase_file.clone(), &bytes[..])));
+        // An earlier run may have copied keys that are retired or external by now.
+        let mut earlier = vec![home.signer(), place.join(layout::PUBLIC_FILE), passphrase_file];
+        for added in layout::added(home)?.into_iter().map(|address| layout::added_directory(home, address)) {
+            earlier.extend(names_in(&added).iter().map(|name| added.join(name)));
+            earlier.push(added);
         }
-        Some(KeyFiles::External(public)) => {
-            files.push((home.signer_directory().join(layout::PUBLIC_FILE), public));
-            // An earlier run may have copied these from the chain's directory.
-            layout::remove(&home.signer())?;
-            layout::remove(&directory.join("passphrase"))?;
+        for path in earlier
+            .iter()
+            .filter(|path| path.exists() && files.iter().all(|(kept, _)| !kept.starts_with(path)))
+        {
+            layout::remove(path)?;
+            change = Change::Changed;
         }
-        None => {}
     }
     if role != Role::Full {
         files.push((
@@ -73,7 +80,6 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
         ));
     }
     files.extend(new_chain.iter().map(|text| (directory.join("new-chain.yaml"), text.as_bytes())));
-    let mut change = Change::Unchanged;
     for (path, bytes) in files {
         change = change.max(update(&path, bytes)?.min(Change::Changed));
     }

@@ -236,6 +236,9 @@ impl AdminService {
                 Ok(Answer::Outcomes(queue?.drop(&ids, &reason, &status, self.patience).await?))
             }
             Command::Change { change: what, version, force, dry_run } => {
+                if let Some(keys) = self.links.keys.as_ref().filter(|_| !force) {
+                    keys.check_new_voters(&what, 2 * look).await?;
+                }
                 let version = version.map(LogIndex);
                 let message = ChangeMembers { change: what.into(), version, force };
                 if dry_run {

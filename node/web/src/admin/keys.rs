@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::majority::{NotReady, Unable};
 use crate::admin::answer::ask;
-use crate::admin::protocol::{Kind, Refusal};
+use crate::admin::protocol::{Change, Kind, Refusal};
 use crate::admin::queue::Hex;
 use crate::admin::status::leader;
 
@@ -108,6 +108,34 @@ impl Keys {
             }
         }
         Ok(None)
+    }
+
+    /// Refuses to give a vote to a learner that reports its keys, and lacks the one that the chain has rotated to.
+    pub(super) async fn check_new_voters(&self, change: &Change, within: Duration) -> Result<(), Refusal> {
+        let names = match change {
+            Change::Promote { names } => &names[..],
+            Change::Replace { new, .. } => std::slice::from_ref(new),
+            Change::Add { .. } | Change::Demote { .. } | Change::Remove { .. } => return Ok(()),
+        };
+        let proposer = self.reader.tip_proposer().map_err(|error| Refusal::new(Kind::Unavailable, error))?;
+        if proposer == self.reader.genesis().proposer_address {
+            return Ok(());
+        }
+        // A member also lists the needed keys that it lacks, without their public keys. A witness lists none.
+        let is_proposer = |key: &KeyView| key.signer.address == proposer && !key.signer.pub_key.is_empty();
+        for MemberKeys { member, is_voter, keys, .. } in ask("raft", &self.survey, SurveyKeys, within).await?
+        {
+            let lacks_key = keys.is_ok_and(|keys| !keys.is_empty() && !keys.iter().any(is_proposer));
+            if lacks_key && !is_voter && names.contains(&member) {
+                let message = format!(
+                    "{member} lacks the proposer's key {}, so it could never lead: run `baton keys add` there and \
+                     restart it, or add --force",
+                    hex::encode(&proposer)
+                );
+                return Err(Refusal::new(Kind::Refused, message));
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn status(&self, node: &NodeStatus, within: Duration) -> Result<KeysStatus, Refusal> {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod kms;
+mod old_key;
 mod rotation;
 mod takeover;
 mod vault;
