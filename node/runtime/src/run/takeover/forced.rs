@@ -24,6 +24,9 @@ use crate::run::settings::largest_forced;
 /// Number of DA heights that are read concurrently.
 const IN_FLIGHT: usize = 8;
 
+/// Number of DA heights below the last included block at which a later block's header can be.
+const DA_OVERLAP_BLOCKS: u64 = 16;
+
 /// Returns the position after the store's tip, or `None` without forced inclusion. `filter` calls the engine.
 ///
 /// # Errors
@@ -45,7 +48,14 @@ pub async fn forced_position(
     }
     let (epochs, max_bytes) = (Epochs::of(reader.genesis()), config.da.max_blob_bytes);
     let mut stream = Stream::new(epochs, point.forced, largest_forced(max_bytes, reader.chain_id()));
-    let mut chain = Cursor { height: point.height.next().max(reader.initial_height()), index: 0, reader };
+    let mut chain = Cursor {
+        height: point.height.next().max(reader.initial_height()),
+        index: 0,
+        reader,
+        da,
+        config,
+        checked: None,
+    };
     let read = |height| async move { timeout(within, da.get_all(DaHeight(height), &[namespace])).await };
     let open_epoch = epochs.at(DaHeight(head.0.saturating_add(1))).start;
     let mut heights = futures::stream::iter(stream.next().0..open_epoch.0).map(read).buffered(IN_FLIGHT);
@@ -68,32 +78,58 @@ fn unreadable(error: impl std::fmt::Display) -> ExitError {
 }
 
 /// A place among the transactions of the stored blocks.
-struct Cursor {
+struct Cursor<'a> {
     reader: Reader,
+    da: &'a Celestia,
+    config: &'a Config,
     height: Height,
     index: usize,
+    /// The block of the last match, and the end of its epoch.
+    checked: Option<(Height, DaHeight)>,
 }
 
-impl Cursor {
+impl Cursor<'_> {
     /// Moves behind the next occurrence of `tx`, whose epoch ends at `end`. Returns whether there is one.
     async fn pass(&mut self, tx: &Tx, end: DaHeight) -> Result<bool, ExitError> {
         while self.height <= self.reader.tip().height {
+            let block = self.reader.block(self.height)?.ok_or_else(|| {
+                ExitError::config(format!(
+                    "block {} is pruned, so its forced transactions are unknown: restore a member's backup",
+                    self.height
+                ))
+            })?;
             // A block that reached DA earlier has the same bytes from a client, or from an earlier epoch.
-            if self.reader.da_heights(self.height)?.is_none_or(|(header, data)| header.max(data) >= end) {
-                let block = self.reader.block(self.height)?.ok_or_else(|| {
-                    ExitError::config(format!(
-                        "block {} is pruned, so its forced transactions are unknown: restore a member's backup",
-                        self.height
-                    ))
-                })?;
-                if let Some(skipped) = block.txs()[self.index..].iter().position(|other| other == tx) {
-                    self.index += skipped + 1;
-                    return Ok(true);
-                }
+            if let Some(skipped) = block.txs()[self.index..].iter().position(|other| other == tx)
+                && (self.checked == Some((self.height, end)) || !self.is_on_da_before(end).await?)
+            {
+                (self.index, self.checked) = (self.index + skipped + 1, Some((self.height, end)));
+                return Ok(true);
             }
             (self.height, self.index) = (self.height.next(), 0);
             // The node's actors share this thread.
             tokio::task::yield_now().await;
+        }
+        Ok(false)
+    }
+
+    /// Returns whether the current block's header is on DA below `end`.
+    async fn is_on_da_before(&self, end: DaHeight) -> Result<bool, ExitError> {
+        if let Some((header, _)) = self.reader.da_heights(self.height)? {
+            return Ok(header < end);
+        }
+        // The store has DA heights only for final blocks. Any blob with the signature proves that the block existed.
+        let signature = self.reader.signature(self.height)?;
+        let Some(signature) = signature.filter(|signature| !signature.is_empty()) else { return Ok(false) };
+        let from = self.reader.da_progress().da_height.0.saturating_sub(DA_OVERLAP_BLOCKS);
+        let namespaces = [Namespace::of(&self.config.da.namespace)];
+        for height in from.max(self.reader.genesis().da_start_height.0).max(1)..end.0 {
+            let read =
+                timeout(self.config.da.request_timeout, self.da.get_all(DaHeight(height), &namespaces));
+            let blobs = read.await.map_err(unreadable)?.map_err(unreadable)?;
+            if blobs.iter().any(|blob| blob.data.windows(signature.len()).any(|part| part == &signature[..]))
+            {
+                return Ok(true);
+            }
         }
         Ok(false)
     }
