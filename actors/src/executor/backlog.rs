@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use baton_messages::command::ForcedPosition;
 use baton_messages::engine::FilterStatus;
 use baton_messages::forced::{Forced, ForcedTx, OWED_BYTES};
 use baton_messages::mutation::{Mutation, planted};
@@ -21,6 +22,8 @@ pub(super) struct Backlog {
     has_yielded: bool,
     /// The start of the last epoch from which blocks have consumed transactions, and a lower bound of their bytes.
     consumed: (DaHeight, usize),
+    /// The position after the leading owed transactions of the epoch that is being shed.
+    spared: Option<ForcedPosition>,
 }
 
 impl Backlog {
@@ -29,7 +32,7 @@ impl Backlog {
         let quarter = u16::try_from(epoch / 4).unwrap_or(u16::MAX);
         let last = DaHeight(da_height.0.saturating_add(quarter.into()));
         let shed_from = (began + da_block_time * quarter.into(), last);
-        Self { shed_from, has_yielded: false, consumed: (DaHeight(0), 0) }
+        Self { shed_from, has_yielded: false, consumed: (DaHeight(0), 0), spared: None }
     }
 
     pub(super) fn sheds(&self, da_height: DaHeight) -> bool {
@@ -52,6 +55,17 @@ impl Backlog {
         Self { has_yielded: false, ..self }
     }
 
+    /// Returns whether shedding waits, because a block that consumes `consumed` of an epoch's transactions leaves
+    /// leading owed ones. They need several blocks if the gas limit is below the filter's.
+    pub(super) fn spares(&mut self, epoch: &[ForcedTx], owed: &[FilterStatus], consumed: usize) -> bool {
+        let Some(next) = epoch.get(consumed).map(|forced| forced.after) else { return false };
+        if self.spared.is_none_or(|spared| spared.da_height != next.da_height) {
+            let leading = epoch.iter().zip(owed).take_while(|(_, status)| **status != FilterStatus::Postpone);
+            self.spared = leading.last().map(|(forced, _)| forced.after);
+        }
+        consumed > 0 && Some(next) <= self.spared
+    }
+
     /// Removes the transactions that lie beyond their epoch's owed bytes. Returns their number.
     pub(super) fn shed_by_bytes(&self, forced: &mut Forced) -> usize {
         let (epoch, bytes) = self.consumed;
@@ -63,6 +77,16 @@ impl Backlog {
         }
         count
     }
+}
+
+/// Returns the number of leading transactions that fit into `max_bytes`. The first one always does.
+pub(super) fn fitting(txs: &[ForcedTx], max_bytes: usize) -> usize {
+    let mut bytes = 0;
+    let beyond = txs.iter().position(|forced| {
+        bytes += forced.tx.encoded_len();
+        bytes > max_bytes
+    });
+    beyond.map_or(txs.len(), |index| index.max(1))
 }
 
 /// Returns the leading transactions that are of one epoch.
@@ -93,7 +117,6 @@ pub(super) fn shed(statuses: &mut [FilterStatus], forced: usize, owed: &[FilterS
 
 #[cfg(test)]
 mod tests {
-    use baton_messages::command::ForcedPosition;
     use baton_messages::engine::FilterStatus::{At, Later, Ok, Postpone, Remove};
     use baton_messages::types::Tx;
 
@@ -111,6 +134,16 @@ mod tests {
             shed(&mut statuses, 4, &owed);
             assert_eq!(statuses, expected);
         }
+    }
+
+    #[test]
+    fn owed_transactions_get_their_blocks_before_the_surplus_is_shed() {
+        let at = |tx_index| ForcedPosition { da_height: DaHeight(10), tx_index };
+        let txs = [1, 2, 3, 4].map(|index| ForcedTx { tx: Tx(vec![0; 8].into()), after: at(index) });
+        let mut backlog = Backlog::new(Instant::now(), DaHeight(0), 10, Duration::ZERO);
+        assert!(backlog.spares(&txs, &[Ok, Ok, Postpone, Postpone], 1));
+        assert!(!backlog.spares(&txs[1..], &[Ok, Ok, Postpone], 1), "the third was never owed");
+        assert_eq!([0, 19, 20, 99].map(|bytes| fitting(&txs, bytes)), [1, 1, 2, 4]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use baton_messages::engine::{
     BuildBlock, Built, EngineError, FilterStatus, FilterTxs, GetExecutionInfo, GetNextProposer, GetPosition,
 };
 use baton_messages::epoch::Epochs;
-use baton_messages::forced::{Forced, NextForced, OWED_BYTES};
+use baton_messages::forced::{Forced, ForcedTx, NextForced, OWED_BYTES};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
@@ -140,6 +140,10 @@ impl BlockBuilder {
         let began = Instant::now();
         let mut forced = self.forced().await?;
         let made_way = self.make_way(height, &mut forced).await?;
+        let made_way = made_way.or(self.narrow(&mut forced).await?);
+        // A backlog outlasts a block that happens to be small, or its sender could restart the time for the surplus.
+        let is_in_epoch = forced.end.tx_index > 0;
+        let lasting = made_way.or(self.backlog.filter(|_| is_in_epoch));
         let reply_within = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
         let mut max_bytes = self.max_bytes.max(bytes);
@@ -165,7 +169,7 @@ impl BlockBuilder {
                 forced: forced.end,
                 advances_forced: false,
                 time: None,
-                backlog: made_way,
+                backlog: lasting,
             });
         }
         let began = Instant::now();
@@ -173,8 +177,9 @@ impl BlockBuilder {
         let time = self.time_after(parent);
         let mut built = self.choose(candidates, time).await?;
         let is_crowded = backlog::consumed(&built.statuses, forced.txs.len()) < forced.txs.len()
-            || bytes > self.max_bytes / 2;
-        let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { made_way };
+            || bytes > self.max_bytes / 2
+            || (is_in_epoch && bytes > 0);
+        let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { lasting };
         let Built { statuses, is_executed } = built;
         let filtered = build::filtered(txs, &statuses, forced.txs.len());
         if filtered.forced_out > 0 {
@@ -222,6 +227,36 @@ impl BlockBuilder {
         Ok(yielded)
     }
 
+    /// Cuts a backlog's candidates to the size of a block, and drops invalid ones on the way, so that they take no room.
+    /// Returns the backlog if it has dropped any.
+    async fn narrow(&self, forced: &mut Forced) -> Result<Option<Backlog>, Error> {
+        if self.backlog.is_none() {
+            return Ok(None);
+        }
+        let all = std::mem::take(&mut forced.txs);
+        let mut rest = &all[..];
+        while !rest.is_empty() && backlog::fitting(&forced.txs, self.max_bytes) == forced.txs.len() {
+            let (part, later) = rest.split_at(backlog::fitting(rest, self.max_bytes));
+            let statuses = self.filter(part, self.config.max_bytes).await?;
+            let is_valid = |index: &usize| statuses.get(*index) != Some(&FilterStatus::Remove);
+            forced.txs.extend((0..part.len()).filter(is_valid).map(|index| part[index].clone()));
+            rest = later;
+        }
+        let count = backlog::fitting(&forced.txs, self.max_bytes);
+        forced.end = forced.after(count);
+        forced.txs.truncate(count);
+        let txs = all.partition_point(|tx| tx.after <= forced.end).saturating_sub(count);
+        if txs > 0 {
+            warn!(txs, "dropping invalid forced transactions");
+        }
+        Ok(self.backlog.filter(|_| txs > 0))
+    }
+
+    async fn filter(&self, forced: &[ForcedTx], max_bytes: usize) -> Result<Vec<FilterStatus>, Error> {
+        let txs = forced.iter().map(|forced| forced.tx.clone()).collect();
+        self.reply(self.links.filter.send(FilterTxs { txs, max_bytes, forced: forced.len() })).await
+    }
+
     /// Returns the backlog after a block that forced transactions crowd, and sheds its surplus by gas if that is due.
     async fn crowded(
         &self,
@@ -237,14 +272,14 @@ impl BlockBuilder {
             (self.reader.da_progress().da_height, self.reader.genesis().da_epoch_forced_inclusion);
         // The last submission may be old, but DA has reached the end of the epoch that is being consumed.
         let reached = da_height.max(Epochs::of(self.reader.genesis()).at(forced.from.da_height).end);
-        let backlog = self.backlog.unwrap_or_else(|| Backlog::new(began, reached, epoch, inbox.every));
+        let mut backlog = self.backlog.unwrap_or_else(|| Backlog::new(began, reached, epoch, inbox.every));
         let (count, first) = (forced.txs.len(), backlog::first_epoch(&forced.txs));
         let mut owed = vec![];
         if backlog.sheds(da_height) && backlog::consumed(statuses, count) < first.len() {
-            let txs = first.iter().map(|forced| forced.tx.clone()).collect();
-            let filter = FilterTxs { txs, max_bytes: OWED_BYTES, forced: first.len() };
-            owed = self.reply(self.links.filter.send(filter)).await?;
-            backlog::shed(statuses, count, &owed);
+            owed = self.filter(first, OWED_BYTES).await?;
+            if !backlog.spares(first, &owed, backlog::consumed(statuses, count)) {
+                backlog::shed(statuses, count, &owed);
+            }
         }
         // An engine that does not execute its choice may list malformed transactions.
         let is_well_formed = |index: &usize| {
@@ -265,7 +300,7 @@ impl BlockBuilder {
         Ok(batch)
     }
 
-    /// Returns the next forced transactions.
+    /// Returns the next forced transactions: one block of them, or during a backlog all that the inbox holds.
     ///
     /// Returns no transactions and an unchanged forced inclusion position in two cases: this node has no
     /// inbox, or a voter runs a version without forced inclusion.
@@ -275,7 +310,7 @@ impl BlockBuilder {
             let position = self.reader.forced();
             return Ok(Forced { from: position, end: position, ..Forced::default() });
         };
-        let show = NextForced { max_bytes: self.max_bytes };
+        let show = NextForced { max_bytes: self.backlog.map_or(self.max_bytes, |_| usize::MAX) };
         let forced = inbox.next.send(show).timeout(self.config.reply_within).await;
         forced.map_err(|source| Error::NoReply { callee: "inbox", source })
     }
