@@ -185,6 +185,8 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
     let call_timeout = config.engine.call_timeout;
     let reply_within = call_timeout + Duration::from_secs(2);
     let header_namespace = Namespace::of(&config.da.namespace);
+    // A takeover searches all fetched blocks for forced transactions. It must not stop at those that the outage delayed.
+    let derives_forced = config.node.aggregator && config.da.forced_namespace.is_some();
     following::Settings {
         engine: engine::Config { call_timeout, ..engine::Config::default() },
         da: da::Config {
@@ -221,21 +223,18 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             ..follow::Config::default()
         },
         gatherer: peer_sync::Config::default(),
-        // A takeover searches the fetched blocks for forced transactions.
-        keep_blocks: config
-            .node
-            .keep_blocks
-            .filter(|_| !config.node.aggregator || config.da.forced_namespace.is_none()),
+        keep_blocks: config.node.keep_blocks.filter(|_| !derives_forced),
         snapshots: super::snapshots::config(config, reply_within)
+            .filter(|_| !derives_forced)
             .map(|taken| syncer::snapshots::Config { together: 4, ..taken }),
         p2p: None,
         // A light node cannot verify forced inclusion, because headers do not list transactions.
-        forced: config.da.forced_namespace.as_ref().filter(|_| !config.node.light).map(|namespace| {
-            forced::Config {
+        forced: config.da.forced_namespace.as_ref().filter(|_| !config.node.light && !derives_forced).map(
+            |namespace| forced::Config {
                 namespace: Namespace::of(namespace),
                 max_tx_bytes: largest_forced(config.da.max_blob_bytes, &genesis.chain_id),
                 reply_within: reply_within.max(config.da.request_timeout + Duration::from_secs(2)),
-            }
-        }),
+            },
+        ),
     }
 }

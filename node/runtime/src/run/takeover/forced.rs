@@ -1,7 +1,7 @@
 //! Derives the forced-inclusion position of a restored chain, which only the lost log has recorded.
 //!
-//! Leaders include forced transactions in DA order, and omit only those that the engine rejects. The search starts at
-//! the backup's position and block, and ends before the first valid transaction that the later blocks lack.
+//! Leaders include forced transactions in DA order, and omit only invalid ones and an epoch's surplus. The search starts
+//! at the backup's position and block, and ends at the first owed transaction that the later blocks lack.
 
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
@@ -10,7 +10,7 @@ use baton_messages::command::ForcedPosition;
 use baton_messages::da::Namespace;
 use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::epoch::Epochs;
-use baton_messages::forced::ForcedTx;
+use baton_messages::forced::{ForcedTx, OWED_BYTES};
 use baton_messages::types::{DaHeight, Height, Tx};
 use baton_storage::{Reader, Store};
 use futures::StreamExt;
@@ -59,18 +59,48 @@ pub async fn forced_position(
     let read = |height| async move { timeout(within, da.get_all(DaHeight(height), &[namespace])).await };
     let open_epoch = epochs.at(DaHeight(head.0.saturating_add(1))).start;
     let mut heights = futures::stream::iter(stream.next().0..open_epoch.0).map(read).buffered(IN_FLIGHT);
+    // The position before the first missing transaction after the last one that was found.
+    let mut gap = None;
     while let Some(blobs) = heights.next().await {
         let blobs = blobs.map_err(unreadable)?.map_err(unreadable)?.into_iter();
         stream.push(blobs.filter(|blob| blob.namespace == namespace).map(|blob| blob.data));
-        while let Some(ForcedTx { tx, after }) = stream.show(head, 0).txs.pop() {
-            let statuses = filter(FilterTxs { txs: vec![tx.clone()], max_bytes, forced: 1 }).await?;
-            if statuses != [FilterStatus::Remove] && !chain.pass(&tx, epochs.at(after.da_height).end).await? {
-                return Ok(Some(ForcedPosition { tx_index: after.tx_index - 1, ..after }));
+        loop {
+            let epoch = stream.show(DaHeight(stream.next().0 - 1), usize::MAX).txs;
+            let Some(last) = epoch.last().map(|forced| forced.after) else { break };
+            let txs = within_owed_bytes(&epoch);
+            let statuses = filter(FilterTxs { forced: txs.len(), txs, max_bytes: OWED_BYTES }).await?;
+            let mut is_shed = false;
+            for (index, ForcedTx { tx, after }) in epoch.into_iter().enumerate() {
+                let is_owed = statuses.get(index) == Some(&FilterStatus::Ok);
+                let alone = FilterTxs { txs: vec![tx.clone()], max_bytes, forced: 1 };
+                if !is_owed && (is_shed || filter(alone).await? == [FilterStatus::Remove]) {
+                    continue;
+                }
+                let start = (chain.height, chain.index);
+                if chain.pass(&tx, epochs.at(after.da_height).end).await? {
+                    gap = None;
+                    continue;
+                }
+                gap.get_or_insert(ForcedPosition { tx_index: after.tx_index - 1, ..after });
+                if is_owed {
+                    return Ok(gap);
+                }
+                ((chain.height, chain.index), is_shed) = (start, true);
             }
-            stream.taken(after);
+            stream.taken(last);
         }
     }
-    Ok(Some(stream.show(head, 0).end))
+    Ok(gap.or(Some(stream.show(head, 0).end)))
+}
+
+/// Returns the leading transactions of an epoch that full nodes can demand.
+fn within_owed_bytes(epoch: &[ForcedTx]) -> Vec<Tx> {
+    let mut bytes = 0;
+    let is_within = |tx: &Tx| {
+        bytes += if tx.0.len() > OWED_BYTES { 0 } else { tx.0.len() };
+        bytes <= OWED_BYTES
+    };
+    epoch.iter().map(|forced| forced.tx.clone()).take_while(is_within).collect()
 }
 
 fn unreadable(error: impl std::fmt::Display) -> ExitError {
