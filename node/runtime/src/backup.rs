@@ -114,15 +114,28 @@ impl download::Source for ServedHome {
     }
 
     fn files(&self) -> Result<Vec<(String, PathBuf)>, ExitError> {
-        sources(&self.0.files, &self.0.settings, false)
+        let files = sources(&self.0.files, &self.0.settings, false)?;
+        for (name, path) in files.iter().filter(|(name, _)| name.ends_with(layout::SETTINGS_FILE)) {
+            let location = Settings::gather(Some(path), &Flags::default(), &Env::default())?;
+            if let Some(secret) = location.iter().find(|one| !is_public(one)) {
+                return Err(ExitError::config(format!(
+                    "{} in {name} holds a credential, which is never sent: create the backup on the machine",
+                    secret.key.name
+                )));
+            }
+        }
+        Ok(files)
     }
 
     fn settings(&self) -> (String, Vec<String>) {
-        let is_public = |one: &Setting| one.shown() == one.value.to_string();
         let withheld =
             self.0.settings.iter().filter(|one| !is_public(one)).map(|one| one.key.name.to_owned());
         (partial_template(&self.0.settings, is_public), withheld.collect())
     }
+}
+
+fn is_public(setting: &Setting) -> bool {
+    setting.shown() == setting.value.to_string()
 }
 
 /// Returns the sorted names in a directory, or none if it does not exist.
