@@ -148,7 +148,13 @@ impl SimApp for EvmChain {
         let state = whole.as_ref();
         let Some(head) = records::head(state).expect("the state can be read") else { return };
         let (mut nonces, mut burnt) = (BTreeMap::<Address, u64>::new(), U256::ZERO);
-        for number in 1..=head.number {
+        // A snapshot brings only the blocks that `BLOCKHASH` can access.
+        let first = records::first_block(state).expect("it can be read");
+        assert!(
+            first == 1 || first + records::HISTORY <= head.number + 1,
+            "P5: blocks below {first} are missing"
+        );
+        for number in first..=head.number {
             let block = records::block_record(state, number).expect("it can be read").expect("it is kept");
             burnt +=
                 U256::from(block.header.gas_used) * U256::from(block.header.base_fee_per_gas.unwrap_or(0));
@@ -169,6 +175,9 @@ impl SimApp for EvmChain {
                 let runs: Vec<_> = runs.map(|raw| ev_tx::hash_of(&raw.0)).collect();
                 assert_eq!(block.txs, runs, "P3: block {number} lists other transactions than were executed");
             }
+        }
+        if first > 1 {
+            return;
         }
         let mut sum = if work::HAS_FEES.get() { U256::ZERO } else { burnt };
         for address in keys().iter().map(|(_, address)| *address).chain([

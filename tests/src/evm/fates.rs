@@ -41,6 +41,8 @@ struct Member {
     offers: Vec<Offers>,
     /// The member's time when its pool last read the chain, which it does at every tick.
     now: Instant,
+    /// The transactions that were due to expire before that reading, which may have made them ready.
+    due: BTreeSet<B256>,
 }
 
 impl Member {
@@ -132,13 +134,30 @@ impl Fates {
         let stored = boot.pool().subscribe();
         self.members.insert(
             node,
-            Member { boot, oracle, stored, arrivals: BTreeMap::new(), offers: vec![], now: Instant::now() },
+            Member {
+                boot,
+                oracle,
+                stored,
+                arrivals: BTreeMap::new(),
+                offers: vec![],
+                now: Instant::now(),
+                due: BTreeSet::new(),
+            },
         );
     }
 
     /// Records a member's time. Must be called in its runtime.
     pub(super) fn note_time(&mut self, node: usize) {
-        self.members.get_mut(&node).expect("it has started").now = Instant::now();
+        let (member, now) = (self.members.get_mut(&node).expect("it has started"), Instant::now());
+        if std::mem::replace(&mut member.now, now) != now {
+            member.due.clear();
+        }
+        for tx in member.held(None) {
+            let is_old = member.arrivals.get(&tx.hash).is_some_and(|at| *at + self.config.lifetime <= now);
+            if is_old && matches!(member.boot.pool().status(&tx.hash), Status::Waiting(_)) {
+                member.due.insert(tx.hash);
+            }
+        }
     }
 
     /// Records transactions that a pool is about to admit or refuse.
@@ -202,8 +221,9 @@ impl Fates {
                     let is_old =
                         member.arrivals.get(&hash).is_some_and(|at| *at + self.config.lifetime <= member.now);
                     let is_due = is_old
-                        && matches!(status, Status::Waiting(_))
+                        && (matches!(status, Status::Waiting(_)) || member.due.contains(&hash))
                         && self.protects(node, &self.txs[&hash], &Fate::Expired).is_none();
+                    debug!(node, %hash, ?status, is_old, is_due, "held");
                     member.oracle.set_expiring(node, &id, is_due);
                 }
             }

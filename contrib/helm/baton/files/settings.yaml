@@ -23,6 +23,7 @@ da.data_namespace: text
 da.forced_inclusion_namespace: text
 da.block_time: duration
 da.mempool_ttl: number
+da.forced_omission: text
 da.request_timeout: duration
 da.batching_strategy: text
 da.batch_size_threshold: text

@@ -1,5 +1,8 @@
 //! Tests how the executor includes forced transactions.
 
+use baton_actors::patience::Patience;
+use baton_messages::engine::{ExecutionInfo, GetExecutionInfo};
+
 use super::*;
 
 /// Activates forced inclusion in the log, and adds an inbox that always offers `texts`.
@@ -133,5 +136,32 @@ fn no_tx_is_forced_before_forced_inclusion_is_activated() {
         pass(150).await;
         let first = &old.proposed.take()[0];
         assert_eq!((first.block.txs(), first.forced), (&[tx("q=1")][..], ForcedPosition::default()));
+    });
+}
+
+#[test]
+fn a_backlog_of_invalid_txs_takes_no_room() {
+    sim_run(31, || async {
+        let mut rig = Rig::new();
+        let junk = "r".repeat(900);
+        with_forced(&mut rig, None, &[&junk, &junk, "f=1", &junk]);
+        rig.links.next_batch = probe(|asked: &NextBatch| Batch {
+            txs: (asked.max_bytes > 900).then(|| tx("q=1")).into_iter().collect(),
+            current: true,
+        })
+        .0;
+        let verdict = |tx: &Tx| if tx.0[0] == b'r' { FilterStatus::Remove } else { FilterStatus::Ok };
+        rig.links.filter = probe(move |asked: &FilterTxs| Ok(asked.txs.iter().map(verdict).collect())).0;
+        let (info, _) = probe(|_: &GetExecutionInfo| Ok(ExecutionInfo { max_gas: 1 }));
+        let (config, links, metrics) = (rig.config.clone(), rig.links.clone(), executor::Metrics::default());
+        let _executor =
+            Executor::new(config, links, metrics, world(), rig.stage.reader(), GRANT, rig.stage.signer())
+                .with_engine(Patience::default(), Some(info))
+                .start();
+        pass(350).await;
+        // The first block finds the backlog, and the second is the queue's.
+        let third = &rig.proposed.take()[2];
+        assert_eq!(third.block.txs(), [tx("f=1"), tx("q=1")]);
+        assert_eq!(third.forced, ForcedPosition { da_height: DaHeight(51), tx_index: 0 });
     });
 }
