@@ -133,8 +133,15 @@ impl Sequencer {
             self.fail_incoming(1, &SubmitError::QueueFull { txs, bytes });
         }
         let (mut added, mut submitted, mut covered) = (Additions::default(), HashSet::new(), 0);
-        if self.queue.local().all(|tx| added.push(tx)) {
-            let (mut count, mut bytes) = (self.queue.len(), self.queue.bytes());
+        let all = (self.queue.len(), self.queue.bytes());
+        let (mut count, mut bytes) =
+            self.queue.local().fold(all, |(count, bytes), tx| (count - 1, bytes - tx.0.len()));
+        // Local transactions wait for room too, or each new leader would add a full queue to every member's (P9).
+        let share = |tx: &Tx| {
+            (count, bytes) = (count + 1, bytes + tx.0.len());
+            self.is_within_limits(count, bytes) && added.push(tx)
+        };
+        if self.queue.local().all(share) {
             'entry: for submission in &self.incoming {
                 let is_new = |(hash, _): &&(Hash, Tx)| {
                     !self.queue.contains(hash) && self.place_of(submission, hash).is_none()
