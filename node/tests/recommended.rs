@@ -116,7 +116,8 @@ fn config_check_recommends_unset_values_on_stderr() {
     homes.remove_recommended();
     let (stdout, stderr) = check();
     assert_eq!(stdout, valid);
-    assert_eq!(stderr.matches("recommended: ").count(), RECOMMENDED.len(), "{stderr}");
+    let for_members = RECOMMENDED.iter().filter(|one| one.key != "da.forced_omission").count();
+    assert_eq!(stderr.matches("recommended: ").count(), for_members, "{stderr}");
     assert!(stderr.contains("add `order: \"tip\"` under `eth:` on every node"), "{stderr}");
 }
 

@@ -147,6 +147,16 @@ mod tests {
         Settings::gather(Some(file.path()), &Flags::default(), &Env::default()).unwrap()
     }
 
+    fn for_members() -> usize {
+        RECOMMENDED.iter().filter(|one| one.nodes != Nodes::Checkers).count()
+    }
+
+    #[test]
+    fn a_full_node_that_checks_forced_inclusion_is_recommended_to_wait() {
+        let waits = |pairs: &[_]| unset(&given(pairs)).any(|one| one.key == "da.forced_omission");
+        assert!(waits(&[("da.forced_inclusion_namespace", "forced")]) && !waits(&[]));
+    }
+
     #[test]
     fn every_member_is_recommended_consistent_reads() {
         for member in [&[MEMBER][..], &[MEMBER, ("raft.witness", "true")]] {
@@ -158,7 +168,7 @@ mod tests {
     #[test]
     fn only_ethereum_nodes_get_ethereum_recommendations() {
         let evm = ("engine.kind", "evm");
-        assert_eq!(unset(&given(&[evm, MEMBER])).count(), RECOMMENDED.len());
+        assert_eq!(unset(&given(&[evm, MEMBER])).count(), for_members());
         assert!(unset(&given(&[("engine.kind", "engine-api")])).any(|one| one.key == "eth.order"));
         for other in [&[][..], &[evm, ("raft.witness", "true")], &[evm, ("node.light", "true")]] {
             assert!(unset(&given(other)).all(|one| one.nodes == Nodes::All), "{other:?}");
@@ -174,7 +184,7 @@ mod tests {
     #[test]
     fn a_rewritten_file_leaves_recommended_settings_unset() {
         let rewritten = read(&template(&given(&[("engine.kind", "evm"), MEMBER])));
-        assert_eq!(unset(&rewritten).count(), RECOMMENDED.len());
+        assert_eq!(unset(&rewritten).count(), for_members());
     }
 
     #[test]

@@ -114,10 +114,12 @@ fn owed_forced_txs_do_not_depend_on_the_gas_limit() {
     let forced = |gas: &[u64]| -> Vec<Tx> {
         (0..).zip(gas).map(|(nonce, gas)| declaring(1, nonce, *gas, pay(1))).collect()
     };
-    let all = forced(&[10_000_000, 60_000_001, 5_000_000, 5_000_000, 40_000_000, 21_000]);
+    let all = forced(&[10_000_000, 60_000_001, 5_000_000, 5_000_000, 40_000_000, 10_000_000]);
     for (gas_limit, built) in [
         (MIN_GAS_LIMIT, [Ok, Remove, Ok, Ok, Ok, Ok]),
-        (40_000_000, [Ok, Remove, Ok, Ok, Later, Later]),
+        (10_000_000, [Ok, Remove, Ok, Ok, Ok, Later]),
+        // The fifth exceeds Osaka's cap, so it waits for no room.
+        (40_000_000, [Ok, Remove, Ok, Ok, Ok, Ok]),
         (120_000_000, [Ok, Remove, Ok, Ok, Ok, Ok]),
     ] {
         let mut rig = Rig::of(extended(owned_by(address(0))));
