@@ -39,7 +39,9 @@ impl Sequencer {
     /// Bounds the queue while the scan waits for a body, and so removes nothing (P9). The store's queue has already
     /// lost the transactions of all blocks up to `tip`.
     pub(super) fn shed_committed(&mut self, tip: Height) {
-        if tip > self.loaded_at && !self.is_within_limits(self.queue.len(), self.queue.bytes()) {
+        // Unconfirmed drops count, because they may be undone.
+        let bytes = self.queue.bytes() + self.dropping.values().map(|drop| drop.tx.tx.0.len()).sum::<usize>();
+        if tip > self.loaded_at && !self.is_within_limits(self.queue.len() + self.dropping.len(), bytes) {
             self.load_shared();
         }
     }
