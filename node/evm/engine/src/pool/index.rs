@@ -69,6 +69,8 @@ pub(super) struct Index {
     /// The height up to which blocks may hold senders' earlier nonces that this pool lacks. Until that block is
     /// executed, a transaction can seem to wait although it is ready.
     complete_at: u64,
+    /// The last block at which no account was outdated. The head can be newer, because any reading moves it.
+    pub(super) accounts_at: u64,
     /// Whether the sequencer's first scan after loading its queue is still being reported.
     pub(super) is_loading: bool,
     /// Senders with a used nonce. The sequencer has yet to report whether their pending transaction used it.
@@ -98,6 +100,7 @@ impl Index {
             head: Head::default(),
             scanned: None,
             complete_at: 0,
+            accounts_at: 0,
             is_loading: false,
             unsettled: BTreeSet::new(),
             ranking: None,
@@ -266,7 +269,7 @@ impl Index {
     /// Returns whether the engine is too far behind to know which transactions wait. If so, none expires or is
     /// evicted for waiting.
     pub(super) const fn is_behind(&self) -> bool {
-        self.is_loading || self.head.number < self.complete_at
+        self.is_loading || self.accounts_at < self.complete_at
     }
 
     /// Returns the senders of the committed transactions in blocks up to `height`.
@@ -312,7 +315,7 @@ impl Index {
     /// Forgets all accounts and the head, after the engine has gone back to an earlier block.
     pub(super) fn unlearn(&mut self) {
         self.expect_block(self.head.number);
-        (self.head, self.ranking) = (Head::default(), None);
+        (self.head, self.ranking, self.accounts_at) = (Head::default(), None, 0);
         for address in self.senders.keys().copied().collect::<Vec<_>>() {
             self.change(address, Sender::unlearn);
         }

@@ -280,6 +280,10 @@ impl Mempool {
                 && !reading.accounts.contains_key(address)
         };
         self.stale.extend(changed.into_iter().chain(index.committed_senders(number)).filter(is_stale));
+        drop(index);
+        if self.stale.is_empty() {
+            self.update(|index| index.accounts_at = number);
+        }
     }
 
     /// Drops expired transactions. A follower keeps them until its sequencer confirms the drop, because a shared one
