@@ -14,6 +14,7 @@ use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
     InitChain, PendingTxs,
 };
+use baton_messages::forced::OWED_BYTES;
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::{Backend, Reader, StateExport, Store};
@@ -259,6 +260,10 @@ impl Execution for FakeEngine {
 
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         self.apply_script("filter_txs").await?;
+        // What an epoch owes must be the same on every node.
+        if request.max_bytes == OWED_BYTES && request.forced == request.txs.len() {
+            return self.inner.filter_txs(request).await;
+        }
         let txs = request.txs.clone();
         let statuses = self.inner.filter_txs(request).await?;
         Ok(self.scripted_statuses(&txs, statuses))

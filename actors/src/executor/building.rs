@@ -182,9 +182,12 @@ impl BlockBuilder {
         let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { lasting };
         let Built { statuses, is_executed } = built;
         let filtered = build::filtered(txs, &statuses, forced.txs.len());
-        if filtered.forced_out > 0 {
+        let mut consumed = forced.txs.iter().zip(&statuses).take(filtered.forced);
+        if let Some((first, _)) = consumed.find(|(_, status)| **status == FilterStatus::Remove) {
             warn!(
                 txs = filtered.forced_out,
+                first = %first.tx.hash(),
+                epoch_start = first.after.da_height.0,
                 "dropping forced transactions that are invalid, or exceed what their epoch owes"
             );
         }
