@@ -374,7 +374,12 @@ impl Handler<PrepareStop> for Supervisor {
     type Result = Result<(), StopRefused>;
 
     fn handle(&mut self, message: PrepareStop, _: &mut Context<Self>) -> Self::Result {
-        match self.can_be_spared() {
+        // A successor would have to execute or build the slow block first.
+        let idle = match self.work.filter(|work| work.is_overdue() && self.leads().is_some()) {
+            Some(work) => Err(StopRefused::NobodyProduces(format!("a hand-off must wait, because {work}"))),
+            None => Ok(()),
+        };
+        match self.can_be_spared().and(idle) {
             Err(refused) if !message.force => Err(refused),
             Ok(()) | Err(_) => Ok(()),
         }

@@ -1,5 +1,7 @@
 //! Tests hand-offs on command and at shutdown.
 
+use baton_messages::engine::{EngineWorked, Work};
+
 use super::*;
 
 #[test]
@@ -159,6 +161,18 @@ fn an_unforced_stop_is_refused_if_the_cluster_needs_the_node() {
         assert_eq!(ask(true).await, Ok(Ok(())));
         rig.advance(60, &[fit(2), fit(3)]).await;
         assert_eq!(ask(false).await, Ok(Ok(())));
+        for (seconds, may_stop) in [(2, false), (1, true)] {
+            rig.supervisor.do_send(EngineWorked(Some(Work::new(
+                Height(1),
+                None,
+                Duration::from_secs(seconds),
+            ))));
+            assert_eq!(
+                ask(false).await.map(|verdict| verdict.is_ok()),
+                Ok(may_stop),
+                "in a block of {seconds} s"
+            );
+        }
         rig.advance(60, &[unfit(2, "engine: away"), unfit(3, "disk: full")]).await;
         assert!(matches!(ask(false).await, Ok(Err(StopRefused::NobodyProduces(_)))));
     });
