@@ -86,8 +86,13 @@ async fn a_wiped_member_stays_out_until_an_operator_replaces_it() {
     joined(&members, 3).await;
     let leader = members.leader().await;
     let name = members.name(lost).to_owned();
-    let (code, output) = members.command(leader, &["cluster", "replace", &name, "n3"]).await;
-    assert_eq!(code, Some(0), "{output}");
+    // A join is a change too, and the learner can see its own before the leader has finished it.
+    let replace = || async {
+        let (code, output) = members.command(leader, &["cluster", "replace", &name, "n3"]).await;
+        assert!(code == Some(0) || output.contains("another change of the membership"), "{output}");
+        code == Some(0)
+    };
+    members.until("the member is replaced", replace).await;
     let voters = members.get(leader, "/raft/node").await.expect("it answers")["voters"].clone();
     assert!(voters.to_string().contains("n3") && !voters.to_string().contains(&name), "{voters}");
     // The name is now free, so the wiped node joins as a learner.
