@@ -253,7 +253,7 @@ groups:
         labels: { severity: page }
         annotations:
           runbook: "docs/concepts/forced-inclusion.md#what-full-nodes-do"
-          summary: "{{ $labels.instance }}: the sequencer left out forced transactions; this node accepts no further blocks"
+          summary: "{{ $labels.instance }}: the sequencer left out forced transactions; finality has stopped on this node"
       - alert: BatonQueueFillsUp
         expr: evnode_queue_txs > 0.8 * evnode_node_queue_max_txs
         for: 1m
