@@ -45,7 +45,7 @@ groups:
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
       - alert: BatonTwoHeaders
-        expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0
+        expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0 or evnode_failover_forked == 1
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#the-key-signed-two-blocks"
@@ -113,6 +113,14 @@ groups:
           runbook: "docs/operate/failures.md#settings-differ"
           summary: "{{ $labels.instance }} has other rules or forks than the cluster"
           description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
+      - alert: BatonTipNotConfirmed
+        expr: evnode_failover_tip_confirmed == 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/recovery.md#the-last-block-is-not-confirmed"
+          summary: "{{ $labels.instance }} cannot confirm that it has the end of the chain"
+          description: "Its disk is old, or it reaches neither DA nor a confirmed member."
       - alert: BatonRulesStopMember
         expr: evnode_failover_ineligible{part="rules"} == 1
         for: 30s

@@ -10,6 +10,7 @@ pub mod checker;
 pub mod child;
 pub mod da;
 pub mod da_backlog;
+mod da_clock;
 pub mod da_cost;
 pub mod da_pace;
 pub mod da_retriever;
@@ -22,6 +23,7 @@ pub mod inbox;
 pub mod journal;
 pub mod key_tracker;
 pub mod log_throttle;
+pub mod lookout;
 pub mod members;
 #[doc(hidden)]
 pub mod monitor;

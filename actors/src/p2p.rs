@@ -31,6 +31,7 @@ use actix::{
 use baton_messages::p2p::{
     ExchangePeerAddresses, Gossiped, Item, MAX_PENDING_GOSSIP, NetView, PeerChanged, PeerId, Verdict,
 };
+use baton_messages::tips::HeaderSeen;
 use baton_messages::types::Term;
 use baton_messages::wire::exchange::HeaderRequest;
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, Service};
@@ -110,6 +111,8 @@ pub struct P2p {
     subscribed: bool,
     /// Heights of the forks already logged, so that gossip cannot flood the log.
     forks: BTreeSet<baton_messages::types::Height>,
+    /// Keeps the evidence of a fork, on a member.
+    lookout: Option<Recipient<HeaderSeen>>,
 }
 
 /// The origin of a gossip message.
@@ -171,11 +174,18 @@ impl P2p {
             members: BTreeSet::new(),
             subscribed: true,
             forks: BTreeSet::new(),
+            lookout: None,
             config,
             links,
             metrics,
             world,
         }
+    }
+
+    /// Passes the second header of each fork to `lookout`.
+    #[must_use]
+    pub fn reporting_forks(self, lookout: Option<Recipient<HeaderSeen>>) -> Self {
+        Self { lookout, ..self }
     }
 
     /// Sends a command to the network adapter. Returns `false` if the adapter is overloaded and drops the
@@ -510,6 +520,9 @@ impl P2p {
                     let publisher = &early.from.publisher;
                     error!(%height, ours = %one, %other, %publisher, "two headers of one height are \
                         signed with the sequencer's key: find out which other node has this key");
+                    if let (Some(lookout), Item::Header(header)) = (&self.lookout, &early.item) {
+                        lookout.do_send(HeaderSeen::new(header.signed.clone(), format!("peer {publisher}")));
+                    }
                 }
                 Verdict::Reject
             }

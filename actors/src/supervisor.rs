@@ -19,6 +19,7 @@ mod metrics;
 pub mod peers;
 pub mod plan;
 mod settings;
+mod takeover;
 pub mod timeline;
 pub mod watchdog;
 
@@ -37,6 +38,7 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, LeadershipAudited, StartProducing};
+use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Grant, Hash, Height, LogIndex, MemberId, Role, Term, Timestamp};
 pub use baton_ports::health::NOT_A_VOTER;
 use baton_storage::{Reader, Store};
@@ -54,6 +56,8 @@ use handoff::HandOver;
 pub use metrics::{ByCause, ByMember, ByOutcome, ByPart, ByStage, Metrics};
 use peers::{Moment, Peers, Position, Times};
 use plan::{Action, Part, Plan};
+pub use takeover::Takeover;
+use takeover::takeover_obstacle;
 use timeline::Timeline;
 use watchdog::{ABDICATION_PAUSE, Abdication, HeartbeatPause, StallWatch, StorageWatch};
 
@@ -222,6 +226,8 @@ pub struct Supervisor {
     conflict: Option<Conflict>,
     /// The error of this node's clock, while it is the outlier.
     clock_trouble: Option<String>,
+    /// The lookout's last verdict.
+    doubt: TipDoubted,
     hand_over: Option<HandOver>,
     /// Number of hand-offs started, used to ignore replies that belong to an earlier hand-off.
     hand_overs: u64,
@@ -324,6 +330,7 @@ impl Supervisor {
             leader_settings: None,
             conflict: None,
             clock_trouble: None,
+            doubt: TipDoubted::default(),
             hand_over: None,
             hand_overs: 0,
             hand_off_reply: None,
@@ -542,10 +549,7 @@ impl Supervisor {
             None if self.plan.trouble(Part::Bodies).is_none() => {}
             lacks => self.health(Part::Bodies, lacks, ctx),
         }
-        let waits = takeover_obstacle(self.config.begins_after, &self.sources.reader);
-        if waits.is_some() != self.plan.parts().any(|part| part == Part::Takeover) {
-            self.health(Part::Takeover, waits.map(|waits| waits.to_string()), ctx);
-        }
+        self.review_takeover(ctx);
         self.review_settings(ctx);
         self.metrics.in_trouble(self.plan.parts());
         self.log_eligibility(now);
@@ -646,50 +650,6 @@ impl Supervisor {
         self.last_summary = Some(self.summary());
         // If the mailbox is full, drop the report. The next one follows after a heartbeat interval.
         let _ = self.links.cluster.tell.try_send(BroadcastCondition(self.condition()));
-    }
-}
-
-/// Reason why this node cannot continue an imported chain yet (hazard M3).
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Takeover {
-    /// The last imported block is not stored yet.
-    #[error("the chain continues after height {after}, this node has stored it up to height {tip}")]
-    Missing {
-        /// The last imported height.
-        after: Height,
-        /// The height of the local tip.
-        tip: Height,
-    },
-    /// A different block is stored at the last imported height.
-    #[error("the chain continues after block {expected} at height {height}, this node has stored {stored}")]
-    Different {
-        /// The last imported height.
-        height: Height,
-        /// Hash of the last imported block.
-        expected: Hash,
-        /// Hash of the locally stored block.
-        stored: Hash,
-    },
-    /// The store failed.
-    #[error("cannot read the block at height {0}: {1}")]
-    Unreadable(Height, String),
-}
-
-fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) -> Option<Takeover> {
-    let (height, hash) = after?;
-    let tip = reader.tip().height;
-    if tip < height {
-        return Some(Takeover::Missing { after: height, tip });
-    }
-    match reader.hash(height) {
-        // The block is below the tip but has not been fetched yet. Return no obstacle, because missing bodies
-        // are reported separately. When the block is fetched, it is verified through the chain of parent
-        // hashes from the tip.
-        Ok(None) => None,
-        Ok(Some(stored)) => {
-            (stored != hash).then_some(Takeover::Different { height, expected: hash, stored })
-        }
-        Err(error) => Some(Takeover::Unreadable(height, error.to_string())),
     }
 }
 

@@ -12,7 +12,6 @@
 
 mod alarm;
 mod chain_clock;
-mod da_clock;
 mod inquiry;
 mod verdict;
 

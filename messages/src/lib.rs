@@ -35,5 +35,6 @@ pub mod status;
 pub mod supervisor;
 pub mod syncer;
 pub mod timing;
+pub mod tips;
 pub mod types;
 pub mod wire;

@@ -375,6 +375,11 @@ impl State {
         self.bodies.first_key_value().map(|((height, _), _)| *height)
     }
 
+    /// Returns the highest block height among the retained entries.
+    pub(crate) fn highest_block(&self) -> Option<Height> {
+        self.bodies.last_key_value().map(|((height, _), _)| *height)
+    }
+
     /// Records the encoded size of an entry that is about to be pushed.
     pub(crate) fn push_record_size(&mut self, bytes: usize) {
         self.sizes.push_back(u32::try_from(bytes).unwrap_or(u32::MAX));

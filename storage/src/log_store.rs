@@ -68,6 +68,12 @@ impl LogStore {
         self.inner.log.lock().lowest_block()
     }
 
+    /// Returns the highest block height in the log, committed or not.
+    #[must_use]
+    pub fn highest_block(&self) -> Option<Height> {
+        self.inner.log.lock().highest_block()
+    }
+
     /// Returns this member's last saved vote.
     #[must_use]
     pub fn vote(&self) -> Option<Vote> {

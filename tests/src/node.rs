@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
 use baton_actors::da::DaLayer;
 use baton_actors::engine::Execution;
+use baton_actors::lookout;
 use baton_actors::raft::transport::{NoTransport, Transport};
 use baton_actors::signer::audit::{Event, MemoryAudit};
 use baton_actors::signer::guard::{Guard, Progress};
@@ -75,6 +76,8 @@ pub struct Machine {
     pub key_service: KeyService,
     seed: u64,
     key: SimKey,
+    /// Shared by all machines of the chain.
+    lookout: Arc<Mutex<Option<lookout::Setup>>>,
 }
 
 impl Machine {
@@ -106,7 +109,15 @@ impl Machine {
             lives: SeenLives::default(),
             seed,
             key,
+            lookout: Arc::default(),
         }
+    }
+
+    /// Makes the nodes of this chain confirm their tips, from their next start on.
+    pub fn confirm_tips(&self, waits_for_da: bool, trusted_tip: &str) {
+        let mut setup = lookout::Setup::default();
+        (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
+        *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
     }
 
     /// Gives a new chain the keys of `plan`. Its genesis must be complete, because it determines the data key.
@@ -424,7 +435,7 @@ impl Node {
             adjust(&mut wiring);
         }
         let announced = std::cell::RefCell::default();
-        let wired = wiring.start();
+        let wired = wiring.start_with(machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone());
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }
 

@@ -26,7 +26,7 @@ pub enum Part {
     Storage,
     /// The bodies of old blocks.
     Bodies,
-    /// The last block of the imported chain that this cluster continues.
+    /// The last block of the chain, after an import or a start.
     Takeover,
     /// A failure of the key or the guard that requires manual intervention.
     Signer,

@@ -17,6 +17,7 @@ use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::KeyView;
 use baton_messages::snapshot::Offer;
 use baton_messages::timing::{Measurement, TimingError};
+use baton_messages::tips::TipReport;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
 use bytes::Bytes;
 use uuid::Uuid;
@@ -68,6 +69,8 @@ questions! {
     cluster_settings() -> Option<ClusterSettings> =
         Bulk(Request::ClusterSettings), Answer::ClusterSettings(it) => it;
     clock() -> Option<ClockReading> = Urgent(Request::Reserved), Answer::App(it) => codec::decode(&it).ok();
+    tip(own: TipReport) -> Option<TipReport> =
+        Urgent((Request::Reserved, own)), Answer::App(it) => codec::decode(&it).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -105,6 +108,14 @@ questions! {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_encoding_of_a_tip_report_is_stable() {
+        let mut report = TipReport::default();
+        (report.tip, report.vouches) = (Height(7), true);
+        assert_eq!(tip(report).request[..], [1, 14, 7, 0, 1]);
+        assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
+    }
 
     #[test]
     fn the_encoding_of_a_clock_reading_is_stable() {

@@ -15,6 +15,7 @@ pub(crate) mod peer_addresses;
 pub(crate) mod reporting;
 pub(crate) mod snapshots;
 pub(crate) mod timing;
+pub(crate) mod tips;
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -28,6 +29,7 @@ use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::signer::GetSignerView;
+use baton_messages::tips::MemberTip;
 use baton_storage::{Completion, Snapshots};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -58,6 +60,7 @@ pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     pub(crate) clock: OnceLock<World>,
+    pub(crate) tips: OnceLock<Recipient<MemberTip>>,
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
 }

@@ -107,8 +107,8 @@ pub enum Request {
         /// The SHA-256 hash of the chunk.
         hash: Hash,
     },
-    /// Requests the receiver's clock. The reply is [`Answer::App`] with an encoded `ClockReading`. Earlier
-    /// versions reserved this variant, and deny it.
+    /// Requests the receiver's clock. The reply is [`Answer::App`] with an encoded `ClockReading`. If a `TipReport`
+    /// follows, it requests the receiver's report instead. Earlier versions reserved this variant, and deny it.
     Reserved,
     /// The block that the leader's engine built. The reply is [`Answer::Taken`].
     Hint(BuildHint),

@@ -16,13 +16,14 @@ use baton_messages::report::DaReport;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
+use baton_messages::tips::{MemberTip, SurveyTips};
 
 use super::requests::{control, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
     app_calls, blocks, clocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
-    reporting, snapshots, timing,
+    reporting, snapshots, timing, tips,
 };
 use crate::world::World;
 
@@ -75,6 +76,7 @@ delegate! { async:
     MeasureTiming => |services, it| timing::run(services, it.duration);
     ReadClocks => |shared, _| clocks::collect(&shared);
     SurveyKeys => |services, _| keys::survey(&services);
+    SurveyTips => |shared, it| tips::survey(&shared, it.own);
 }
 
 delegate! { ():
@@ -100,6 +102,15 @@ impl Raft {
     #[must_use]
     pub fn serving_clock(self, world: World) -> Self {
         self.services.registered.clock.get_or_init(|| world);
+        self
+    }
+
+    /// Enables comparing this node's chain with those of other members.
+    #[must_use]
+    pub fn serving_tips(self, lookout: Option<Recipient<MemberTip>>) -> Self {
+        if let Some(lookout) = lookout {
+            self.services.registered.tips.get_or_init(|| lookout);
+        }
         self
     }
 

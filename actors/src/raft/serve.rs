@@ -7,6 +7,7 @@ use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
+use baton_messages::tips::TipReport;
 use baton_messages::types::{Member, Term};
 use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
@@ -20,7 +21,7 @@ use super::settings_record;
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::services::{
     Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
-    timing,
+    timing, tips,
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
@@ -41,9 +42,11 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
             let services = services.ok_or_else(|| Denial::Stopped.to_string())?;
             let name = caller.name.clone();
             let request = wire::request(&bytes).map_err(malformed);
+            let tip = if request.is_err() { tips::request(&bytes) } else { None };
+            let request = tip.map_or(request, |_| Ok(Request::Reserved));
             let is_typed = matches!(&request, Ok(Request::Condition(report)) if report.command_version >= SHARED_VERSION);
-            let Refusal { denial, reason } = match async { answer(&services, &caller, request?).await }.await
-            {
+            let answered = async { answer(&services, &caller, request?, tip).await };
+            let Refusal { denial, reason } = match answered.await {
                 Ok(answer) => return Ok(wire::encode(&answer)),
                 Err(refusal) => refusal,
             };
@@ -91,7 +94,12 @@ fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
 
-async fn answer(services: &Services, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
+async fn answer(
+    services: &Services,
+    caller: &Caller,
+    request: Request,
+    tip: Option<TipReport>,
+) -> Result<Answer, Refusal> {
     let shared = &services.cluster;
     let (here, view) = shared.here();
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
@@ -161,7 +169,10 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Timing { millis } => {
             Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
-        Request::Reserved => Ok(Answer::App(clocks::answer(services)?)),
+        Request::Reserved => Ok(Answer::App(match tip {
+            Some(report) => tips::answer(services, &caller.name, caller_status, report).await?,
+            None => clocks::answer(services)?,
+        })),
         // `wire::request` never returns `Status`.
         Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {

@@ -27,7 +27,7 @@ pub struct View<'a> {
     pub peers: &'a Peers,
     /// Whether this node is eligible to produce blocks.
     pub eligible: bool,
-    /// Whether this node is shutting down.
+    /// Whether this node is shutting down, or must stay out of elections for another reason.
     pub closing: bool,
     /// This node's Raft role.
     pub role: Role,

@@ -30,7 +30,8 @@ impl Supervisor {
             now: self.now(),
             peers: &self.peers,
             eligible: self.plan.reasons().is_empty(),
-            closing: self.closing,
+            // A sole voter's election replaces no other member's entries.
+            closing: self.closing || (self.doubt.abstains && !self.peers.is_sole_voter()),
             role,
             position: self.position(),
         };
@@ -297,8 +298,9 @@ impl Supervisor {
         }
         let since = *self.unfit_since.get_or_insert(now);
         // If execution is the only problem, the engine may just not have reported its height yet. Likewise,
-        // the confirmation of a new leader's rules may be on its way. Wait briefly before handing off.
-        let is_starting = self.plan.parts().all(|part| matches!(part, Part::Execution | Part::Rules));
+        // the confirmation of a new leader's rules or tip may be on its way. Wait briefly before handing off.
+        let is_starting =
+            self.plan.parts().all(|part| matches!(part, Part::Execution | Part::Rules | Part::Takeover));
         let patience = if is_starting { self.config.times.election_max } else { Default::default() };
         if self.hand_over.is_some() || now.saturating_sub(since) < patience {
             return;

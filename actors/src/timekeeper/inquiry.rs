@@ -18,8 +18,8 @@ use futures::future::join;
 use tokio::sync::oneshot;
 
 use super::Timekeeper;
-use super::da_clock::DaClock;
 use super::verdict::{Clocks, Verdict};
+use crate::da_clock::DaClock;
 use crate::world::World;
 
 /// Interval between inquiries without a cause.

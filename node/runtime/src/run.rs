@@ -31,9 +31,10 @@ use actix::{Actor, Addr};
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da::{self, DaLayer};
 use baton_actors::journal::Journal;
-use baton_actors::signer;
 use baton_actors::signer::guard::Progress;
 use baton_actors::world::{Clock, World};
+use baton_actors::{lookout, signer};
+use baton_messages::control::Principal;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use control::ControlPort;
@@ -49,9 +50,9 @@ use crate::admin::answer::{AdminService, Timeouts};
 use crate::admin::routing::Control;
 use crate::app::Intake;
 use crate::clock::SystemClock;
-use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::rules::TX_FRAME;
+use crate::config::{Config, table};
 use crate::exit::{self, ExitCode, ExitError};
 use crate::kv_http::PostBatcher;
 use crate::kv_http::pool::PoolIntake;
@@ -184,6 +185,8 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.da_reports = vec![journal.clone().recipient()];
     wiring.metrics.da.accounts = accounts;
     wiring.metrics.register(outside.registry.registry());
+    let lookout = lookout_setup(&config, &journal);
+    lookout.metrics.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     let spending = da.map(|da| spending::start(&mut outside, da, executed.clone()));
@@ -193,7 +196,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
-    let node = wiring.start();
+    let node = wiring.start_with(Some(lookout));
 
     let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
     let board = board.with_history(node.history.clone()).start();
@@ -276,6 +279,17 @@ async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, H
     start::check_produces(store)?;
     start::check_first(config, reader.membership().membership().voter_ids().next().is_some())?;
     Ok(begins.map(|finished| (finished.height, finished.hash)))
+}
+
+fn lookout_setup(config: &Config, journal: &Addr<Journal>) -> lookout::Setup {
+    let mut setup = lookout::Setup::default();
+    setup.waits_for_da =
+        config.settings.value(table::NODE_CONFIRM_TIP) == "wait" && !config.da.address.is_empty();
+    setup.trusted_tip = config.settings.value(table::NODE_TRUST_TIP);
+    setup.forks = Some(journal.clone().recipient());
+    let user = Principal::Local { uid: rustix::process::geteuid().as_raw(), pid: None };
+    setup.audit = Some((journal.clone().recipient(), user));
+    setup
 }
 
 fn bind_admin(

@@ -56,6 +56,7 @@ fn add_member(registrar: &mut Registrar<'_>) {
     signer::Metrics::default().add_to(registrar);
     cluster::Metrics::default().add_to(registrar);
     wiring::Metrics::default().add_to(registrar);
+    baton_actors::lookout::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);

@@ -195,6 +195,7 @@ impl Driver {
             ..ClusterPlan::default()
         };
         let mut cluster = Cluster::of(shape.voters, history.seed, plan);
+        cluster.machine(0).confirm_tips(SeededRng::new(history.seed ^ 0x7469_7073).percent(50), "");
         cluster.notes().begin();
         for index in 0..shape.voters {
             cluster.restart(index);

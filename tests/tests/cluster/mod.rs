@@ -30,6 +30,7 @@ mod snapshots;
 mod status;
 mod succession;
 mod timing;
+mod tips;
 mod transactions;
 mod upstream_bugs;
 mod wire;

@@ -60,6 +60,7 @@ impl Following {
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
             worked: None,
+            forks: None,
         };
         let observer_ctx = context::<Observer>();
         let syncer_ctx = context::<Syncer>();

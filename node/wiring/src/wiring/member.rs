@@ -10,6 +10,7 @@ use baton_actors::executor;
 use baton_actors::history::{self, History};
 use baton_actors::inbox::{self, Inbox};
 use baton_actors::key_tracker::{self, KeyTracker};
+use baton_actors::lookout::{self, Lookout};
 use baton_actors::members::history::ServedHistory;
 use baton_actors::notary::{self, Notary};
 use baton_actors::p2p::{self, P2p};
@@ -61,9 +62,17 @@ struct Actors {
 }
 
 impl Wiring {
-    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
+    /// Starts the actors of a node that trusts its disk. Must be called in a `LocalSet` or on an actix `System`'s thread.
     #[must_use]
-    pub fn start(mut self) -> Node {
+    pub fn start(self) -> Node {
+        self.start_with(None)
+    }
+
+    /// Like [`Self::start`]. With a lookout, the node produces only once its tip is confirmed (P13).
+    #[must_use]
+    pub fn start_with(mut self, lookout: Option<lookout::Setup>) -> Node {
+        let lookout = lookout.map(|setup| (setup, context::<Lookout>()));
+        let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
         let supervisor_ctx = context::<Supervisor>();
         let builder = Builder {
@@ -73,6 +82,7 @@ impl Wiring {
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
             worked: Some(port(&supervisor_ctx.address())),
+            forks: lookout_address.as_ref().map(port),
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
@@ -90,7 +100,12 @@ impl Wiring {
             &supervisor_ctx.address(),
         );
         let producers = self.producers(&actors);
-        supervisor_ctx.run(self.supervisor(&actors, &producers));
+        let supervisor = self.supervisor(&actors, &producers);
+        let doubts = lookout.is_some() && reads_da;
+        let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
+        if let Some((setup, ctx)) = lookout {
+            ctx.run(self.lookout(setup, &actors, &supervisor, reads_da));
+        }
         self.start_notary(&actors);
 
         let links = self.links(&builder, &actors, &producers);
@@ -110,7 +125,8 @@ impl Wiring {
         let node = self.node(&actors, &producers, &history);
         let served = ServedHistory { read: port(&history), view: port(&history) };
         let keys = actors.keys.clone();
-        raft_ctx.run(self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys));
+        let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
+        raft_ctx.run(raft.serving_tips(lookout_address.as_ref().map(port)));
         node
     }
 
@@ -301,6 +317,32 @@ impl Wiring {
         let inbox = Inbox::new(config, links, self.metrics.inbox.clone(), world, reader);
         let inbox = context::<Inbox>().run(inbox);
         Some(executor::Inbox { next: port(&inbox), read: port(&inbox), every })
+    }
+
+    fn lookout(
+        &self,
+        setup: lookout::Setup,
+        actors: &Actors,
+        supervisor: &Addr<Supervisor>,
+        reads_da: bool,
+    ) -> Lookout {
+        let sources = lookout::Sources {
+            store: self.parts.store.clone(),
+            head: actors.da.head.clone(),
+            blobs: actors.da.get.clone(),
+            namespace: self.settings.da_submitter.header_namespace,
+            da_block_time: self.settings.da_submitter.da_block_time,
+            peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p))),
+            next_proposer: actors.engine.actor.as_ref().map(port),
+        };
+        let links = lookout::Links {
+            survey: port(&actors.raft),
+            doubt: port(supervisor),
+            integrity_stop: self.integrity_stop.clone(),
+            sources: reads_da.then_some(sources),
+            expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
+        };
+        Lookout::new(setup, links, self.parts.world.clone(), self.parts.store.clone())
     }
 
     fn start_notary(&self, actors: &Actors) {

@@ -16,6 +16,7 @@ use baton_actors::world::World;
 use baton_messages::engine::EngineWorked;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
+use baton_messages::tips::HeaderSeen;
 use baton_storage::Store;
 
 use super::{EnginePorts, Make, StatePorts, Threads, port};
@@ -34,6 +35,8 @@ pub(super) struct Builder {
     pub(super) history: Addr<History>,
     /// The supervisor, on a member.
     pub(super) worked: Option<Recipient<EngineWorked>>,
+    /// The lookout, on a member.
+    pub(super) forks: Option<Recipient<HeaderSeen>>,
 }
 
 impl Builder {
@@ -79,8 +82,10 @@ impl Builder {
         let (world, reader) = (self.world.clone(), self.store.reader());
         let history = port(&self.history);
         let shelf = self.snapshots.as_ref().map(SnapshotPlan::shelf);
+        let forks = self.forks.clone();
         start_blocking(self.threads, move || {
-            P2p::new(config, links, metrics, world, reader, parts).serving(shelf).serving_history(history)
+            let p2p = P2p::new(config, links, metrics, world, reader, parts);
+            p2p.serving(shelf).serving_history(history).reporting_forks(forks)
         })
     }
 

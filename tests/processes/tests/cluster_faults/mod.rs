@@ -6,6 +6,7 @@
 mod commands;
 mod disks;
 mod foreign_nodes;
+mod forks;
 mod membership;
 mod namespaces;
 mod networks;

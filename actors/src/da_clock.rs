@@ -16,7 +16,7 @@ const POLL_ERROR: Duration = Duration::from_millis(1_500);
 
 /// The heads that one inquiry has observed. Durations are monotonic times.
 #[derive(Debug, Default)]
-pub(super) struct DaClock {
+pub(crate) struct DaClock {
     head: Option<DaHead>,
     advances: VecDeque<(Timestamp, Duration)>,
     /// The last advance at the real rate.
@@ -24,7 +24,7 @@ pub(super) struct DaClock {
 }
 
 impl DaClock {
-    pub(super) fn observe(&mut self, head: DaHead, at: Duration) {
+    pub(crate) fn observe(&mut self, head: DaHead, at: Duration) {
         if !self.head.replace(head).is_some_and(|last| head.height > last.height && head.time > last.time) {
             return;
         }
@@ -41,12 +41,12 @@ impl DaClock {
     }
 
     /// Returns the time of the newest head. It is zero on a layer without times.
-    pub(super) fn head_time(&self) -> Option<Timestamp> {
+    pub(crate) fn head_time(&self) -> Option<Timestamp> {
         self.head.map(|head| head.time)
     }
 
     /// Returns the earliest possible time at `now`. If the layer halts, the monotonic clock carries it on.
-    pub(super) fn time(&self, now: Duration) -> Option<Timestamp> {
+    pub(crate) fn time(&self, now: Duration) -> Option<Timestamp> {
         self.live.map(|(time, at)| time.plus(now.saturating_sub(at)))
     }
 }

@@ -1,0 +1,335 @@
+//! The lookout confirms that this member's last block is the end of the chain, and watches for forks (P13, ADR 55).
+//!
+//! A disk proves nothing about the present. After a start, and after a long time without a leader, the tip is
+//! *unconfirmed*: the lookout polls the members, DA and the peers until `verdict.rs` is satisfied, and the supervisor
+//! issues no grant. Afterwards all members keep comparing their chains, and the leader keeps reading DA (`forks.rs`).
+
+mod forks;
+mod sources;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use baton_messages::cluster::CommandAudited;
+use baton_messages::control::Principal;
+use baton_messages::follow::ForkFound;
+use baton_messages::supervisor::IntegrityStop;
+use baton_messages::tips::{HeaderSeen, SurveyTips, TipDoubted, TipReport, TipSurvey};
+use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_storage::{Reader, Store};
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use crate::da_clock::DaClock;
+use crate::log_throttle::LogThrottle;
+use crate::world::World;
+#[doc(hidden)]
+pub use sources::Sources;
+use sources::{Search, log_end};
+use verdict::{Doubt, Facts, Finding, PATIENCE};
+
+/// Time without a leader after which a confirmation ends, because the chain may have continued elsewhere.
+const CONFIRMED_FOR: Duration = Duration::from_secs(30);
+/// Age above which a DA head counts only while it advances.
+const MAX_HEAD_AGE: Duration = Duration::from_secs(60);
+/// Bounds of the pause between two polls. It grows with the time since the tip became unconfirmed.
+const MIN_PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+crate::metrics! {
+    /// Lookout metrics.
+    pub struct Metrics {
+        prefix "failover" {
+            pub confirmed: Gauge => "tip_confirmed", "1 if DA, a member or an operator has confirmed the last block";
+            pub forked: Gauge => "forked", "1 for an hour after this member has seen two blocks of one height";
+        }
+    }
+}
+
+/// The lookout's settings, and its outputs beyond the actors.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Setup {
+    /// Whether the node waits while DA can neither confirm nor refute its tip.
+    pub waits_for_da: bool,
+    /// The code with which an operator vouches for one tip of one store.
+    pub trusted_tip: String,
+    pub metrics: Metrics,
+    /// Records forks.
+    pub forks: Option<Recipient<ForkFound>>,
+    /// Records the use of `trusted_tip`, in the name of this user.
+    pub audit: Option<(Recipient<CommandAudited>, Principal)>,
+}
+
+/// The lookout's outgoing messages.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Links {
+    pub survey: Recipient<SurveyTips>,
+    pub doubt: Recipient<TipDoubted>,
+    pub integrity_stop: Recipient<IntegrityStop>,
+    /// `None` on a witness, which only members confirm. It stays a candidate, because its log may be the newest.
+    pub sources: Option<Sources>,
+    /// Whether the configuration names peers.
+    pub expects_peers: bool,
+}
+
+/// What the sources have shown since the tip became unconfirmed.
+#[derive(Debug, Default)]
+struct Inquiry {
+    da: Finding,
+    peers: Finding,
+    /// The next DA height to read.
+    cursor: Option<DaHeight>,
+    is_pruned: bool,
+    da_clock: DaClock,
+}
+
+/// The lookout actor.
+#[derive(Debug)]
+pub struct Lookout {
+    setup: Setup,
+    links: Links,
+    world: World,
+    store: Store,
+    reader: Reader,
+    doubted_since: Instant,
+    confirmed_at: Option<Instant>,
+    /// The last time at which this node had a leader, or led.
+    led_at: Option<Instant>,
+    survey: Option<TipSurvey>,
+    inquiry: Inquiry,
+    told: Option<TipDoubted>,
+    doubt_log: LogThrottle,
+    suspects: BTreeMap<Height, HeaderSeen>,
+    forked_at: Option<Timestamp>,
+    has_diverged: bool,
+}
+
+impl Lookout {
+    /// Creates a lookout with an unconfirmed tip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(setup: Setup, links: Links, world: World, store: Store) -> Self {
+        let reader = store.reader();
+        Self {
+            forked_at: reader.evidence().iter().map(|evidence| evidence.found).max(),
+            setup,
+            links,
+            world,
+            store,
+            reader,
+            doubted_since: Instant::now(),
+            confirmed_at: None,
+            led_at: None,
+            survey: None,
+            inquiry: Inquiry::default(),
+            told: None,
+            doubt_log: LogThrottle::default(),
+            suspects: BTreeMap::new(),
+            has_diverged: false,
+        }
+    }
+
+    /// Returns this node's report, with its block of this height or else its tip.
+    fn report(&self, height: Height) -> TipReport {
+        let mut report = TipReport::default();
+        report.tip = self.reader.tip().height;
+        let height = height.min(report.tip);
+        report.block = self.reader.hash(height).ok().flatten().map(|hash| (height, hash));
+        report.vouches = self.confirmed_at.is_some() && is_recent(self.led_at) && !self.has_diverged;
+        report
+    }
+
+    fn survey(&self, height: Height) -> impl Future<Output = Option<TipSurvey>> + use<> {
+        let mut request = SurveyTips::default();
+        request.own = self.report(height);
+        let reply = self.links.survey.send(request).timeout(PATIENCE);
+        async { reply.await.ok()? }
+    }
+
+    fn pause(&self) -> Duration {
+        match self.confirmed_at.and(self.led_at) {
+            Some(_) => MAX_PAUSE,
+            None => (self.doubted_since.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE),
+        }
+    }
+
+    fn expire(&mut self) {
+        if self.confirmed_at.is_some() && !is_recent(self.confirmed_at.max(self.led_at)) {
+            (self.confirmed_at, self.doubted_since) = (None, Instant::now());
+            (self.survey, self.inquiry) = (None, Inquiry::default());
+        }
+    }
+
+    fn poll_members(&mut self, ctx: &mut Context<Self>) {
+        self.expire();
+        // The last survey may have named a block that was still on its way.
+        self.review();
+        ctx.spawn(self.survey(self.reader.tip().height).into_actor(self).map(|survey, this, ctx| {
+            survey.iter().flat_map(|survey| &survey.members).for_each(|member| this.compare(member, ctx));
+            this.expire();
+            if survey.as_ref().is_some_and(|survey| survey.leads || survey.follows) {
+                this.led_at = Some(Instant::now());
+            }
+            this.survey = survey;
+            this.suspect(None, ctx);
+            this.review();
+            ctx.run_later(this.pause(), Self::poll_members);
+        }));
+    }
+
+    fn poll_da(&mut self, ctx: &mut Context<Self>) {
+        let Some(sources) = self.links.sources.clone() else { return };
+        if self.confirmed_at.is_some() && !self.survey.as_ref().is_some_and(|survey| survey.leads) {
+            self.inquiry.cursor = None;
+            ctx.run_later(MAX_PAUSE, Self::poll_da);
+            return;
+        }
+        let from = *self.inquiry.cursor.get_or_insert_with(|| sources.last_posted());
+        let watch_every = sources.da_block_time.clamp(MAX_PAUSE, CONFIRMED_FOR / 4);
+        ctx.spawn(sources.search_da(from, self.world.now()).into_actor(self).map(
+            move |mut search, this, ctx| {
+                let header = search.header.take();
+                // An unconfirmed node reads that block again, because its chain and its key may change.
+                search.next.0 += u64::from(header.is_some() && this.confirmed_at.is_some());
+                this.suspect(header, ctx);
+                let has_more = search.finding != Finding::Clear && search.next > from;
+                if this.inquiry.cursor == Some(from) {
+                    this.note_da(search);
+                    this.review();
+                }
+                let pause = if this.confirmed_at.is_some() { watch_every } else { this.pause() };
+                ctx.run_later(if has_more { MIN_PAUSE } else { pause }, Self::poll_da);
+            },
+        ));
+    }
+
+    fn note_da(&mut self, search: Search) {
+        let (inquiry, head, elapsed) =
+            (&mut self.inquiry, search.head.unwrap_or_default(), self.world.elapsed());
+        search.head.into_iter().for_each(|head| inquiry.da_clock.observe(head, elapsed));
+        // A DA node that has lost its network repeats an old head, without an error.
+        let is_current = head.time == Timestamp(0)
+            || self.world.now() <= head.time.plus(MAX_HEAD_AGE)
+            || inquiry.da_clock.time(elapsed).is_some();
+        inquiry.cursor = Some(search.next);
+        inquiry.is_pruned |= search.is_pruned;
+        inquiry.da = match search.finding {
+            Finding::Clear if !is_current => {
+                Finding::Unknown(format!("the DA node's newest block is of {}", head.time))
+            }
+            Finding::Clear if inquiry.is_pruned => Finding::Pruned,
+            // An outage does not refute what DA has shown.
+            Finding::Unknown(_) if matches!(inquiry.da, Finding::Signed(_) | Finding::Conflict(_)) => return,
+            finding => finding,
+        };
+    }
+
+    fn poll_peers(&mut self, ctx: &mut Context<Self>) {
+        let Some(sources) = self.links.sources.clone().filter(|_| self.confirmed_at.is_none()) else {
+            ctx.run_later(MAX_PAUSE, Self::poll_peers);
+            return;
+        };
+        let is_patient = self.links.expects_peers && self.doubted_since.elapsed() < PATIENCE / 2;
+        ctx.spawn(sources.search_peers(is_patient).into_actor(self).map(|search, this, ctx| {
+            // A peer that disconnects does not refute what it has shown.
+            match this.inquiry.peers {
+                Finding::Conflict(_) => {}
+                Finding::Signed(height) if height > log_end(&this.store) => {}
+                _ => this.inquiry.peers = search.finding,
+            }
+            this.suspect(search.header, ctx);
+            this.review();
+            ctx.run_later(this.pause(), Self::poll_peers);
+        }));
+    }
+
+    /// Judges an unconfirmed tip, and informs the supervisor.
+    fn review(&mut self) {
+        if self.confirmed_at.is_some() || self.has_diverged {
+            return;
+        }
+        let (tip, waited) = (self.reader.tip(), self.doubted_since.elapsed());
+        let facts = Facts {
+            tip: tip.height,
+            end: log_end(&self.store),
+            survey: self.survey.as_ref(),
+            da: &self.inquiry.da,
+            peers: &self.inquiry.peers,
+            diverged_at: forks::diverged_at(&self.reader),
+            waits_for_da: self.setup.waits_for_da,
+            waited,
+        };
+        // The code names the store too, so that a script cannot repeat it on an emptied host.
+        let code = Hash::of(&[&self.store.identity().storage.as_bytes()[..], &tip.hash.0].concat());
+        let code = format!("{}-{}", tip.height, hex::encode(&code.0[..4]));
+        let doubt = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
+            Ok(None) => TipDoubted::default(),
+            Ok(Some(source)) => self.confirm(&source),
+            Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
+                TipDoubted::new(doubt.to_string(), doubt != Doubt::Applying)
+            }
+            Err(doubt) if code == self.setup.trusted_tip => self.overrule(&doubt),
+            Err(doubt) => {
+                let reason = format!(
+                    "{doubt} (docs/operate/recovery.md#the-last-block-is-not-confirmed, code {code})"
+                );
+                if self.links.sources.is_some() && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
+                    warn!("this node produces no blocks: {reason}");
+                }
+                TipDoubted::new(reason, true)
+            }
+        };
+        self.setup.metrics.confirmed.set(i64::from(self.confirmed_at.is_some()));
+        self.tell(doubt);
+    }
+
+    fn confirm(&mut self, source: &str) -> TipDoubted {
+        match self.doubted_since.elapsed() < PATIENCE {
+            true => debug!(source, "the last block is confirmed"),
+            false => info!(source, "the last block is confirmed"),
+        }
+        (self.confirmed_at, self.inquiry) = (Some(Instant::now()), Inquiry::default());
+        TipDoubted::default()
+    }
+
+    fn overrule(&mut self, doubt: &Doubt) -> TipDoubted {
+        warn!(%doubt, "node.trust_tip overrules the check of the last block");
+        if let Some((journal, principal)) = self.setup.audit.clone() {
+            let command = format!("trust the tip {} by force", self.setup.trusted_tip);
+            let outcome = format!("overruled: {doubt}");
+            journal.do_send(CommandAudited {
+                command,
+                principal,
+                via: None,
+                requester: String::new(),
+                outcome,
+            });
+        }
+        self.confirm("an operator")
+    }
+
+    fn tell(&mut self, doubt: TipDoubted) {
+        if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
+            self.links.doubt.do_send(doubt);
+        }
+    }
+}
+
+fn is_recent(time: Option<Instant>) -> bool {
+    time.is_some_and(|time| time.elapsed() < CONFIRMED_FOR)
+}
+
+impl Actor for Lookout {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.poll_members(ctx);
+        self.poll_da(ctx);
+        self.poll_peers(ctx);
+    }
+}

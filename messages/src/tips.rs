@@ -1,0 +1,94 @@
+//! Messages that confirm a member's tip, and that expose forks (ADR 55).
+
+use std::sync::Arc;
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::chain::SignedHeader;
+use crate::types::{Hash, Height};
+
+/// A member's account of its chain. Its encoding is part of the protocol between members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TipReport {
+    /// The last applied height.
+    pub tip: Height,
+    /// A committed block for the receiver to compare.
+    pub block: Option<(Height, Hash)>,
+    /// Whether the member is confirmed, and has had a leader recently.
+    pub vouches: bool,
+}
+
+/// Compare another member's chain with this node's, and reply with the highest block that both may have.
+///
+/// Sent by Raft to the lookout.
+#[derive(Clone, Debug, Default, Message)]
+#[rtype(result = "TipReport")]
+#[non_exhaustive]
+pub struct MemberTip {
+    pub name: String,
+    pub is_voter: bool,
+    pub report: TipReport,
+}
+
+/// Exchange reports with the other members. Sent by the lookout to Raft, which replies `None` while it is stopped.
+#[derive(Clone, Copy, Debug, Default, Message)]
+#[rtype(result = "Option<TipSurvey>")]
+#[non_exhaustive]
+pub struct SurveyTips {
+    pub own: TipReport,
+}
+
+/// What the cluster knows about this node's tip.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct TipSurvey {
+    /// The replies. Members of earlier versions, and members that reply late, are omitted.
+    pub members: Vec<MemberTip>,
+    /// Whether this node leads, and a quorum acknowledges it.
+    pub leads: bool,
+    /// Whether another member leads this node.
+    pub follows: bool,
+    /// Whether the cluster has a vote record that this node has yet to read.
+    pub is_record_unread: bool,
+    /// Whether the vote record names a log entry that this node lacks.
+    pub is_record_ahead: bool,
+}
+
+/// A peer gossiped a second header for a height. Sent by the peer-to-peer actor to the lookout.
+#[derive(Clone, Debug, Default, Message)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct HeaderSeen {
+    pub signed: Arc<SignedHeader>,
+    /// A description of the source.
+    pub source: String,
+}
+
+impl HeaderSeen {
+    /// Creates the event.
+    #[must_use]
+    pub fn new(signed: SignedHeader, source: String) -> Self {
+        Self { signed: Arc::new(signed), source }
+    }
+}
+
+/// The doubt about this node's tip has changed. Sent by the lookout to the supervisor.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct TipDoubted {
+    /// The reason why this node must not produce, or `None` if it may.
+    pub reason: Option<String>,
+    /// Whether the node must not be a candidate either. Its first entry as leader could replace committed ones.
+    pub abstains: bool,
+}
+
+impl TipDoubted {
+    /// Creates a doubt.
+    #[must_use]
+    pub const fn new(reason: String, abstains: bool) -> Self {
+        Self { reason: Some(reason), abstains }
+    }
+}

@@ -1,0 +1,172 @@
+//! A node looks before it signs (P13).
+
+use std::time::Duration;
+
+use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
+use baton_messages::da::{Blob, Namespace};
+use baton_messages::types::{Height, Timestamp};
+use sim::{Cluster, ClusterPlan, FakeVoteStore, Machine, cluster_run};
+
+use super::highest_tip;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn start(count: usize, seed: u64, plan: ClusterPlan) -> Cluster {
+    let mut cluster = Cluster::of(count, seed, plan);
+    cluster.machine(0).confirm_tips(true, "");
+    (0..count).for_each(|index| cluster.restart(index));
+    cluster.reach_everywhere(20);
+    cluster
+}
+
+fn restart_all(cluster: &mut Cluster) {
+    (0..cluster.len()).for_each(|index| cluster.kill(index));
+    (0..cluster.len()).for_each(|index| cluster.restart(index));
+}
+
+fn make_blocks(cluster: &mut Cluster) {
+    cluster.reach(highest_tip(cluster).0 + 20);
+}
+
+/// Asserts that a node makes no blocks because of `words`, and returns its code.
+fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
+    cluster.pass(5 * SECOND);
+    let tip = cluster.reader(index).tip();
+    cluster.pass(5 * SECOND);
+    let view = cluster.ask(index, async |node| node.supervisor().await).expect("it runs");
+    assert_eq!((view.grant, cluster.reader(index).tip()), (None, tip));
+    let reason = view.eligibility.reasons.iter().find(|reason| reason.contains(words));
+    let reason = reason.unwrap_or_else(|| panic!("{words}: {view:?}"));
+    reason.trim_end_matches(')').rsplit(' ').next().expect("it has words").to_owned()
+}
+
+/// Posts a header of the cluster's chain that `thief` has signed.
+fn forge(cluster: &Cluster, thief: &Machine, height: u64) {
+    let (machine, signer) = (cluster.machine(0), thief.signer());
+    let (chain_id, proposer_address) = (machine.genesis.chain_id.clone(), signer.address.clone());
+    let header = Header { chain_id, proposer_address, height: Height(height), ..Header::default() };
+    let signed = SignedHeader { signature: thief.sign(&header.signature_payloads()[0]), header, signer };
+    let envelope = DaHeaderEnvelope { envelope_signature: thief.sign(&signed.encode()), signed };
+    machine.ledger.append(vec![Blob { namespace: Namespace::of("headers"), data: envelope.encode().into() }]);
+}
+
+#[test]
+fn a_restored_record_does_not_elect_the_machine_that_is_behind() {
+    for is_restarted in [true, false] {
+        cluster_run(1, move |seed| {
+            let store = FakeVoteStore::default();
+            let mut cluster =
+                start(2, seed, ClusterPlan { vote_store: Some(store.clone()), ..ClusterPlan::default() });
+            make_blocks(&mut cluster);
+            let (leader, backup) = (cluster.wait_for_leader(), store.object().expect("the record exists"));
+            match is_restarted {
+                true => cluster.kill(1 - leader),
+                false => cluster.freeze(1 - leader, true),
+            }
+            cluster.pass(if is_restarted { 5 * SECOND } else { 35 * SECOND });
+            cluster.kill(leader);
+            cluster.pass(SECOND);
+            store.put(&backup.value);
+            match is_restarted {
+                true => cluster.restart(1 - leader),
+                false => {
+                    // Drop what the leader had sent to the frozen machine.
+                    cluster.break_line(0, 1);
+                    cluster.freeze(1 - leader, false);
+                }
+            }
+            assert_refuses(&mut cluster, 1 - leader, "DA has block");
+            cluster.restart(leader);
+            cluster.reach_everywhere(cluster.machine(0).ledger.tip().0 + 20);
+        });
+    }
+}
+
+#[test]
+fn emptied_hosts_do_not_vouch_for_each_other() {
+    for (count, waits) in [(3, true), (3, false), (1, false)] {
+        cluster_run(2, move |seed| {
+            let mut cluster = Cluster::of(count, seed, ClusterPlan::default());
+            cluster.machine(0).confirm_tips(waits, "");
+            forge(&cluster, &cluster.machine(0), 1);
+            (0..count).for_each(|index| cluster.restart(index));
+            assert_refuses(&mut cluster, 0, "DA has block 1,");
+            cluster.machine(0).ledger.set_away(true);
+            assert_refuses(&mut cluster, 0, "DA has block 1,");
+            assert_eq!(highest_tip(&cluster), Height(0));
+        });
+    }
+}
+
+#[test]
+fn only_a_restart_of_all_members_needs_da() {
+    cluster_run(3, |seed| {
+        let mut cluster = start(3, seed, ClusterPlan::default());
+        let machine = cluster.machine(0);
+        machine.ledger.set_away(true);
+        for index in 0..3 {
+            cluster.kill(index);
+            cluster.restart(index);
+            cluster.pass(SECOND);
+            cluster.reach_everywhere(highest_tip(&cluster).0 + 3);
+        }
+        restart_all(&mut cluster);
+        assert_refuses(&mut cluster, 0, "the DA layer is not available");
+        machine.ledger.make_block_at(Timestamp(1));
+        machine.ledger.heal();
+        assert_refuses(&mut cluster, 0, "the DA node's newest block is of");
+        machine.ledger.make_block_at(Timestamp(0));
+        make_blocks(&mut cluster);
+    });
+}
+
+#[test]
+fn an_existing_home_starts_without_da_and_checks_later() {
+    cluster_run(4, |seed| {
+        let mut cluster = start(1, seed, ClusterPlan::default());
+        let machine = cluster.machine(0);
+        machine.confirm_tips(false, "");
+        machine.ledger.set_away(true);
+        forge(&cluster, &machine, highest_tip(&cluster).0 + 5);
+        restart_all(&mut cluster);
+        cluster.reach(50);
+        machine.ledger.heal();
+        assert_refuses(&mut cluster, 0, "DA has another block");
+    });
+}
+
+#[test]
+fn a_thief_raises_the_alert_but_stops_no_rolling_restart() {
+    cluster_run(5, |seed| {
+        let mut cluster = start(3, seed, ClusterPlan::default());
+        let (machine, leader) = (cluster.machine(0), cluster.wait_for_leader());
+        forge(&cluster, &machine, 30);
+        cluster.until("evidence", |cluster| cluster.reader(leader).evidence().len() == 1);
+        assert_eq!(cluster.reader(leader).evidence()[0].height, Height(30));
+        for index in 0..3 {
+            cluster.kill(index);
+            [3, 1_000].into_iter().for_each(|height| forge(&cluster, &machine, height));
+            cluster.restart(index);
+            cluster.pass(SECOND);
+            cluster.reach_everywhere(highest_tip(&cluster).0 + 3);
+        }
+    });
+}
+
+#[test]
+fn a_stranger_delays_no_start_and_an_operator_overrules_a_thief_once() {
+    cluster_run(6, |seed| {
+        let mut cluster = start(1, seed, ClusterPlan::default());
+        let machine = cluster.machine(0);
+        [3, 1_000].into_iter().for_each(|height| forge(&cluster, &Machine::new(99), height));
+        restart_all(&mut cluster);
+        cluster.reach(40);
+        for goal in [60, 80] {
+            forge(&cluster, &machine, 1_000);
+            restart_all(&mut cluster);
+            machine.confirm_tips(true, &assert_refuses(&mut cluster, 0, "DA has block 1000"));
+            restart_all(&mut cluster);
+            cluster.reach(goal);
+        }
+    });
+}
