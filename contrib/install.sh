@@ -83,8 +83,17 @@ fi
 # `baton backup restore` runs as root, which must own the empty home until then.
 if [ -n "$system" ] && [ -n "$backup" ] && [ -d "$home" ] && [ ! -e "$home/config" ]; then chown root: "$home"; fi
 mkdir -p "$home"
-if [ -n "$backup" ]; then
-    "$baton" backup restore "$backup" --home "$home" --signer.passphrase_file "$passphrase" ${confirmed:+"$confirmed"}
+# The certificate is copied last, so a restored store without one is from an interrupted run.
+is_half_restored() { [ -e "$home/data/restored" ] && [ -e "$home/data/baton" ] && [ ! -e "$home/config/tls/node.pem" ]; }
+if [ -n "$backup" ] && [ -n "$confirmed" ] && is_half_restored; then
+    echo "$home has a restored store already: keeping it, and adding the plan's files"
+elif [ -n "$backup" ]; then
+    if [ -e "$from/passphrase" ]; then
+        set -- --signer.passphrase_file "$passphrase"
+        # A backup without --with-key, such as any from the control API, gets the plan's keys.
+        find "$backup/config" -name signer.json | grep -q . || set -- "$@" --signer-from "$from/home/config"
+    fi
+    "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
 fi
 if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chmod 700 "$home"
