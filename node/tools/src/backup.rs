@@ -11,6 +11,7 @@
 mod create;
 mod download;
 mod manifest;
+mod record;
 mod rehearsal;
 mod restore;
 mod settings;

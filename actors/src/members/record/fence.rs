@@ -78,6 +78,20 @@ impl Inspection {
         let Some((stored, _)) = self.found() else { return Ok(()) };
         call(store.replace(stored, fence(survivor, new_cluster).encode())).await.map(drop)
     }
+
+    /// Empties the record of `cluster`, for a restore, whose new cluster has no ID yet. An empty object gives no vote.
+    /// If the record belongs to another cluster, leaves it and returns that cluster.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store fails, or if the record has changed since it was read.
+    pub async fn erase(&self, store: &dyn VoteStore, cluster: Uuid) -> Result<Option<Uuid>, VoteStoreError> {
+        match self.found() {
+            Some((_, state)) if state.cluster != cluster => Ok(Some(state.cluster)),
+            Some((stored, _)) => call(store.replace(stored, String::new())).await.map(|_| None),
+            None => Ok(None),
+        }
+    }
 }
 
 /// Returns the fence. Its claim is below that of any leader, and its vote names the survivor.

@@ -58,6 +58,7 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     let signing = config.node.aggregator.then(|| signing(args, &config, &contents)).transpose()?;
     if signing.is_some() {
         check_others(args, &config, &contents)?;
+        super::record::erase(&config, &contents.store)?;
     }
     let files = &config.files;
     mark(&root.join(UNFINISHED), &targets(files))?;
