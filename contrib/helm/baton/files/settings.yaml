@@ -9,6 +9,8 @@ node.lazy_block_interval: duration
 node.scrape_interval: duration
 node.max_clock_drift: duration
 node.catchup_timeout: duration
+node.confirm_tip: text
+node.trust_tip: text
 node.archive: bool
 node.keep_blocks: number
 node.readiness_window_seconds: number
