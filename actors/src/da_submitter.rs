@@ -542,7 +542,8 @@ impl DaSubmitter {
         let takes = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
         let trouble = format!(
             "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{takes}: it and all later blocks cannot \
-             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block} bytes; set \
+             reach DA. Set da.address to a DA node that accepts it, and remove any gas from da.submit_options. \
+             New blocks have at most {max_block} bytes; set \
              block.max_bytes to that",
             sent.first, sent.bytes
         );

@@ -9,7 +9,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Allows a log line when its reason changes, and otherwise once a minute.
 ///
-/// Reasons that differ only in their numbers count as the same.
+/// Reasons that differ only in their numbers and hashes count as the same.
 #[derive(Clone, Debug, Default)]
 pub struct LogThrottle(Option<(String, Instant)>);
 
@@ -40,8 +40,13 @@ impl LogThrottle {
 /// Returns whether two reasons are equal apart from numbers. Digits within a name or a `host:port` address do
 /// not count as numbers, so they must match.
 fn is_same(one: &str, other: &str) -> bool {
-    let is_number =
-        |word: &str| word.starts_with(|first: char| first.is_ascii_digit()) && !word.contains(':');
+    let is_hash = |word: &str| word.len() >= 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // A reason that is nothing but a hash names its subject, such as a key.
+    let is_sentence = one.contains(' ');
+    let is_number = |word: &str| {
+        (word.starts_with(|first: char| first.is_ascii_digit()) && !word.contains(':'))
+            || (is_sentence && is_hash(word))
+    };
     let (mut one, mut other) = (one.split(' '), other.split(' '));
     loop {
         match (one.next(), other.next()) {
@@ -70,6 +75,8 @@ mod tests {
         quiet.is_over();
         assert!(quiet.should_log("no quorum"));
         assert!(quiet.should_log("executed 51 of 3795") && !quiet.should_log("executed 52 of 3795"));
+        let refused = |digits: &str| format!("hash {} error", digits.repeat(32));
+        assert!(quiet.should_log(&refused("AB")) && !quiet.should_log(&refused("C1")));
         assert!(
             quiet.should_log("no answer from 10.0.0.1:5001")
                 && quiet.should_log("no answer from 10.0.0.2:5001")

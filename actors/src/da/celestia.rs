@@ -351,6 +351,10 @@ impl DaLayer for Celestia {
         }
         let taken = self.send_blobs(blobs.to_vec(), options).await.map(DaHeight);
         let taken = taken.map_err(|error| match error {
+            // A fixed gas limit is a limit on the size, so a smaller batch may fit.
+            DaError::Other(text) if self.submit_options.gas > 0 && rpc::lacks_gas(&text) => {
+                DaError::TooBig(format!("{text}; raise or remove gas in da.submit_options"))
+            }
             DaError::Other(text) if rpc::was_never_sent(&text) => DaError::Rejected(text),
             error => error,
         });

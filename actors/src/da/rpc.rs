@@ -125,19 +125,29 @@ const REFUSED: &str = "broadcast tx error";
 /// Returns whether the error text proves that the submission did not reach any mempool.
 #[must_use]
 pub fn was_never_sent(text: &str) -> bool {
-    const WORDS: [&str; 9] = [
+    const WORDS: [&str; 12] = [
         REFUSED,
         "was rejected by the node",
         "insufficient",
         "failed to setup a tx client",
         "failed to get tx author",
         "account for signer",
+        "missing permission",
+        "exceeds max gas price",
+        "fee-grant not found",
         // Errors from the JSON-RPC library and from HTTP.
         "(code -",
         "401 Unauthorized",
         "403 Forbidden",
     ];
     WORDS.iter().any(|words| text.contains(words))
+}
+
+/// Returns whether a mempool refused the submission because its gas limit is too low.
+#[must_use]
+pub fn lacks_gas(text: &str) -> bool {
+    text.contains(REFUSED)
+        && (text.contains("not enough gas to pay for blobs") || text.contains("out of gas"))
 }
 
 /// Truncates text from a remote party to a length that suits a log line.
@@ -189,6 +199,9 @@ mod tests {
         for text in [
             "broadcast tx error: hash 6F error: insufficient fees code: 13",
             "method 'blob.Submit' not found (code -32601)",
+            "missing permission to invoke 'Submit' (need 'write')",
+            "state: estimated gas price exceeds max gas price in tx config",
+            "rpc error: code = Unknown desc = codespace sdk code 38: not found: fee-grant not found:",
             "401 Unauthorized: set BATON_DA_AUTH_TOKEN to the DA node's token",
         ] {
             assert!(was_never_sent(text), "{text}");
@@ -200,6 +213,14 @@ mod tests {
             "rpc error: code = Unavailable desc = dial tcp: connect: connection refused"
         ));
         assert!(matches!(classified("broadcast tx error: hash 6F error: no code: 210"), DaError::Other(_)));
+    }
+
+    #[test]
+    fn a_lack_of_gas_differs_from_a_low_price() {
+        let refused = |cause| lacks_gas(&format!("broadcast tx error: hash 6F error: {cause}"));
+        assert!(refused("not enough gas to pay for blobs (minimum: 9, got: 8): insufficient fee code: 13"));
+        assert!(refused("out of gas in location: txSize code: 11"));
+        assert!(!refused("insufficient minimum gas price for this node: insufficient fee code: 13"));
     }
 
     #[test]
