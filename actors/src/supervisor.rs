@@ -213,6 +213,7 @@ pub struct Supervisor {
     stall: StallWatch,
     abdication: Abdication,
     da: DaWatch,
+    turns: da::Turns,
     silence: HeartbeatPause,
     /// The disk space that the disk watch last reported.
     space: baton_messages::cluster::DiskSpace,
@@ -322,6 +323,7 @@ impl Supervisor {
             stall: StallWatch::new(config.stalled_after, times.election_max * ABDICATION_PAUSE),
             abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
+            turns: da::Turns::default(),
             silence: HeartbeatPause::new(times),
             space: baton_messages::cluster::DiskSpace::Enough,
             timeline: Timeline::default(),

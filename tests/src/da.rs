@@ -52,6 +52,8 @@ struct Inner {
     forged: BTreeSet<usize>,
     /// The time of the head. Zero unless a test sets it.
     time: Timestamp,
+    /// The machines whose accounts are empty.
+    poor: BTreeSet<Uuid>,
     submissions: u64,
     unavailable: bool,
     slow: Duration,
@@ -146,6 +148,11 @@ impl Ledger {
     /// Sets whether the DA layer is unavailable.
     pub fn set_away(&self, unavailable: bool) {
         self.lock().unavailable = unavailable;
+    }
+
+    /// Sets the machines whose accounts are empty, by their storage UUIDs.
+    pub fn set_poor(&self, machines: impl IntoIterator<Item = Uuid>) {
+        self.lock().poor = machines.into_iter().collect();
     }
 
     /// Adds `more` to the latency of every request.
@@ -342,6 +349,9 @@ impl FakeDa {
 impl DaLayer for FakeDa {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
         self.round_trip().await?;
+        if self.ledger.lock().poor.contains(&self.poster) {
+            return Err(DaError::Rejected("insufficient funds".to_owned()));
+        }
         if !self.power.effect("da.submit") {
             return Err(DaError::Unavailable("no power".to_owned()));
         }

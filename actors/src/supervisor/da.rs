@@ -5,22 +5,24 @@
 //! waits for DA.
 //!
 //! In a *DA stall*, the leader's DA submissions fail, or its production waits for DA. When a stall exceeds a
-//! time limit, the leader polls the members for their DA heights. It hands off to a member in either of two
+//! time limit, the leader polls the members for their DA heights. It hands off to a member in any of three
 //! cases:
 //!
 //! - The member's DA layer responds, and the leader's does not.
 //! - The member's DA layer is well ahead of the leader's.
+//! - DA makes blocks, but takes none from the leader, and the member has not had its turn in this stall. The cause
+//!   may be the leader's account or token, and only a submission tests another member's.
 //!
 //! If the outage affects all members, the leader stays (hazards L3, S5). DA health does not affect
 //! eligibility, so the leader keeps its grant throughout.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::types::{DaHeight, Grant, MemberId};
+use baton_messages::types::{DaHeight, Grant, Height, MemberId};
 use tracing::{debug, info};
 
 use super::Supervisor;
@@ -30,6 +32,38 @@ use super::peers::{Moment, Unfit};
 /// Number of DA blocks by which the heights of healthy DA nodes may differ. The nodes follow the same
 /// network, but their heights can differ because they are not polled at the same instant.
 const DA_HEIGHT_TOLERANCE: u64 = 10;
+
+/// Number of stall limits after which every member gets another turn, because its account may have been funded.
+const TURNS_EVERY: u32 = 30;
+
+/// The members that have led since a block last reached DA. Every member keeps this list, so leadership does not
+/// circle.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    included: Height,
+    since: Moment,
+    led: BTreeSet<MemberId>,
+    /// This node's DA height at the last poll.
+    head: Option<DaHeight>,
+    /// Whether DA was unreachable in this stall. The submitter then waits for its last submission, which is no refusal.
+    was_away: bool,
+}
+
+impl Turns {
+    fn observe(&mut self, included: Height, leader: Option<MemberId>, now: Moment, limit: Duration) {
+        if included != self.included || now.saturating_sub(self.since) >= limit * TURNS_EVERY {
+            *self = Self { included, since: now, ..Self::default() };
+        }
+        self.led.extend(leader);
+    }
+
+    /// Returns whether DA has advanced since the last poll, although it has taken no block for `limit`.
+    fn is_refused(&mut self, head: Option<DaHeight>, now: Moment, limit: Duration) -> bool {
+        let last = std::mem::replace(&mut self.head, head);
+        self.was_away |= head.is_none();
+        !self.was_away && last.is_some() && head > last && now.saturating_sub(self.since) >= limit
+    }
+}
 
 /// Measures the duration of a DA stall and schedules polls of the other members.
 #[derive(Debug)]
@@ -102,6 +136,8 @@ impl Supervisor {
     }
 
     pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
+        let (included, now) = (self.sources.reader.da_progress().included, self.now());
+        self.turns.observe(included, self.leader, now, self.config.da_limit);
         let Some(grant) = self.plan.grant() else {
             self.da.look(self.now(), false);
             return;
@@ -134,11 +170,13 @@ impl Supervisor {
         };
         let own = heads.get(&self.sources.member).copied();
         let within = self.config.times.election_max;
+        let is_refused = self.turns.is_refused(own, now, self.config.da_limit) && self.da_trouble.is_some();
         let is_better = |id: MemberId| {
             if self.peers.is_cooling(id, now) {
                 return Err(Unfit::Cooling);
             }
-            check_better_da(own, heads.get(&id).copied())
+            let has_turn = is_refused && !self.turns.led.contains(&id);
+            check_better_da(own.filter(|_| !has_turn), heads.get(&id).copied())
         };
         match self.peers.best_of(&self.position(), self.settings(), now, within, is_better) {
             Ok(to) => {

@@ -125,3 +125,23 @@ fn a_leader_whose_da_comes_and_goes_keeps_leadership() {
         });
     });
 }
+
+#[test]
+fn each_member_gets_one_turn_while_accounts_are_empty() {
+    for poor in 1..=3 {
+        cluster_run(1, move |seed| {
+            let mut cluster = running_cluster(seed);
+            let (ledger, mut leaders) = (cluster.machine(0).ledger, vec![cluster.wait_for_leader()]);
+            ledger.set_poor((0..poor).map(|offset| cluster.machine((leaders[0] + offset) % 3).storage));
+            let goal = highest_tip(&cluster).next();
+            for _ in 0..300 {
+                ledger.make_block();
+                cluster.pass(LIMIT / 25);
+                leaders.extend(cluster.leader());
+            }
+            leaders.dedup();
+            assert!((2..=3.min(poor + 1)).contains(&leaders.len()), "{poor} without funds: {leaders:?}");
+            assert_eq!(included(&cluster) > goal, poor < 3);
+        });
+    }
+}
