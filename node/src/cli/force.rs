@@ -21,11 +21,11 @@ use crate::logging::print;
 /// Arguments of `force`.
 #[derive(Clone, Debug, Args)]
 pub struct ForceArgs {
-    /// Transactions as text, in order: `key=value` for the key-value app.
+    /// Transactions, in order: `0x` and hex digits, or text such as `key=value` for the key-value app.
     #[arg(value_name = "TX", required_unless_present = "file")]
     pub txs: Vec<String>,
 
-    /// A file whose bytes are one more transaction.
+    /// A file with one more transaction, as bytes or as `0x` and hex digits.
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
 
@@ -84,10 +84,23 @@ fn blobs(args: &ForceArgs, namespace: Namespace) -> Result<Vec<Blob>, ExitError>
             .map_err(|error| ExitError::usage(format!("cannot read {}: {error}", path.display())))?;
         all.push(bytes.into());
     }
+    let all = all.into_iter().map(decoded).collect::<Result<Vec<_>, _>>()?;
     if all.iter().any(Bytes::is_empty) {
         return Err(ExitError::usage("TX must not be empty: no sequencer includes an empty transaction"));
     }
     Ok(all.into_iter().map(|data| Blob { namespace, data }).collect())
+}
+
+/// Decodes a transaction that is written in hex, as wallets print it. Other input stays as it is.
+fn decoded(input: Bytes) -> Result<Bytes, ExitError> {
+    let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '"');
+    let text = str::from_utf8(&input).unwrap_or_default().trim_matches(is_padding);
+    match text.strip_prefix("0x").filter(|digits| digits.bytes().all(|byte| byte.is_ascii_alphanumeric())) {
+        Some(digits) => hex::decode(digits)
+            .map(Bytes::from)
+            .map_err(|error| ExitError::usage(format!("TX begins with 0x, but is not hex: {error}"))),
+        None => Ok(input),
+    }
 }
 
 fn refused(error: DaError) -> ExitError {
@@ -129,6 +142,18 @@ mod tests {
         assert_eq!(blobs.iter().map(|blob| &blob.data[..]).collect::<Vec<_>>(), [b"a=1", b"b=2"]);
         let output = format_posted(&blobs, DaHeight(7));
         assert!(output.starts_with(&format!("{} at DA height 7\n", Hash::of(b"a=1"))), "{output}");
+    }
+
+    #[test]
+    fn hex_is_decoded_or_refused() {
+        let posted =
+            |text| blobs(&args(&[text]), Namespace::of("forced")).ok().map(|blobs| blobs[0].data.to_vec());
+        assert_eq!(
+            ["0x02f8", "\u{feff}\"0x02F8\"\r\n"].map(posted),
+            [Some(vec![2, 0xf8]), Some(vec![2, 0xf8])]
+        );
+        assert_eq!(["0x02f", "0x0g", "0x"].map(posted), [None, None, None]);
+        assert_eq!(posted("0x02=a"), Some(b"0x02=a".to_vec()));
     }
 
     #[test]
