@@ -11,6 +11,7 @@ mod finding;
 mod home;
 mod peers;
 mod ports;
+mod posting;
 mod services;
 mod signers;
 

@@ -7,8 +7,8 @@ use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
 use tokio::time::timeout;
 
-use super::clock;
 use super::finding::Finding;
+use super::{clock, posting};
 use crate::app;
 use crate::config::celestia::celestia_config;
 use crate::config::text::quoted;
@@ -32,10 +32,23 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
     };
     let address = config.settings.setting(table::DA_ADDRESS).shown();
     match in_time(async { client.head().await.map_err(|error| error.to_string()) }).await {
-        Ok(head) => vec![
-            Finding::ok("da", format!("{address} is at DA height {}", head.height)),
-            clock::against_da(clock::world().now(), head.time, config.da.block_time),
-        ],
+        Ok(head) => {
+            let mut findings = vec![
+                Finding::ok("da", format!("{address} is at DA height {}", head.height)),
+                clock::against_da(clock::world().now(), head.time, config.da.block_time),
+            ];
+            if config.node.aggregator {
+                let late = |_| {
+                    vec![Finding::failure(posting::CHECK, "no reply", "check the DA node's consensus node")]
+                };
+                findings.extend(
+                    timeout(TIMEOUT, posting::check(&client, config.max_block_bytes))
+                        .await
+                        .unwrap_or_else(late),
+                );
+            }
+            findings
+        }
         Err(error) => {
             let remedy = "start the DA node, or correct da.address; a token belongs in BATON_DA_AUTH_TOKEN";
             vec![Finding::failure("da", format!("{address}: {}", quoted(&error)), remedy)]

@@ -1,0 +1,87 @@
+//! Checks that a member could post to DA, with requests that cost nothing.
+
+use baton_actors::da::DaLayer;
+use baton_actors::da::celestia::{BalanceError, Celestia};
+use baton_messages::da::DaError;
+use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
+
+use super::finding::Finding;
+use crate::config::text::quoted;
+
+pub(super) const CHECK: &str = "posting";
+
+/// Celestia's limit on a transaction, less room for what surrounds the block.
+const MAX_BLOCK_BYTES: usize = (8 << 20) - 4096;
+
+pub(super) async fn check(client: &Celestia, max_block_bytes: usize) -> Vec<Finding> {
+    // celestia-node checks the permission, and then does nothing for a submission without blobs.
+    judge(client.submit(&[]).await.err(), client.balance().await, &client.pricing(), max_block_bytes)
+}
+
+fn judge(
+    refusal: Option<DaError>,
+    balance: Result<u64, BalanceError>,
+    pricing: &Pricing,
+    block: usize,
+) -> Vec<Finding> {
+    let mut findings = vec![match balance {
+        Ok(utia) if utia < pricing.fee([1]) => Finding::failure(
+            CHECK,
+            format!("the DA account has a balance of {utia} utia"),
+            "fund the account",
+        ),
+        Ok(utia) => Finding::ok(CHECK, format!("the DA account has {:.2} TIA", utia as f64 / UTIA_PER_TIA)),
+        Err(error @ (BalanceError::Unsupported | BalanceError::NoAddress)) => Finding::skipped(CHECK, error),
+        Err(error) => Finding::failure(
+            CHECK,
+            format!("cannot read the balance: {}", quoted(&error.to_string())),
+            "check the addresses in da.signing_addresses and da.submit_options",
+        ),
+    }];
+    if refusal.is_some_and(|error| error.reason() == "unauthorized") {
+        findings.push(Finding::failure(
+            CHECK,
+            "the DA token may not post",
+            "use a token with the write permission",
+        ));
+    }
+    if let Some(price) = pricing.gas_price.filter(|price| *price < DEFAULT_GAS_PRICE) {
+        let found = format!("the gas price {price} is below Celestia's minimum of {DEFAULT_GAS_PRICE}");
+        findings.push(Finding::warning(CHECK, found, "raise or remove gas_price in da.submit_options"));
+    }
+    let estimated = Pricing { gas_limit: None, gas_price: None };
+    let needed = estimated.submission_gas() + estimated.blob_gas(block);
+    if let Some(gas) = pricing.gas_limit.filter(|gas| *gas < needed) {
+        let found = format!("a full block needs {needed} gas, but a submission has {gas}");
+        findings.push(Finding::failure(
+            CHECK,
+            found,
+            "remove gas from da.submit_options, or lower block.max_bytes",
+        ));
+    }
+    if block > MAX_BLOCK_BYTES {
+        findings.push(Finding::warning(
+            CHECK,
+            "a full block exceeds Celestia's 8 MiB",
+            "lower block.max_bytes",
+        ));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_obstacle_is_named() {
+        let usual = Pricing { gas_limit: None, gas_price: None };
+        assert_eq!(judge(None, Ok(1 << 20), &usual, 5 << 20).len(), 1);
+        let refusal = DaError::Rejected("missing permission to invoke 'Submit' (need 'write')".to_owned());
+        let pricing = Pricing { gas_limit: Some(110_000), gas_price: Some(0.001) };
+        let found = format!("{:?}", judge(Some(refusal), Ok(0), &pricing, 8 << 20));
+        for words in ["0 utia", "may not post", "minimum", "has 110000", "8 MiB"] {
+            assert!(found.contains(words), "{words}: {found}");
+        }
+    }
+}
