@@ -127,9 +127,9 @@ enum Round {
     Read { next: DaHeight, decoder: Decoder, reread: bool, large: bool, held: Option<Held> },
     /// All heights below `next` were read. The DA node does not have height `next` yet, although an earlier
     /// reply reported a head at least that high.
-    Short { next: DaHeight, decoder: Decoder },
+    Short { next: DaHeight, decoder: Decoder, held: Option<Held> },
     /// All heights below `next` were read. Reading `next` failed.
-    Broken { next: DaHeight, decoder: Decoder, error: Error },
+    Broken { next: DaHeight, decoder: Decoder, held: Option<Held>, error: Error },
     /// A hinted height was read.
     Hinted { decoder: Decoder },
     /// The DA layer announced this block.
@@ -303,9 +303,9 @@ impl DaRetriever {
                     }
                 }
             }
-            Ok(Round::Short { next, decoder }) => {
+            Ok(Round::Short { next, decoder, held }) => {
                 self.update_decoder(decoder);
-                self.next = next;
+                (self.next, self.held) = (next, held);
                 self.head = Some(DaHeight(next.0.saturating_sub(1)));
                 self.clear_trouble();
                 self.pause_for(self.config.da_block_time, ctx);
@@ -337,9 +337,9 @@ impl DaRetriever {
                 self.polls = true;
                 self.pause_for(self.config.da_block_time, ctx);
             }
-            Ok(Round::Broken { next, decoder, error }) => {
+            Ok(Round::Broken { next, decoder, held, error }) => {
                 self.update_decoder(decoder);
-                self.next = next;
+                (self.next, self.held) = (next, held);
                 self.failures = 0;
                 self.end_in_failure(&error, ctx);
             }
@@ -546,11 +546,11 @@ impl Reading {
                 // The DA node that replied does not have this height yet. The DA address may serve several
                 // nodes, and a node that is further ahead reported the head.
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
-                    return Ok(Round::Short { next, decoder: self.decoder });
+                    return Ok(Round::Short { next, decoder: self.decoder, held: self.held });
                 }
                 // Occasional failures are expected in a long read, so keep the progress made.
                 Err(error) if next > from => {
-                    return Ok(Round::Broken { next, decoder: self.decoder, error });
+                    return Ok(Round::Broken { next, decoder: self.decoder, held: self.held, error });
                 }
                 Err(error) => return Err(error),
             };

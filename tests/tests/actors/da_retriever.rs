@@ -179,6 +179,8 @@ fn a_reset_da_layer_is_read_again_from_the_start() {
         da.post(&stage, 1..=20);
         let (offer, offered) = probe(|_: &Offer| Taken::default());
         let (held, heads) = (da.clone(), da.clone());
+        // The first head is too high, so the round that finds all headers ends early.
+        let surplus = Cell::new(1);
         let links = da_retriever::Links {
             get: probe(move |request: &GetBlobs| {
                 let index = usize::try_from(request.height.0).expect("small") - 1;
@@ -190,7 +192,10 @@ fn a_reset_da_layer_is_read_again_from_the_start() {
             })
             .0,
             head: probe(move |_: &GetDaHead| {
-                Ok(DaHead { height: DaHeight(heads.0.borrow().len() as u64), ..Default::default() })
+                Ok(DaHead {
+                    height: DaHeight(heads.0.borrow().len() as u64 + surplus.take()),
+                    ..Default::default()
+                })
             })
             .0,
             announced: probe(|_: &AwaitDaBlock| Err(DaError::Other("nothing".to_owned()))).0,
