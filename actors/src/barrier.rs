@@ -20,6 +20,7 @@ use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::reads::{AwaitFresh, GetReadIndex, GetReadsView, ReadError, ReadsView, Stage};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
+use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Height, LogIndex};
 pub use baton_ports::barrier::{Gate, Reads};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -122,6 +123,8 @@ pub struct Barrier {
     is_ticking: bool,
     /// Whether the node is stopping, so that no further round can succeed.
     is_stopped: bool,
+    /// Whether the store may be outdated, whatever Raft reports.
+    is_doubted: bool,
 }
 
 impl Barrier {
@@ -141,6 +144,7 @@ impl Barrier {
             trouble: None,
             is_ticking: false,
             is_stopped: false,
+            is_doubted: false,
         }
     }
 
@@ -169,7 +173,7 @@ impl Barrier {
 
     fn end_round(&mut self, round: u64, index: Result<LogIndex, ReadError>, ctx: &mut Context<Self>) {
         self.rounds.remove(&round);
-        match index {
+        match if self.is_doubted { Err(ReadError::NoQuorum) } else { index } {
             Ok(index) => {
                 self.round_error = ReadError::NoLeader;
                 self.waiters.on_round(round, index);
@@ -205,7 +209,7 @@ impl Barrier {
         let generation = self.gate.generation();
         for passed in self.waiters.take_passed(self.progress()) {
             if passed.stage == Stage::Executed {
-                if passed.was_alone {
+                if passed.was_alone && !self.is_doubted {
                     self.gate.open(generation);
                 }
                 if self.trouble.take().is_some() {
@@ -335,6 +339,17 @@ impl Handler<LeadershipChanged> for Barrier {
     fn handle(&mut self, _: LeadershipChanged, ctx: &mut Context<Self>) {
         self.rounds.clear();
         self.begin_round(ctx);
+    }
+}
+
+impl Handler<TipDoubted> for Barrier {
+    type Result = ();
+
+    fn handle(&mut self, doubt: TipDoubted, _: &mut Context<Self>) {
+        self.is_doubted = doubt.reason.is_some();
+        if self.is_doubted {
+            self.gate.close();
+        }
     }
 }
 

@@ -39,6 +39,8 @@ const MAX_HEAD_AGE: Duration = Duration::from_secs(60);
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
+const GUIDE: &str = "docs/operate/recovery.md#the-last-block-is-not-confirmed";
+
 crate::metrics! {
     /// Lookout metrics.
     pub struct Metrics {
@@ -70,6 +72,8 @@ pub struct Setup {
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
     pub doubt: Recipient<TipDoubted>,
+    /// The actors that refuse clients during a lasting doubt. A single node or a new cluster has a leader even then.
+    pub servers: Vec<Recipient<TipDoubted>>,
     pub integrity_stop: Recipient<IntegrityStop>,
     /// `None` on a witness, which only members confirm. It stays a candidate, because its log may be the newest.
     pub sources: Option<Sources>,
@@ -264,28 +268,34 @@ impl Lookout {
             waits_for_da: self.setup.waits_for_da,
             waited,
         };
-        // The code names the store too, so that a script cannot repeat it on an emptied host.
-        let code = Hash::of(&[&self.store.identity().storage.as_bytes()[..], &tip.hash.0].concat());
-        let code = format!("{}-{}", tip.height, hex::encode(&code.0[..4]));
-        let doubt = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
-            Ok(None) => TipDoubted::default(),
-            Ok(Some(source)) => self.confirm(&source),
+        let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
+            Ok(None) => (TipDoubted::default(), false),
+            Ok(Some(source)) => (self.confirm(&source), false),
             Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
-                TipDoubted::new(doubt.to_string(), doubt != Doubt::Applying)
+                (TipDoubted::new(doubt.to_string(), doubt != Doubt::Applying), false)
             }
-            Err(doubt) if code == self.setup.trusted_tip => self.overrule(&doubt),
+            Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
             Err(doubt) => {
-                let reason = format!(
-                    "{doubt} (docs/operate/recovery.md#the-last-block-is-not-confirmed, code {code})"
-                );
+                let unused =
+                    if self.setup.trusted_tip.is_empty() { "" } else { "; node.trust_tip has another code" };
+                let reason = format!("{doubt} (code {}){unused}; see {GUIDE}", self.code(&doubt));
                 if self.links.sources.is_some() && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
                     warn!("this node produces no blocks: {reason}");
                 }
-                TipDoubted::new(reason, true)
+                (TipDoubted::new(reason, true), true)
             }
         };
         self.setup.metrics.confirmed.set(i64::from(self.confirmed_at.is_some()));
-        self.tell(doubt);
+        self.tell(doubt, lasts);
+    }
+
+    /// Returns the code that overrules a doubt. It names the store, so that a script cannot repeat it on an emptied
+    /// host. One that was given out for lack of evidence does not overrule evidence.
+    fn code(&self, doubt: &Doubt) -> String {
+        let (tip, storage) = (self.reader.tip(), self.store.identity().storage);
+        let is_blind = matches!(doubt, Doubt::Looking | Doubt::Blind(_));
+        let code = Hash::of(&[&storage.as_bytes()[..], &tip.hash.0, &[u8::from(is_blind)]].concat());
+        format!("{}-{}", tip.height, hex::encode(&code.0[..4]))
     }
 
     fn confirm(&mut self, source: &str) -> TipDoubted {
@@ -313,8 +323,11 @@ impl Lookout {
         self.confirm("an operator")
     }
 
-    fn tell(&mut self, doubt: TipDoubted) {
+    fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
+            for server in &self.links.servers {
+                server.do_send(if lasts { doubt.clone() } else { TipDoubted::default() });
+            }
             self.links.doubt.do_send(doubt);
         }
     }

@@ -172,6 +172,8 @@ pub struct Sequencer {
     trouble: Option<String>,
     /// Problem reported by the disk monitor.
     disk_trouble: Option<String>,
+    /// The reason why this store may be outdated, and may be discarded.
+    doubt: Option<String>,
     /// Name of a member that considers this node removed from the cluster. While this is set, new
     /// transactions are rejected, because they could not be forwarded.
     stranger_to: Option<String>,
@@ -228,6 +230,7 @@ impl Sequencer {
             generation: None,
             trouble: None,
             disk_trouble: None,
+            doubt: None,
             stranger_to: None,
             leaving: None,
         }

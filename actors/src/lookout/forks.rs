@@ -45,7 +45,7 @@ impl Lookout {
         }
         self.has_diverged = true;
         let reason = self.alert(height, other, &source);
-        self.tell(TipDoubted::new(reason.clone(), true));
+        self.tell(TipDoubted::new(reason.clone(), true), true);
         // The survey lets the other side compare this block, even if its chain is the shorter one.
         let (kept, told) =
             (self.keep(height, SignedHeader::default(), format!("{source}: {other}")), self.survey(height));

@@ -8,13 +8,13 @@ use baton_messages::chain::{DaHeaderEnvelope, SignedHeader};
 use baton_messages::command::Lane;
 use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::engine::GetNextProposer;
-use baton_messages::p2p::{FetchHead, GetNetInfo};
+use baton_messages::p2p::{FetchHead, FetchHeaders, GetNetInfo};
 use baton_messages::tips::HeaderSeen;
 use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::Store;
 use futures::StreamExt;
 
-use super::verdict::Finding;
+use super::verdict::{Finding, PATIENCE};
 
 /// Number of DA blocks in one search, and the number of concurrent requests.
 const STEP: u64 = 256;
@@ -31,7 +31,7 @@ pub struct Sources {
     /// The namespace of headers.
     pub namespace: Namespace,
     pub da_block_time: Duration,
-    pub peers: Option<(Recipient<FetchHead>, Recipient<GetNetInfo>)>,
+    pub peers: Option<(Recipient<FetchHead>, Recipient<FetchHeaders>, Recipient<GetNetInfo>)>,
     /// `None` if the key never changes.
     pub next_proposer: Option<Recipient<GetNextProposer>>,
 }
@@ -136,7 +136,7 @@ impl Sources {
     /// Examines the peers' newest headers. While `is_patient`, it waits for all configured peers to connect.
     pub(super) async fn search_peers(self, is_patient: bool) -> Search {
         let mut search = Search { finding: Finding::Clear, ..Search::default() };
-        let Some((heads, net)) = &self.peers else { return search };
+        let Some((heads, headers, net)) = &self.peers else { return search };
         if is_patient {
             let net = net.send(GetNetInfo).timeout(REPLY_WITHIN).await.unwrap_or_default();
             if !net.waiting_for.is_empty() || net.peers.iter().any(|peer| !peer.serves) {
@@ -144,7 +144,13 @@ impl Sources {
             }
         }
         let heads = heads.send(FetchHead).timeout(REPLY_WITHIN).await.ok().and_then(Result::ok);
-        for head in heads.unwrap_or_default() {
+        let (mut heads, from) = (heads.unwrap_or_default(), log_end(&self.store).next());
+        // After a rotation the newest header has a key that this node cannot judge, but the next header has not.
+        if heads.iter().any(|head| head.item.signed.header.height > from) {
+            let next = headers.send(FetchHeaders { from, count: 1 }).timeout(PATIENCE).await;
+            heads.extend(next.ok().and_then(Result::ok).unwrap_or_default());
+        }
+        for head in heads {
             let Ok(finding) = self.examine(&head.item.signed).await else { return Search::default() };
             search.add(finding, HeaderSeen::new(head.item.signed.clone(), format!("peer {}", head.peer)));
         }

@@ -14,6 +14,7 @@ use baton_messages::sequencer::{
 };
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::syncer::ExecutionFollowed;
+use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Role, Tx};
 use tokio::sync::oneshot;
 use tracing::{debug, info};
@@ -312,6 +313,14 @@ impl Handler<DiskHealthChanged> for Sequencer {
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
         self.disk_trouble = message.trouble;
+    }
+}
+
+impl Handler<TipDoubted> for Sequencer {
+    type Result = ();
+
+    fn handle(&mut self, message: TipDoubted, _: &mut Context<Self>) {
+        self.doubt = message.reason;
     }
 }
 

@@ -139,6 +139,9 @@ impl Sequencer {
                 "this node is catching up: {left} blocks behind its cluster"
             )));
         }
+        if let Some(doubt) = &self.doubt {
+            return Err(SubmitError::NotReady(doubt.clone()));
+        }
         if let Some(member) = &self.stranger_to {
             return Err(SubmitError::NotReady(format!(
                 "removed from the cluster, according to {member}: post to a member, or add this node again \

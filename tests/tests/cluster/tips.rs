@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
+use baton_messages::reads::Stage;
 use baton_messages::types::{Height, Timestamp};
-use sim::{Cluster, ClusterPlan, FakeVoteStore, Machine, cluster_run};
+use sim::{Cluster, ClusterPlan, FakeVoteStore, Machine, Readers, cluster_run};
 
 use super::highest_tip;
 
@@ -37,7 +38,8 @@ fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
     assert_eq!((view.grant, cluster.reader(index).tip()), (None, tip));
     let reason = view.eligibility.reasons.iter().find(|reason| reason.contains(words));
     let reason = reason.unwrap_or_else(|| panic!("{words}: {view:?}"));
-    reason.trim_end_matches(')').rsplit(' ').next().expect("it has words").to_owned()
+    let code = reason.split_once("(code ").and_then(|(_, code)| code.split(')').next());
+    code.expect("a lasting refusal has a code").to_owned()
 }
 
 /// Posts a header of the cluster's chain that `thief` has signed.
@@ -168,5 +170,25 @@ fn a_stranger_delays_no_start_and_an_operator_overrules_a_thief_once() {
             restart_all(&mut cluster);
             cluster.reach(goal);
         }
+    });
+}
+
+#[test]
+fn an_old_disk_serves_no_client_and_a_code_for_an_outage_overrules_no_evidence() {
+    cluster_run(7, |seed| {
+        let readers = Some(Readers::every(SECOND));
+        let mut cluster = start(1, seed, ClusterPlan { readers, ..ClusterPlan::default() });
+        let machine = cluster.machine(0);
+        machine.ledger.set_away(true);
+        restart_all(&mut cluster);
+        machine.confirm_tips(true, &assert_refuses(&mut cluster, 0, "not available"));
+        forge(&cluster, &machine, 1_000);
+        machine.ledger.heal();
+        restart_all(&mut cluster);
+        assert_refuses(&mut cluster, 0, "has another code");
+        let served = cluster.ask(0, async |node| {
+            (node.submit("a=1").await.is_ok(), node.ports().reads.wait(Stage::Executed).await.is_ok())
+        });
+        assert_eq!(served, Some((false, false)));
     });
 }

@@ -104,7 +104,7 @@ impl Wiring {
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         if let Some((setup, ctx)) = lookout {
-            ctx.run(self.lookout(setup, &actors, &supervisor, reads_da));
+            ctx.run(self.lookout(setup, &actors, &supervisor, &sequencer_ctx.address(), reads_da));
         }
         self.start_notary(&actors);
 
@@ -324,6 +324,7 @@ impl Wiring {
         setup: lookout::Setup,
         actors: &Actors,
         supervisor: &Addr<Supervisor>,
+        sequencer: &Addr<Sequencer>,
         reads_da: bool,
     ) -> Lookout {
         let sources = lookout::Sources {
@@ -332,12 +333,13 @@ impl Wiring {
             blobs: actors.da.get.clone(),
             namespace: self.settings.da_submitter.header_namespace,
             da_block_time: self.settings.da_submitter.da_block_time,
-            peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p))),
+            peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p), port(p2p))),
             next_proposer: actors.engine.actor.as_ref().map(port),
         };
         let links = lookout::Links {
             survey: port(&actors.raft),
             doubt: port(supervisor),
+            servers: actors.barrier.iter().map(port).chain([port(sequencer)]).collect(),
             integrity_stop: self.integrity_stop.clone(),
             sources: reads_da.then_some(sources),
             expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
