@@ -229,6 +229,9 @@ impl Syncer {
                 if error.is_integrity() {
                     return self.end_in_damage(&error);
                 }
+                if !self.config.executes && self.fill.lacks_source() {
+                    self.begin_pruning(ctx);
+                }
                 let config = &self.config.backfill;
                 let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);

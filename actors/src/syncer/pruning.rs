@@ -62,7 +62,11 @@ impl Syncer {
             Some(snapshots) => snapshots.newest().unwrap_or(tip),
             None => tip,
         };
-        let executed = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
+        let executed = match self.reader.gaps().last() {
+            // A witness gives up only the blocks that no member can serve.
+            Some((_, last)) if !self.config.executes => last.next(),
+            _ => self.position.as_ref().map_or(Height(0), |(height, _)| *height),
+        };
         let executed = match links.queue.needed() {
             Ok(needed) => needed.map_or(executed, |read| executed.min(read.next())),
             Err(error) => return warn!(%error, "failed to prune blocks"),
@@ -71,7 +75,9 @@ impl Syncer {
         // Keep blocks that DA has lost, because they must be posted again.
         let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
         let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
-        let now = Watermarks { tip, executed, included, snapshot, pruned };
+        // A witness must close its gap, however small.
+        let done = if self.config.executes { pruned } else { Height(0) };
+        let now = Watermarks { tip, executed, included, snapshot, pruned: done };
         // Call the engine even if the store has nothing new to prune. The engine prunes in small steps, so it
         // may have work left from an earlier call.
         let to = prune_to(links.keep, &now).unwrap_or(pruned);

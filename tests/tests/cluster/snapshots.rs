@@ -122,6 +122,22 @@ fn a_member_joins_a_cluster_whose_old_blocks_are_pruned() {
     });
 }
 
+#[test]
+fn a_witness_joins_a_cluster_that_has_pruned() {
+    cluster_run(42, |seed| {
+        let plan = ClusterPlan { keep_blocks: Some(60), witness: Some(3), ..plan() };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        grow(&mut cluster, 200);
+        cluster.until("old blocks to go", |cluster| {
+            (0..3).all(|index| cluster.reader(index).pruned() > Height(100))
+        });
+        let late = join(&mut cluster);
+        cluster.until("the witness to be complete", |cluster| cluster.reader(late).missing() == Ok(None));
+        cluster.change_at_leader(&MemberChange::Promote(vec![name(late)]));
+        assert!(cluster.reader(late).pruned() > Height(100));
+    });
+}
+
 /// Every member's newest snapshot is corrupt. The joining member must skip any data that does not match its
 /// hash, and must still catch up.
 #[test]

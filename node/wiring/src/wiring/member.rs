@@ -446,7 +446,7 @@ impl Wiring {
                 sign_again: actors.signer.sign_again.clone(),
             }),
             snapshots: builder.snapshot_source(self.settings.snapshots, engine, port(raft), port(raft)),
-            pruning: builder.pruning(self.settings.keep_blocks, engine, true),
+            pruning: builder.pruning(self.settings.keep_blocks, engine, !self.settings.supervisor.witness),
             ..engine.syncer_links(followed, supervisor.execution_trouble.clone())
         }
     }
