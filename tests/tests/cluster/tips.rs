@@ -1,12 +1,17 @@
 //! A node looks before it signs (P13).
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
+use baton_actors::p2p;
+use baton_messages::chain::{DaHeaderEnvelope, Header, P2pSignedHeader, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
+use baton_messages::p2p::PeerId;
 use baton_messages::reads::Stage;
 use baton_messages::types::{Height, Timestamp};
-use sim::{Cluster, ClusterPlan, FakeVoteStore, Machine, Readers, cluster_run};
+use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
+use baton_wiring::wiring::Wiring;
+use sim::{Cluster, ClusterPlan, FakeVoteStore, Machine, P2pNet, Readers, cluster_run};
 
 use super::highest_tip;
 
@@ -42,12 +47,16 @@ fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
     code.expect("a lasting refusal has a code").to_owned()
 }
 
+fn signed_by(machine: &Machine, height: u64) -> SignedHeader {
+    let (signer, time) = (machine.signer(), machine.genesis.start_time);
+    let (chain_id, proposer_address) = (machine.genesis.chain_id.clone(), signer.address.clone());
+    let header = Header { chain_id, proposer_address, time, height: Height(height), ..Header::default() };
+    SignedHeader { signature: machine.sign(&header.signature_payloads()[0]), header, signer }
+}
+
 /// Posts a header of the cluster's chain that `thief` has signed.
 fn forge(cluster: &Cluster, thief: &Machine, height: u64) {
-    let (machine, signer) = (cluster.machine(0), thief.signer());
-    let (chain_id, proposer_address) = (machine.genesis.chain_id.clone(), signer.address.clone());
-    let header = Header { chain_id, proposer_address, height: Height(height), ..Header::default() };
-    let signed = SignedHeader { signature: thief.sign(&header.signature_payloads()[0]), header, signer };
+    let (machine, signed) = (cluster.machine(0), signed_by(thief, height));
     let envelope = DaHeaderEnvelope { envelope_signature: thief.sign(&signed.encode()), signed };
     machine.ledger.append(vec![Blob { namespace: Namespace::of("headers"), data: envelope.encode().into() }]);
 }
@@ -190,5 +199,30 @@ fn an_old_disk_serves_no_client_and_a_code_for_an_outage_overrules_no_evidence()
             (node.submit("a=1").await.is_ok(), node.ports().reads.wait(Stage::Executed).await.is_ok())
         });
         assert_eq!(served, Some((false, false)));
+    });
+}
+
+#[test]
+fn a_peer_counts_even_if_its_newest_header_has_a_later_key() {
+    cluster_run(8, |seed| {
+        let (net, first, newest) =
+            (P2pNet::new(seed), signed_by(&Machine::new(seed), 1), signed_by(&Machine::new(99), 5));
+        net.script("full", move |_, request| {
+            let signed = if matches!(request, HeaderRequest::Head) { newest.clone() } else { first.clone() };
+            let body = P2pSignedHeader { signed, da_height_hint: 0 }.encode().into();
+            Some((Duration::ZERO, Ok(vec![HeaderResponse::item(body)])))
+        });
+        let adjust = move |_: usize, wiring: &mut Wiring| {
+            wiring.parts.p2p = Some(net.join("n0"));
+            net.connect("full", "n0");
+            let config = p2p::Config::new(PeerId::from("n0"), wiring.settings.da_submitter.signer.clone());
+            let seeds = vec![(PeerId::from("full"), "/memory/full".to_owned())];
+            wiring.settings.p2p = Some(p2p::Config { seeds, ..config });
+        };
+        let mut cluster =
+            Cluster::of(1, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() });
+        cluster.machine(0).confirm_tips(true, "");
+        cluster.restart(0);
+        assert_refuses(&mut cluster, 0, "a peer has block 1,");
     });
 }
