@@ -56,3 +56,28 @@ async fn a_remote_backup_restores_to_a_home_that_starts() {
     let runs = || async { site.remote("admin", &[], &status).await.1.contains("restoring the chain") };
     site.members.until("the restored node", runs).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_remote_backup_sends_no_credential_of_an_added_key() {
+    let mut site = Site::local(1, &[]).await;
+    site.members.start_all().await;
+    site.members.reach(2).await;
+    let key = site.members.home(0).signer_directory().join("keys").join("ab".repeat(32));
+    fs::create_dir_all(&key).unwrap();
+    fs::write(key.join("signer.pub"), "").unwrap();
+    let locate = |user: &str| {
+        let settings =
+            format!("signer:\n  signer_type: vault\n  vault:\n    address: https://{user}127.0.0.1\n");
+        fs::write(key.join("signer.yaml"), settings).unwrap();
+    };
+    let (url, backup) = (site.url(0), show(&site.path("backup")));
+    locate("baton:s3cret@");
+    let (code, text) = site.remote("admin", &[], &["backup", "create", &backup, "--remote", &url]).await;
+    assert!(code != Some(0) && text.contains("signer.vault.address in config/keys/"), "{code:?}: {text}");
+    assert!(!text.contains("s3cret") && !site.path("backup/config").exists(), "{text}");
+
+    locate("");
+    let listing =
+        site.client("admin").post(format!("{url}{PATH}")).json(&json!("begin")).send().await.unwrap();
+    assert!(listing.text().await.unwrap().contains("signer.yaml"), "a location without a credential is sent");
+}
