@@ -27,6 +27,7 @@ pub mod follow;
 pub mod forced;
 mod gossip;
 pub mod inclusion;
+mod proofs;
 pub mod pruning;
 pub mod signatures;
 pub mod snapshots;
@@ -272,6 +273,8 @@ pub struct Syncer {
     signature_repair: signatures::SignatureRepair,
     /// State of the snapshot import.
     snapshot: snapshots::State,
+    /// `None` on a member, and on a node without peers.
+    proofs: Option<proofs::Proofs>,
     /// Whether a pruning task is running.
     pruning: bool,
     /// Timer for the next retry after a failure.
@@ -306,6 +309,7 @@ impl Syncer {
             fill: backfill::State::default(),
             signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
+            proofs: None,
             pruning: false,
             retry: None,
             follow: None,

@@ -3,11 +3,13 @@
 //! A snapshot holds the state after one block. The next block's header commits to that state, so any node
 //! that knows the chain can verify a snapshot. See `docs/adr/0023-state-snapshots.md`.
 
+use std::sync::Arc;
+
 use actix::Message;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::chain::SignedHeader;
+use crate::chain::{Block, SignedHeader};
 use crate::codec;
 use crate::engine::{EngineError, EnginePosition};
 use crate::history::{HistoryItem, ReadHistory};
@@ -166,6 +168,25 @@ pub enum ImportState {
     Chunk(Bytes),
     /// Runs one step of verifying and installing the imported state.
     Finish,
+}
+
+/// Make the import in progress depend on a trial: the block after the snapshot must lead to `root`.
+///
+/// Sent by a full node's syncer to the engine, after each [`ImportState::Begin`]. `Finish` reports the outcome.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<(), EngineError>")]
+#[non_exhaustive]
+pub struct RequireTrial {
+    pub block: Arc<Block>,
+    /// The state root in the signed header of the block's child.
+    pub root: StateRoot,
+}
+
+impl RequireTrial {
+    #[must_use]
+    pub const fn new(block: Arc<Block>, root: StateRoot) -> Self {
+        Self { block, root }
+    }
 }
 
 /// The reason why an import step failed.

@@ -133,6 +133,20 @@ pub trait Execution: 'static {
         import_records(store, step)
     }
 
+    /// Executes the block after a snapshot on the complete staged state in `store`, without writing, and returns the
+    /// new root. That verifies records which affect execution, but which the snapshot's own root does not cover.
+    ///
+    /// Called only for a peer's snapshot, and only if the engine has a [`history`](Self::history). Return `Corrupt`
+    /// if the snapshot is invalid. The default, `None`, accepts it.
+    async fn try_import(
+        &mut self,
+        store: &dyn Backend,
+        next: &Block,
+    ) -> Result<Option<StateRoot>, EngineError> {
+        let _ = (store, next);
+        Ok(None)
+    }
+
     /// Hands the adapter the place where it notes its work on a block. Called once, before any block.
     ///
     /// The default notes nothing. A block that outlasts `engine.call_timeout` or the leader's watchdog then counts as

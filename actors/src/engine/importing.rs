@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use actix::{Handler, ResponseFuture};
 use baton_messages::engine::{EngineError, EnginePosition};
-use baton_messages::snapshot::{ImportError, ImportState};
+use baton_messages::snapshot::{ImportError, ImportState, RequireTrial};
 use baton_storage::Staging;
 use futures::FutureExt;
 use tracing::info;
@@ -79,5 +79,15 @@ impl Handler<ImportState> for Engine {
         };
         let answer = self.queue_call(ctx, IMPORT, |_| None, call, end);
         Box::pin(answer.map(|answer| answer.unwrap_or_else(|error| Err(error.into()))))
+    }
+}
+
+impl Handler<RequireTrial> for Engine {
+    type Result = Answer<()>;
+
+    fn handle(&mut self, trial: RequireTrial, _: &mut Self::Context) -> Self::Result {
+        let none = || EngineError::Unavailable("no import is in progress".to_owned());
+        self.importing.0.borrow_mut().as_mut().ok_or_else(none)?.require(trial);
+        Ok(())
     }
 }

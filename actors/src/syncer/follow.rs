@@ -13,7 +13,7 @@
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
 //! - `proposer` follows rotations of the proposer's key.
-//! - `forks` handles conflicting headers.
+//! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `progress` reports the sync state.
 
 mod cursor;
@@ -23,6 +23,7 @@ mod metrics;
 mod offers;
 mod progress;
 mod proposer;
+mod skipped;
 mod storing;
 mod validation;
 
@@ -115,6 +116,7 @@ pub struct Following {
     searches: [DataSearch; 2],
     /// Conflicting headers of the expected key, lowest first, until that key is confirmed for their height.
     conflicts: Vec<Evidence>,
+    skipped: skipped::Skipped,
     /// DA height of pieces that are needed again after a change of the proposer. It moves into `restart`.
     rewind: Option<DaHeight>,
     inclusion: Inclusion,
@@ -187,6 +189,7 @@ impl Following {
             standby: Standby::new(config.limits),
             searches: Default::default(),
             conflicts: vec![],
+            skipped: Default::default(),
             rewind: None,
             inclusion: Inclusion::new(config.most_unincluded),
             config,

@@ -10,6 +10,9 @@
 //! A cluster member reads that header from its own chain. A full node does not have the header, so the peer
 //! that offers the snapshot sends it along, signed by a trusted key. The full node then continues the
 //! chain from the snapshot's block and skips all earlier blocks.
+//!
+//! An engine's records of blocks are outside the state root. If a peer sends them, the snapshot must also pass a
+//! *trial*: the next block must lead to the chain's root. See `docs/adr/0023-state-snapshots.md`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +21,8 @@ use actix::{AsyncContext, Context, MailboxError, Recipient, WrapFuture};
 use baton_messages::chain::Header;
 use baton_messages::engine::EnginePosition;
 use baton_messages::snapshot::{
-    FetchChunk, FindSnapshots, ImportError, ImportState, Manifest, NoChunk, Offer, SnapshotRefused,
+    FetchChunk, FindSnapshots, ImportError, ImportState, Manifest, NoChunk, Offer, RequireTrial,
+    SnapshotRefused,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::snapshots::SnapshotError;
@@ -30,8 +34,10 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::Syncer;
+use super::proofs::Proofs;
 use crate::blocking::blocking;
 use crate::log_throttle::LogThrottle;
+use crate::patience::Patience;
 use crate::snapshot_plan::SnapshotPlan;
 
 /// Thresholds and timeouts for snapshot imports.
@@ -144,6 +150,7 @@ impl Error {
 #[derive(Clone, Debug)]
 pub(super) struct Download {
     offer: Offer,
+    trial: Option<RequireTrial>,
     began: Instant,
     /// The highest known block when the import began.
     tip: Height,
@@ -272,19 +279,22 @@ pub(super) struct Step {
     now: Timestamp,
     /// The address that must have signed an offer to a full node. A member verifies offers against its log instead.
     trusted: Option<bytes::Bytes>,
+    proofs: Option<Proofs>,
+    patience: Patience,
 }
 
 impl Step {
     pub(super) async fn run(mut self) -> StepOutcome {
         let Some(mut download) = self.download.take() else {
             return match self.find().await {
-                Some(offer) if !self.trusts(&offer) => {
+                Some((offer, _)) if !self.trusts(&offer) => {
                     StepOutcome::Untrusted(offer.next.header.proposer_address)
                 }
-                Some(offer) => {
+                Some((offer, trial)) => {
                     let began = Instant::now();
                     StepOutcome::More(Box::new(Download {
                         offer,
+                        trial,
                         began,
                         tip: self.tip,
                         begun: false,
@@ -306,7 +316,7 @@ impl Step {
 
     /// Finds the best snapshot that is far enough ahead. Prefers snapshots on this node's disk. The result is
     /// untrusted only if there is no trusted one.
-    async fn find(&self) -> Option<Offer> {
+    async fn find(&self) -> Option<(Offer, Option<RequireTrial>)> {
         let from = Height(self.at.0.saturating_add(self.source.config.min_gain));
         let snapshots = self.source.snapshots.clone();
         let own = blocking(self.source.completion, move || snapshots.offers(from)).await;
@@ -316,7 +326,27 @@ impl Step {
         });
         let snapshots = self.source.snapshots.clone();
         let begun = blocking(self.source.completion, move || snapshots.begun()).await.unwrap_or_default();
-        self.best(own, &begun).filter(|own| self.trusts(own)).or(self.best(self.others(from).await, &begun))
+        let mut others = self.others(from).await;
+        if let Some(own) = self.best(own, &begun).filter(|own| self.trusts(own)) {
+            return Some((own, None));
+        }
+        loop {
+            let offer = self.best(others.clone(), &begun)?;
+            let trial = match &self.proofs {
+                Some(proofs) if self.trusts(&offer) && proofs.needs_trial().await => {
+                    proofs.trial(&offer.next.header).await
+                }
+                Some(_) | None => return Some((offer, None)),
+            };
+            if trial.is_some() {
+                return Some((offer, trial));
+            }
+            info!(
+                height = offer.manifest.height.0,
+                "passing over a snapshot: no peer serves two later blocks of its key"
+            );
+            others.retain(|other| other.next != offer.next);
+        }
     }
 
     fn trusts(&self, offer: &Offer) -> bool {
@@ -371,6 +401,10 @@ impl Step {
         let manifest = &download.offer.manifest;
         if !download.begun {
             self.import(ImportState::Begin(Box::new(manifest.clone()))).await?;
+            if let Some((proofs, trial)) = self.proofs.as_ref().zip(download.trial.clone()) {
+                let required = proofs.require_trial.send(trial).timeout(self.source.config.reply_within);
+                required.await?.map_err(ImportError::from)?;
+            }
             download.begun = true;
             return Ok(None);
         }
@@ -401,7 +435,7 @@ impl Step {
     }
 
     async fn import(&self, part: ImportState) -> Result<Option<EnginePosition>, Error> {
-        Ok(self.source.import.send(part).timeout(self.source.config.reply_within).await??)
+        Ok(self.patience.wait(self.source.import.send(part), self.source.config.reply_within).await??)
     }
 
     /// Returns a chunk from disk. If it is missing, downloads and saves it together with the next few chunks.
@@ -495,7 +529,8 @@ impl Syncer {
         }
         let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), super::follow::Following::wall);
         let trusted = self.follow.as_ref().and_then(super::follow::Following::snapshot_key);
-        Some(Step { source, reader: self.reader.clone(), at, tip, download, refused, writer, now, trusted })
+        let (reader, proofs, patience) = (self.reader.clone(), self.proofs.clone(), self.patience.clone());
+        Some(Step { source, reader, at, tip, download, refused, writer, now, trusted, proofs, patience })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.

@@ -1,5 +1,6 @@
 //! Tests that nodes of an Ethereum chain fetch the history below their snapshot.
 
+mod forged;
 mod large;
 
 use std::sync::Arc;

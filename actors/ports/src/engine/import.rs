@@ -9,7 +9,7 @@
 //! replacement, and a bad snapshot leaves the engine empty.
 
 use baton_messages::engine::{EngineError, EnginePosition};
-use baton_messages::snapshot::{ImportError, Manifest};
+use baton_messages::snapshot::{ImportError, Manifest, RequireTrial};
 use baton_messages::types::Hash;
 use baton_storage::backend::{Backend, Batch};
 use baton_storage::staging::Replacement;
@@ -76,6 +76,7 @@ pub struct Importer {
     staged: std::sync::Arc<dyn Backend>,
     chunks: usize,
     stage: Stage,
+    trial: Option<RequireTrial>,
 }
 
 enum Stage {
@@ -106,7 +107,12 @@ impl Importer {
     ) -> Result<Self, ImportError> {
         let staged = staging.begin().map_err(EngineError::from)?;
         engine.import_state(&*staged, ImportStep::Begin).await?;
-        Ok(Self { staging, manifest, staged, chunks: 0, stage: Stage::Filling })
+        Ok(Self { staging, manifest, staged, chunks: 0, stage: Stage::Filling, trial: None })
+    }
+
+    /// Makes [`finish`](Self::finish) refuse a state that fails this trial.
+    pub fn require(&mut self, trial: RequireTrial) {
+        self.trial = Some(trial);
     }
 
     /// Imports the next chunk.
@@ -151,6 +157,7 @@ impl Importer {
                 if let Some(position) = position {
                     self.compare(&position)?;
                 }
+                self.run_trial(engine).await?;
                 Some(self.staging.begin_replacing().map_err(EngineError::from)?)
             }
         };
@@ -166,6 +173,17 @@ impl Importer {
             return Err(wrong);
         }
         Ok(Some(position))
+    }
+
+    async fn run_trial(&self, engine: &mut dyn Execution) -> Result<(), ImportError> {
+        let Some(RequireTrial { block, root, .. }) = &self.trial else { return Ok(()) };
+        match engine.try_import(&*self.staged, block).await.map_err(refused)? {
+            Some(own) if own != *root => Err(ImportError::Refused(format!(
+                "on its state, block {} leads to root {own}, but the chain's is {root}",
+                block.height()
+            ))),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Checks that `found` has the manifest's height, block hash and root.

@@ -58,6 +58,10 @@ impl Following {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.pending.set(whole(self.candidates.len() as u64));
         self.metrics.pending_bytes.set(whole(self.pending_bytes() as u64));
+        // An undecided conflict raises the alert too, because the peers may withhold the headers that decide it.
+        self.metrics
+            .forks
+            .set(whole((self.store.reader().evidence().len() + self.skipped_conflicts()) as u64));
         self.metrics.highest.set(whole(self.highest.0));
         let view = self.catch_up.view();
         self.metrics.blocks_left.set(whole(view.map_or(0, |view| view.blocks_left)));
@@ -123,6 +127,7 @@ impl Syncer {
                 }
             }));
         }
+        self.begin_tracing_skipped(ctx);
         self.write_progress(ctx);
         self.resume(ctx);
     }

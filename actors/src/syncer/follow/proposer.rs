@@ -6,6 +6,7 @@
 //!
 //! A light node has no engine, so its expected key never changes.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -148,7 +149,10 @@ impl Following {
         self.rewind = lost.into_iter().flatten().min();
         (self.highest, self.future) = (self.tip().height, Height(0));
         (self.prepared, self.searches) = (None, Default::default());
-        self.conflicts.clear();
+        for conflict in std::mem::take(&mut self.conflicts).iter().filter(|conflict| conflict.height <= floor)
+        {
+            self.ignore_retired(&conflict.second, &conflict.second_from);
+        }
         self.standby.passed(floor);
         let promoted = self.standby.take_headers(&key);
         for header in demoted {
@@ -195,7 +199,7 @@ impl Following {
     }
 
     /// Logs a header by which a retired key contradicts a stored block.
-    pub(super) fn ignore_retired(&mut self, signed: &SignedHeader, from: &Origin) -> PieceStatus {
+    pub(super) fn ignore_retired(&mut self, signed: &SignedHeader, from: &dyn Display) -> PieceStatus {
         self.metrics.refuse("retired");
         let (height, key) = (signed.header.height.0, hex::encode(&signed.header.proposer_address));
         if self.proposer.retired_throttle.should_log(&key) {

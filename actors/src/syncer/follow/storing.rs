@@ -190,6 +190,7 @@ impl Following {
         self.note_signer(&ready.signed.signer)?;
         self.saw_on_da(&ready);
         self.candidates.passed(height);
+        self.skip_conflicts(block.header());
         let record = self.update_record();
         let tip = self.writer.follow_base(&block, ready.signed.signature.clone(), &record)?;
         self.last_data = Some((height, last_data));

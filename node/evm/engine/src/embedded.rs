@@ -494,6 +494,14 @@ impl Execution for Evm {
         self.import(store, step)
     }
 
+    async fn try_import(
+        &mut self,
+        store: &dyn Backend,
+        next: &Block,
+    ) -> Result<Option<StateRoot>, EngineError> {
+        Ok(Some(root(self.working(|this| this.trial_root(store, next)).await?)))
+    }
+
     fn report_activity(&mut self, activity: Activity) {
         (self.observer.activity, self.observer.thread) = (activity, working::thread_name());
     }

@@ -181,6 +181,7 @@ impl Following {
         };
         Syncer::new(self.settings.syncer.clone(), links, self.metrics.syncer.clone(), builder.store.reader())
             .with_patience(engine.patience.clone())
+            .with_proofs(p2p.clone().zip(engine.actor.clone()))
     }
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.

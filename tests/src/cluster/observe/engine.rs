@@ -299,6 +299,14 @@ impl Execution for Observed {
         self.inner.import_state(store, step).await
     }
 
+    async fn try_import(
+        &mut self,
+        store: &dyn Backend,
+        next: &Block,
+    ) -> Result<Option<StateRoot>, EngineError> {
+        self.inner.try_import(store, next).await
+    }
+
     fn history(&self) -> Option<Arc<dyn EngineHistory>> {
         self.inner.history()
     }

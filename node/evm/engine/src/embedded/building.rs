@@ -58,7 +58,7 @@ pub(super) struct Sealed {
 }
 
 /// Returns the Ethereum timestamp of a block. Consecutive blocks may share one, but it never decreases.
-fn seconds(parent: &Header, time: Timestamp) -> u64 {
+pub(super) fn seconds(parent: &Header, time: Timestamp) -> u64 {
     (time.0 / 1_000_000_000).max(parent.timestamp)
 }
 

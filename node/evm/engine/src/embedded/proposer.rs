@@ -8,7 +8,7 @@
 use alloy_primitives::{B256, U256};
 use baton_messages::engine::EngineError;
 use baton_messages::types::Hash;
-use baton_storage::{Batch, Family, StoreError};
+use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 
 use super::Evm;
@@ -34,7 +34,7 @@ impl Evm {
         if head >= number && extensions.is_none_or(|all| active(&all.proposer_control, number).is_none()) {
             return Ok(None);
         }
-        let named = self.proposer_after(head)?;
+        let named = self.proposer_after(self.backend.as_ref(), head)?;
         // A reopened store may have lost the block.
         match head == number && self.backend.generation() == self.generation {
             true => Ok(named),
@@ -42,14 +42,15 @@ impl Evm {
         }
     }
 
-    fn proposer_after(&self, head: u64) -> Result<Option<Hash>, StoreError> {
-        let Some(Values { genesis, current }) = self.proposer_values(head)? else { return Ok(None) };
-        let is_named = !current.is_zero() && (current != genesis || self.rotation_record()?.is_some());
+    pub(super) fn proposer_after(&self, store: &dyn Backend, head: u64) -> Result<Option<Hash>, StoreError> {
+        let Some(Values { genesis, current }) = self.proposer_values(store, head)? else { return Ok(None) };
+        let is_named =
+            !current.is_zero() && (current != genesis || store.get(Family::KvMeta, ROTATED)?.is_some());
         Ok(is_named.then_some(Hash(current.0)))
     }
 
     /// Returns `None` if `head`, the last stored block, lacks the precompile.
-    fn proposer_values(&self, head: u64) -> Result<Option<Values>, StoreError> {
+    fn proposer_values(&self, store: &dyn Backend, head: u64) -> Result<Option<Values>, StoreError> {
         let chain = &self.shared.chain;
         let Some(control) = chain.extensions().and_then(|all| active(&all.proposer_control, head)) else {
             return Ok(None);
@@ -58,7 +59,7 @@ impl Evm {
         let allocated = account.and_then(|account| account.storage.as_ref()?.get(&B256::from(SLOT)).copied());
         Ok(Some(Values {
             genesis: control.value(allocated.map_or(U256::ZERO, Into::into)),
-            current: control.value(state::slot(self.backend.as_ref(), PRECOMPILE, SLOT)?),
+            current: control.value(state::slot(store, PRECOMPILE, SLOT)?),
         }))
     }
 
@@ -69,8 +70,9 @@ impl Evm {
 
     /// Adds [`ROTATED`] to the results of block `number`, if its parent has made the first change.
     pub(super) fn record_rotation(&self, batch: &mut Batch, number: u64) -> Result<(), StoreError> {
-        let has_changed =
-            self.proposer_values(number - 1)?.is_some_and(|values| values.current != values.genesis);
+        let has_changed = self
+            .proposer_values(self.backend.as_ref(), number - 1)?
+            .is_some_and(|values| values.current != values.genesis);
         if has_changed && self.rotation_record()?.is_none() {
             batch.put(Family::KvMeta, ROTATED, number.to_be_bytes().to_vec());
         }

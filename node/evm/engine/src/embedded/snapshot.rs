@@ -8,6 +8,7 @@
 //! committed blocks.
 
 mod recent;
+mod trial;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -148,3 +148,21 @@ fn an_existing_chain_gains_proposer_control_at_a_height() {
     assert!(upgraded.send(ADMIN, set(7)) && replaying.send(ADMIN, set(7)));
     assert_eq!((upgraded.last(), named(&mut upgraded.engine)), (replaying.last(), Some(7)));
 }
+
+#[test]
+fn a_snapshot_with_a_false_record_of_a_rotation_fails() {
+    let mut rig = Rig::of(controlled(json!({ "initialNextProposer": B256::repeat_byte(5) })));
+    assert!(rig.send(ADMIN, pay(1)));
+    let (store, mut engine) = from_snapshot(&mut rig.engine, &rig.disk).1.unwrap();
+    let (staged, root) = (store.backend(), rig.execute(vec![single(1, 0, pay(1))]).root);
+    assert_eq!(now(engine.try_import(staged.as_ref(), &rig.blocks[1])), Ok(Some(root)));
+    let mut forgery = baton_storage::Batch::default();
+    forgery.put(baton_storage::Family::KvMeta, &b"evm_rotated"[..], vec![0; 8]);
+    staged.write(forgery).unwrap();
+    assert!(
+        now(engine.try_import(staged.as_ref(), &rig.blocks[1]))
+            .unwrap_err()
+            .to_string()
+            .contains("another proposer")
+    );
+}
