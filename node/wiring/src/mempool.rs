@@ -7,7 +7,10 @@ use crate::wiring::{Pool, PoolLinks};
 /// Describes the actor that owns `pool`, for a node's wiring.
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
     pool.expect_actor();
-    Pool::ethereum(move |links| {
+    Pool::ethereum(move |links, survey| {
+        if let Some(survey) = survey {
+            pool.check_rotations(survey);
+        }
         let queue = links.map(|PoolLinks { post_each, forwarded, drop_txs, find, relay }| Queue {
             post_each,
             forwarded,

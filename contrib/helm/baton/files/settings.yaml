@@ -76,6 +76,7 @@ eth.min_tip: number
 eth.allow_unprotected_txs: bool
 eth.sender_txs: number
 eth.max_tx_gas: number
+eth.announced_proposer: text
 eth.tx_lifetime: duration
 eth.client_filters: number
 eth.strict_lookups: bool

@@ -45,6 +45,7 @@ pub use self::precheck::precheck;
 pub use self::repair::WrongRules;
 use self::snapshot::Import;
 use crate::execution::build::{Builder, store_block};
+use crate::execution::fill::Policy;
 use crate::execution::filter::Filter;
 use crate::execution::pace::Pace;
 use crate::state::records::{HEAD, block_record, head, root};
@@ -86,6 +87,7 @@ pub struct Evm {
     /// The block that this engine built last, until a block is executed.
     candidate: Option<Candidate>,
     pace: Pace,
+    policy: Policy,
     observer: working::Observer,
     /// The snapshot import in progress.
     pub(crate) importing: Import,
@@ -183,6 +185,7 @@ impl Evm {
             generation,
             candidate: None,
             pace: Pace::default(),
+            policy: Policy::default(),
             observer: working::Observer::default(),
             importing,
             record: None,

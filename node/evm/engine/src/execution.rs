@@ -8,3 +8,5 @@ pub mod machine;
 pub(crate) mod pace;
 pub(crate) mod pool_link;
 pub mod receipt;
+pub(crate) mod rotations;
+pub(crate) mod unpaid;

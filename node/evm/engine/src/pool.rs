@@ -32,9 +32,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use actix::Addr;
+use actix::{Addr, Recipient};
 use alloy_primitives::{Address, B256};
-use baton_messages::types::Tx;
+use baton_messages::cluster::SurveyKeys;
+use baton_messages::types::{Hash, Tx};
 use tokio::sync::{broadcast, watch};
 
 pub use self::fate::Fate;
@@ -174,7 +175,14 @@ impl Pool {
             feed,
             is_loading: watch::Sender::new(false),
             mempool: OnceLock::new(),
-            link: PoolLink { is_strict, decoded, limit_candidates: Arc::default() },
+            link: PoolLink {
+                is_strict,
+                decoded,
+                limit_candidates: Arc::default(),
+                drop_txs: Arc::default(),
+                survey_keys: Arc::default(),
+                announced_proposer: Arc::default(),
+            },
         }))
     }
 
@@ -183,6 +191,22 @@ impl Pool {
     pub fn with_max_tx_gas(self, gas: u64) -> Self {
         self.index_mut().max_tx_gas = if gas == 0 { u64::MAX } else { gas };
         self
+    }
+
+    /// Lets blocks take a rotation to the key with this address, although no majority of the voters holds it. A pool
+    /// keeps its first address.
+    #[must_use]
+    pub fn with_announced_proposer(self, address: Option<Hash>) -> Self {
+        if let Some(address) = address {
+            self.0.link.announced_proposer.get_or_init(|| address);
+        }
+        self
+    }
+
+    /// Makes the engine check queued rotations against the members' keys.
+    #[doc(hidden)]
+    pub fn check_rotations(&self, survey: Recipient<SurveyKeys>) {
+        self.0.link.survey_keys.get_or_init(|| survey);
     }
 
     /// Announces that an actor will start for this pool. `loaded` then waits until it knows the queue.

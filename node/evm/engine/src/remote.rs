@@ -46,6 +46,7 @@ use self::proposer::Observed;
 use self::record::Records;
 use self::token::Secret;
 use crate::execution::pool_link::PoolLink;
+use crate::execution::rotations::Rotations;
 use crate::pool::Pool;
 use crate::rules::chain::Chain;
 use crate::rules::senders::Senders;
@@ -167,6 +168,7 @@ pub struct Remote {
     request_size_checked: bool,
     /// The last observation of the next proposer, which saves all but one request per block.
     proposer: Option<Observed>,
+    rotations: Rotations,
     activity: Activity,
 }
 

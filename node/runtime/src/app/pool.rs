@@ -5,6 +5,7 @@ use baton_web::pool::PoolGauges;
 pub use baton_wiring::mempool::actor;
 
 use super::Opened;
+use crate::config::signer::parse_address;
 use crate::config::{Settings, table};
 
 /// Creates an empty pool with the configured rules.
@@ -20,6 +21,7 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
         max_waiting: size(settings.value(table::QUEUE_MAX_WAITING)),
     })
     .with_max_tx_gas(settings.value(table::ETH_MAX_TX_GAS))
+    .with_announced_proposer(parse_address(&settings.value(table::ETH_ANNOUNCED_PROPOSER)).ok())
 }
 
 /// Returns the number of threads for signatures and hashing. More threads than cores would gain nothing.

@@ -238,9 +238,10 @@ pub(crate) fn max_unsigned(settings: &Settings, has_external_key: bool) -> usize
 /// Validates the signer's settings, and returns warnings for those of other signer types.
 pub(super) fn check(settings: &Settings, home: &Path) -> Result<Vec<Warning>, ConfigError> {
     settings.trusted_proposer()?;
-    if let Some(address) = settings.non_empty(table::SIGNER_ROTATED_ADDRESS) {
-        parse_address(&address)
-            .map_err(|rule| settings.setting(table::SIGNER_ROTATED_ADDRESS).bad_value(rule))?;
+    for key in [table::SIGNER_ROTATED_ADDRESS, table::ETH_ANNOUNCED_PROPOSER] {
+        if let Some(address) = settings.non_empty(key) {
+            parse_address(&address).map_err(|rule| settings.setting(key).bad_value(rule))?;
+        }
     }
     if settings.value(table::NODE_AGGREGATOR) && !settings.value(table::RAFT_WITNESS) {
         Source::of(settings, home)?;

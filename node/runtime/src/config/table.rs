@@ -270,6 +270,7 @@ settings! {
         recommended("4096", ETHEREUM, "one account cannot fill the queue");
     ETH_MAX_TX_GAS = own("eth.max_tx_gas", Count, "0").doc("Highest gas limit of a transaction that the pool admits; 0: as the chain allows. It bounds the pause that one transaction can cause before Osaka. Forced transactions are exempt."),
         recommended("60000000", ETHEREUM, "one transaction cannot occupy the engine for minutes");
+    ETH_ANNOUNCED_PROPOSER = own("eth.announced_proposer", Text, "").doc("Address of another operator's key, in hex, to which the chain may be handed over. The leader drops a queued rotation to any other key that no majority of the voters holds.");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),
         recommended("256", Nodes::WithEngine(&["evm"]), "one client cannot take all filters");

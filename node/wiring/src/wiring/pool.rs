@@ -6,7 +6,7 @@
 use std::fmt;
 
 use actix::{Actor, Context, Recipient};
-use baton_messages::cluster::ForwardedTxs;
+use baton_messages::cluster::{ForwardedTxs, SurveyKeys};
 use baton_messages::engine::BlockExecuted;
 use baton_messages::relay::{AdmitPosts, RelayPosts};
 use baton_messages::sequencer::{
@@ -28,8 +28,13 @@ pub struct PoolLinks {
     pub relay: Option<Recipient<RelayPosts>>,
 }
 
+/// The source of the members' keys. A full node has none.
+type Survey = Option<Recipient<SurveyKeys>>;
+
+type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey) -> PoolPorts + Send;
+
 /// An app's pool before it starts.
-pub struct Pool(Box<dyn FnOnce(Threads, Option<PoolLinks>) -> PoolPorts + Send>);
+pub struct Pool(Box<Start>);
 
 impl fmt::Debug for Pool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -54,23 +59,23 @@ impl Pool {
             + Handles<QueueChanged>
             + Handles<BlockExecuted>,
     {
-        Self(Box::new(|threads, links| PoolPorts::of(&start_blocking(threads, || make(links)))))
+        Self(Box::new(|threads, links, _| PoolPorts::of(&start_blocking(threads, || make(links)))))
     }
 
-    /// Like `new`, for the Ethereum pool, which also reports its backlog.
+    /// Like `new`, for the Ethereum pool, which also reports its backlog, and checks rotations.
     #[cfg(feature = "evm")]
     pub(crate) fn ethereum(
-        make: impl FnOnce(Option<PoolLinks>) -> baton_evm_engine::pool::Mempool + Send + 'static,
+        make: impl FnOnce(Option<PoolLinks>, Survey) -> baton_evm_engine::pool::Mempool + Send + 'static,
     ) -> Self {
-        Self(Box::new(|threads, links| {
-            let actor = start_blocking(threads, || make(links));
+        Self(Box::new(|threads, links, survey| {
+            let actor = start_blocking(threads, || make(links, survey));
             PoolPorts { check_backlog: Some(actor.clone().recipient()), ..PoolPorts::of(&actor) }
         }))
     }
 
     /// Starts the pool of a full node.
     pub(super) fn start_alone(self, threads: Threads) -> PoolPorts {
-        (self.0)(threads, None)
+        (self.0)(threads, None, None)
     }
 
     /// Starts the pool of a member, and redirects the sequencer's ports to it.
@@ -80,6 +85,7 @@ impl Pool {
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
         relay: Option<Recipient<RelayPosts>>,
+        survey: Recipient<SurveyKeys>,
     ) -> PoolPorts {
         let links = PoolLinks {
             post_each: events.post_each.clone(),
@@ -88,7 +94,7 @@ impl Pool {
             find: sequencer.find.clone(),
             relay,
         };
-        let pool = (self.0)(threads, Some(links));
+        let pool = (self.0)(threads, Some(links), Some(survey));
         sequencer.submit_txs = pool.submit_txs.clone();
         sequencer.post_txs = pool.post_txs.clone();
         sequencer.forwarded = pool.forwarded.clone();

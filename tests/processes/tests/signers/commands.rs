@@ -2,14 +2,15 @@
 
 use std::io::Write;
 
+use alloy_consensus::TxEip1559;
 use alloy_primitives::B256;
 use baton_evm_engine::dev::{FIRST_KEY, Key};
-use baton_evm_engine::rules::proposer::set_next_proposer;
-use serde_json::Value;
+use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
+use serde_json::{Value, json};
 use sim::process::EthCluster;
 
 use super::rotation::{rotatable, rotate};
-use super::{run, wish};
+use super::{run, start, wish};
 
 fn rpc_url(cluster: &EthCluster) -> String {
     format!("--rpc-url=http://{}", cluster.eth[0].server())
@@ -58,4 +59,32 @@ async fn a_rotation_is_checked_first_and_sent_once() {
     let is_spare =
         || async { cluster.members.command(0, &["keys", "status"]).await.1.contains(": not needed") };
     cluster.members.until("an old key that is not needed", is_spare).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hand_over_is_dropped_until_it_is_announced() {
+    let (mut cluster, successor) = (rotatable(wish(1, &[])).await, "ab".repeat(32));
+    cluster.start_all().await;
+    let rotation = Key::new(FIRST_KEY).unwrap().raw(TxEip1559 {
+        chain_id: EthCluster::CHAIN_ID,
+        gas_limit: 200_000,
+        max_fee_per_gas: 10_000_000_000,
+        max_priority_fee_per_gas: 1,
+        to: PRECOMPILE.into(),
+        input: set_next_proposer(successor.parse().unwrap()),
+        ..TxEip1559::default()
+    });
+    let (eth, members) = (&cluster.eth[0], &mut cluster.members);
+    let hash = eth.get("eth_sendRawTransaction", json!([rotation])).await;
+    let status = || eth.get("baton_getTransactionStatus", json!([hash]));
+    members
+        .until("a fate", || async { status().await.to_string().contains("set eth.announced_proposer") })
+        .await;
+    members.reach(members.height().await + 2).await;
+
+    members.terminate(0).await;
+    start(members, 0, &[("BATON_ETH_ANNOUNCED_PROPOSER", successor.clone())]).await;
+    eth.get("eth_sendRawTransaction", json!([rotation])).await;
+    let is_needed = || async { members.command(0, &["keys", "status"]).await.1.contains(&successor) };
+    members.until("the successor's turn", is_needed).await;
 }

@@ -214,9 +214,14 @@ async fn survives_a_kill(mut setup: Setup, fail_point: &str) {
         setup.add_key(number).await;
     }
     setup.cluster.start_all().await;
-    // The pause makes the rotation the first block that passes the fail point.
+    // The pause and the announcement make the rotation the first block that passes the fail point.
     setup.cluster.pause().await;
-    setup.restart(0, &[("BATON_KILL_AT", fail_point.to_owned())]).await;
+    setup
+        .restart(
+            0,
+            &[("BATON_KILL_AT", fail_point.to_owned()), ("BATON_ETH_ANNOUNCED_PROPOSER", setup.new.clone())],
+        )
+        .await;
     let cluster = &mut setup.cluster;
     let leads = || async {
         cluster.members.command(cluster.leader().await.0, &["handoff", "--to", "n0"]).await;

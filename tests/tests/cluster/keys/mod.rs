@@ -1,6 +1,7 @@
 //! Tests external signers and key rotation.
 
 mod following;
+mod precompile;
 mod rotation;
 mod signers;
 

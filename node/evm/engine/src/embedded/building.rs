@@ -79,20 +79,15 @@ impl Evm {
     /// Chooses the next block's transactions by executing them, and keeps the result as the candidate.
     pub(super) fn build(&mut self, request: &BuildBlock) -> Result<Vec<FilterStatus>, StoreError> {
         self.candidate = None;
-        let (backend, parent, shared) = (self.backend.as_ref(), &self.loaded().block, &self.shared);
+        let (env, at) = (self.next_env(request.time), self.at.as_ref().expect("the caller has read it"));
+        let (backend, parent, shared) = (self.backend.as_ref(), &at.block, &self.shared);
         let (chain, head) = (shared.chain.as_ref(), &parent.header);
         let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
-        let mut filling = fill::Filling::new(&filter, request, self.pace);
-        let ran = block::run_with(
-            chain,
-            self.database(),
-            self.next_env(request.time),
-            block::after(parent.hash),
-            |block| {
-                filling.fill(&mut Observed(block, &self.observer), |sender| state::account(backend, sender))
-            },
-        )?;
+        let mut filling = fill::Filling::new(&filter, request, self.pace, &mut self.policy);
+        let ran = block::run_with(chain, StateAt::now(backend), env, block::after(parent.hash), |block| {
+            filling.fill(&mut Observed(block, &self.observer), |sender| state::account(backend, sender))
+        })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         let (parent, time) = (parent.hash, seconds(head, request.time));
         self.candidate =

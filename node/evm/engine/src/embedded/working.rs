@@ -15,7 +15,7 @@ use baton_storage::StoreError;
 use tokio::time::Instant;
 
 use super::Evm;
-use crate::execution::block::OpenBlock;
+use crate::execution::block::{MayRotate, OpenBlock};
 use crate::rules::envelope::Sent;
 use crate::rules::tx::Refusal;
 
@@ -85,11 +85,15 @@ fn processor_ticks(name: &str) -> Option<u64> {
 pub(super) struct Observed<'a>(pub(super) &'a mut dyn OpenBlock, pub(super) &'a Observer);
 
 impl OpenBlock for Observed<'_> {
-    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
+    fn execute_if(
+        &mut self,
+        tx: &Sent,
+        may_rotate: MayRotate<'_>,
+    ) -> Result<Result<(), Refusal>, StoreError> {
         let Self(block, Observer { activity, virtual_time, owed, .. }) = self;
         let before = block.gas_used();
         activity.set_tx(Some(Hash(tx.tx_hash().0)));
-        let result = block.execute(tx);
+        let result = block.execute_if(tx, may_rotate);
         match virtual_time {
             Some(time) => owed.set(owed.get() + time(tx, block.gas_used() - before)),
             None => activity.set_tx(None),

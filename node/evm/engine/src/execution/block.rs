@@ -32,9 +32,10 @@ use tokio::time::Instant;
 use super::machine::{Machine, mint};
 use super::receipt::{Receipt, Receipts};
 use crate::rules::chain::Chain;
+use crate::rules::chain::extensions::active;
 use crate::rules::envelope::{Envelope, Sent};
 use crate::rules::tx::Refusal;
-use crate::rules::{deposit, fees};
+use crate::rules::{deposit, fees, proposer};
 use crate::state::AccountChange;
 use crate::state::database::StateAt;
 use crate::state::tables::{Account, ReceiptRecord};
@@ -105,10 +106,19 @@ pub(crate) fn execute_all(
         .collect()
 }
 
+/// Decides whether a transaction may change the next proposer, given the new address and the gas used.
+pub(crate) type MayRotate<'a> = &'a mut dyn FnMut(B256, u64) -> bool;
+
 /// A block whose transactions are being executed.
 pub(crate) trait OpenBlock {
     /// Executes a transaction. A refused transaction changes nothing.
-    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError>;
+    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
+        self.execute_if(tx, &mut |_, _| true)
+    }
+
+    /// Like `execute`, but also refuses a rotation that `may_rotate` declines. The block must not list that transaction.
+    fn execute_if(&mut self, tx: &Sent, may_rotate: MayRotate<'_>)
+    -> Result<Result<(), Refusal>, StoreError>;
 
     fn gas_used(&self) -> u64;
 
@@ -145,9 +155,15 @@ struct Written {
     log_bytes: usize,
 }
 
-impl<F: FnMut(&Sent, &mut Written) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock for Steps<F> {
-    fn execute(&mut self, tx: &Sent) -> Result<Result<(), Refusal>, StoreError> {
-        let used = (self.execute)(tx, &mut self.written)?;
+impl<F: FnMut(&Sent, &mut Written, MayRotate<'_>) -> Result<Result<u64, Refusal>, StoreError>> OpenBlock
+    for Steps<F>
+{
+    fn execute_if(
+        &mut self,
+        tx: &Sent,
+        may_rotate: MayRotate<'_>,
+    ) -> Result<Result<(), Refusal>, StoreError> {
+        let used = (self.execute)(tx, &mut self.written, may_rotate)?;
         self.txs += usize::from(used.is_ok());
         Ok(used.map(|used| self.gas_used += used))
     }
@@ -183,7 +199,9 @@ pub(crate) fn run_with(
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let execute = |tx: &Sent, written: &mut Written| {
+    let number = env.block_env.number.saturating_to();
+    let can_rotate = chain.extensions().is_some_and(|all| active(&all.proposer_control, number).is_some());
+    let execute = |tx: &Sent, written: &mut Written, may_rotate: MayRotate<'_>| {
         let mut outcome = Ok(0);
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
             let result = &ran.result.result;
@@ -191,6 +209,14 @@ pub(crate) fn run_with(
                 true => Err(Refusal::Deposit),
                 false => Ok(result.gas().tx_gas_used()),
             };
+            if can_rotate
+                && let Some(account) = ran.result.state.get(&proposer::PRECOMPILE)
+                && let Some(slot) = account.storage.get(&proposer::SLOT).filter(|slot| slot.is_changed())
+                && !may_rotate(slot.present_value.into(), result.gas().tx_gas_used())
+            {
+                outcome = Err(Refusal::Other("the leader declines this rotation".to_owned()));
+                return CommitChanges::No;
+            }
             for (address, account) in ran.result.state.iter().filter(|(_, account)| account.is_touched()) {
                 written.keys.insert((*address, None));
                 written.keys.extend(account.changed_storage_slots().map(|(slot, _)| (*address, Some(*slot))));
@@ -216,7 +242,7 @@ pub(crate) fn run_with(
     let bundle = state.take_bundle();
     // Without `strictPrecompiles`, a precompile's account can have storage but neither code nor a nonce. It is then
     // removed with its storage if its balance is burnt (EIP-161).
-    let removed = [mint::ADDRESS, crate::rules::proposer::PRECOMPILE].map(|address| {
+    let removed = [mint::ADDRESS, proposer::PRECOMPILE].map(|address| {
         let is_removed = chain.extensions().is_some()
             && bundle.state.get(&address).is_some_and(BundleAccount::was_destroyed);
         is_removed.then_some(address)
@@ -228,7 +254,7 @@ pub(crate) fn run_with(
             change.slots.entry(slot).or_default();
         }
     }
-    let extra_data = chain.extra_data(env.block_env.number.saturating_to(), |slot| {
+    let extra_data = chain.extra_data(number, |slot| {
         let written = changes.get(&fees::PRECOMPILE).and_then(|change| change.slots.get(&slot));
         written.map_or_else(|| crate::state::slot(backend, fees::PRECOMPILE, slot), |value| Ok(*value))
     })?;

@@ -9,12 +9,14 @@ use std::sync::Arc;
 use alloy_consensus::Transaction;
 use alloy_primitives::Address;
 use baton_messages::engine::{BuildBlock, FilterStatus};
-use baton_messages::types::Tx;
+use baton_messages::types::{Hash, Tx};
 use baton_storage::StoreError;
 
 use super::block::OpenBlock;
 use super::filter::{self, Candidate, Filter};
 use super::pace::Pace;
+use super::rotations::Rotations;
+use super::unpaid::Unpaid;
 use crate::rules::envelope::Sent;
 use crate::rules::pending::PendingTx;
 use crate::rules::tx::{self, Refusal};
@@ -40,19 +42,32 @@ pub(crate) struct Filled {
     pub(crate) late_after: Option<usize>,
 }
 
+/// The part of a leader's choices that outlasts a block.
+#[derive(Default)]
+pub(crate) struct Policy {
+    rotations: Rotations,
+    unpaid: Unpaid,
+}
+
 /// A block that is being filled.
 pub(crate) struct Filling<'a> {
     filter: &'a Filter<'a>,
     request: &'a BuildBlock,
     pace: Pace,
+    policy: &'a mut Policy,
     filled: Filled,
     /// Total encoded size of the listed transactions.
     bytes: usize,
 }
 
 impl<'a> Filling<'a> {
-    pub(crate) fn new(filter: &'a Filter<'a>, request: &'a BuildBlock, pace: Pace) -> Self {
-        Self { filter, request, pace, filled: Filled::default(), bytes: 0 }
+    pub(crate) fn new(
+        filter: &'a Filter<'a>,
+        request: &'a BuildBlock,
+        pace: Pace,
+        policy: &'a mut Policy,
+    ) -> Self {
+        Self { filter, request, pace, policy, filled: Filled::default(), bytes: 0 }
     }
 
     /// Executes the candidates that fit. Returns for each listed transaction the reason why it was skipped, if it was.
@@ -114,6 +129,8 @@ impl<'a> Filling<'a> {
     ) -> Result<(), StoreError> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let began = block.now();
+        self.policy.rotations.begin_block(self.filter.head.number + 1);
+        self.policy.unpaid.begin_block(began);
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
         // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
         // transactions could then never run again.
@@ -122,10 +139,16 @@ impl<'a> Filling<'a> {
             0 => limit / u64::try_from(elasticity).unwrap_or(u64::MAX),
             _ => limit,
         };
-        let (mut stopped_senders, mut is_closed) = (BTreeSet::new(), false);
+        let (mut stopped_senders, mut is_closed, mut now) = (BTreeSet::new(), false, block.now());
         for (place, Candidate { index, tx }) in runnable {
             self.filled.statuses[index] = FilterStatus::Later;
             if is_closed || stopped_senders.contains(&tx.sender) {
+                continue;
+            }
+            let paused = self.policy.unpaid.pauses(tx.gas_limit).then_some(FilterStatus::Later);
+            if let Some(status) = self.policy.rotations.recall(self.filter.pool, &tx).or(paused) {
+                self.filled.statuses[index] = status;
+                stopped_senders.insert(tx.sender);
                 continue;
             }
             let gas_left =
@@ -136,7 +159,20 @@ impl<'a> Filling<'a> {
                 is_closed = self.filter.pool.is_strict;
                 continue;
             };
-            self.filled.statuses[index] = match block.execute(&sent)? {
+            let mut declined = None;
+            let outcome = block.execute_if(&sent, &mut |proposer, gas| {
+                declined =
+                    self.policy.rotations.judge(self.filter.pool, &tx, Hash(proposer.0)).zip(Some(gas));
+                declined.is_none()
+            })?;
+            let before = std::mem::replace(&mut now, block.now());
+            if let Some((status, gas)) = declined {
+                self.policy.unpaid.add(gas, before, now, self.request.budget);
+                self.filled.statuses[index] = status;
+                stopped_senders.insert(tx.sender);
+                continue;
+            }
+            self.filled.statuses[index] = match outcome {
                 Ok(()) => {
                     self.list(&tx.raw, Ok(sent));
                     filter::at(place)
@@ -146,7 +182,8 @@ impl<'a> Filling<'a> {
                 // committed, so the transaction stays.
                 Err(_) => FilterStatus::Hold,
             };
-            is_closed = self.pace.is_late(self.request.budget, block.now() - began, block.changes());
+            let paid = (now - began).saturating_sub(self.policy.unpaid.time());
+            is_closed = self.pace.is_late(self.request.budget, paid, block.changes());
             self.filled.late_after = is_closed.then_some(place + 1);
         }
         Ok(())

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use actix::{Message, Recipient};
+use baton_messages::cluster::SurveyKeys;
+use baton_messages::sequencer::DropTxs;
 use baton_messages::types::{Hash, Tx};
 
 use crate::rules::pending::PendingTx;
@@ -21,6 +23,12 @@ pub struct PoolLink {
     pub(crate) decoded: DecodeCache,
     /// Connected when the pool's actor starts.
     pub(crate) limit_candidates: Arc<OnceLock<Recipient<LimitCandidates>>>,
+    /// Drops transactions with a reason of the engine's own. Connected when the pool's actor starts.
+    pub(crate) drop_txs: Arc<OnceLock<Recipient<DropTxs>>>,
+    /// Connected on a member of a cluster.
+    pub(crate) survey_keys: Arc<OnceLock<Recipient<SurveyKeys>>>,
+    /// The key to which the chain may rotate although the members lack it.
+    pub(crate) announced_proposer: Arc<OnceLock<Hash>>,
 }
 
 /// Decoded transactions, by the hash of their bytes. An entry follows from those bytes, so it only saves time.

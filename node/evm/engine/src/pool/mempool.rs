@@ -348,6 +348,7 @@ impl Actor for Mempool {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.pool.0.mempool.set(ctx.address()).expect("a pool has one owner");
         self.pool.0.link.limit_candidates.get_or_init(|| ctx.address().recipient());
+        self.pool.0.link.drop_txs.get_or_init(|| ctx.address().recipient());
         ctx.run_interval(TICK, Self::tick);
         let wait = if self.queue.is_some() { LOAD_WAIT } else { Duration::ZERO };
         ctx.run_later(wait, |this, _| {

@@ -53,6 +53,7 @@ impl Remote {
             chain,
             request_size_checked: false,
             proposer: None,
+            rotations: Default::default(),
             activity: Activity::default(),
         })
     }

@@ -1,7 +1,7 @@
 //! Selects transactions for the next block using the Ethereum client's state, and fetches transactions from
 //! the client's pool.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, Bytes as Raw};
@@ -10,7 +10,7 @@ use baton_messages::types::Tx;
 use serde_json::{Map, Value};
 
 use super::client::CallError;
-use super::{Dialect, Remote, accounts, code_limit};
+use super::{Dialect, Remote, accounts, code_limit, proposer};
 use crate::execution::filter::{self, Filter};
 use crate::pool::PendingTx;
 use crate::rules::ev_tx::SignedEvTx;
@@ -38,7 +38,7 @@ fn init_code_size(tx: &PendingTx) -> usize {
 
 impl Remote {
     /// Selects and orders the transactions for the next block, based on the client's state.
-    pub(super) async fn filter(&self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
+    pub(super) async fn filter(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
         let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
@@ -61,10 +61,21 @@ impl Remote {
             }
             Dialect::Testing => None,
         };
+        let named = match self.config.dialect {
+            Dialect::Evolve => proposer::named_by_admin(eth, queued.iter().flatten().map(|tx| &**tx)).await?,
+            Dialect::Testing => BTreeMap::new(),
+        };
+        self.rotations.begin_block(head.number + 1);
         let mut addresses = BTreeSet::<Address>::new();
         for (index, read) in (forced.len()..).zip(queued) {
             match read {
                 Ok(tx) if excess.is_none_or(|excess| init_code_size(&tx) < excess) => {
+                    if let Some(status) =
+                        named.get(&tx.id).and_then(|key| self.rotations.judge(pool, &tx, *key))
+                    {
+                        statuses[index] = status;
+                        continue;
+                    }
                     addresses.extend(tx.costs().map(|(payer, _)| payer));
                     ours.push(index);
                 }

@@ -31,6 +31,8 @@ pub struct Chain {
     /// The next proposer after each block, with the last entry for all later blocks. If this is empty, the
     /// method does not exist.
     pub proposers: Vec<B256>,
+    /// `config.evolve.proposerControlAdmin`.
+    pub proposer_admin: Address,
     /// Balances. Other accounts have none.
     pub balances: HashMap<Address, U256>,
     /// `config.evolve.contractSizeLimit`.
@@ -106,6 +108,9 @@ impl Chain {
             "eth_getCode" => Ok(json!("0x")),
             "eth_getBalance" => {
                 Ok(json!(self.balances.get(&read::<Address>(&params[0])).unwrap_or(&U256::ZERO)))
+            }
+            "eth_call" if params[0]["to"] == "0x000000000000000000000000000000000000f101" => {
+                Ok(json!(self.proposer_admin.into_word()))
             }
             "eth_call" => match read::<Raw>(&params[0]["data"]).len() {
                 size if size > 2 * self.contract_size_limit.unwrap_or(24_576) => {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use actix::Addr;
+use actix::{Actor, Addr, Context, Handler};
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Bytes as Raw, Signature, TxKind, U256};
-use baton_messages::engine::FilterStatus::{self, At, Hold, Remove};
+use baton_messages::cluster::{MemberKeys, SurveyKeys};
+use baton_messages::engine::FilterStatus::{self, At, Hold, Later, Remove};
 use baton_messages::engine::FilterTxs;
 use baton_messages::sequencer::{HoldTxs, NextBatch, PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
@@ -21,6 +22,7 @@ use crate::remote::client::Client;
 use crate::remote::ledger::ClientLedger;
 use crate::rules::admission;
 use crate::rules::ev_tx::{Call, EvTx, SignedEvTx};
+use crate::rules::proposer::{PRECOMPILE, set_next_proposer};
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
 
@@ -237,4 +239,43 @@ async fn the_statuses_of_forced_transactions_are_stable() {
     assert_eq!(node.engine.filter_txs(request).await.unwrap(), statuses);
     assert_eq!(node.choose(&txs, txs.len()).await.unwrap(), statuses);
     assert_eq!(node.choose(&txs[..6], 0).await.unwrap(), [Remove; 6], "a queued one is not owed");
+}
+
+/// A cluster of one voter with one key.
+struct Voter;
+
+impl Actor for Voter {
+    type Context = Context<Self>;
+}
+
+impl Handler<SurveyKeys> for Voter {
+    type Result = Vec<MemberKeys>;
+
+    fn handle(&mut self, _: SurveyKeys, _: &mut Context<Self>) -> Self::Result {
+        vec![MemberKeys {
+            member: "n0".to_owned(),
+            is_voter: true,
+            keys: Ok(vec![Default::default()]),
+            known: vec![],
+        }]
+    }
+}
+
+#[test]
+fn only_the_admins_rotation_to_an_unknown_key_is_removed() {
+    let call = Call { to: PRECOMPILE.into(), value: U256::ZERO, input: set_next_proposer([7; 32].into()) };
+    let tx = EvTx { calls: vec![call], ..transfer(CHAIN_ID, 0, 0) };
+    for admins in [Key::of(0).raw(tx.terms()), sign(tx.clone(), &Key::of(0), None).encoded()] {
+        actix::System::new().block_on(async {
+            let (mut node, voter) = (Node::start().await, Voter.start());
+            node.shared.pool.check_rotations(voter.clone().recipient());
+            node.client.chain().proposer_admin = Key::of(0).address();
+            (0..2).for_each(|key| node.fund(key, GAS_COST));
+            let txs = [admins, Key::of(1).raw(tx.terms())];
+            assert_eq!(node.choose(&txs, 0).await, Ok(vec![Later, At(1)]));
+            // The engine's survey precedes this one.
+            voter.send(SurveyKeys).await.unwrap();
+            assert_eq!(node.choose(&txs, 0).await, Ok(vec![Remove, At(1)]));
+        });
+    }
 }
