@@ -72,8 +72,10 @@ pub struct Setup {
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
     pub doubt: Recipient<TipDoubted>,
-    /// The actors that refuse clients during a lasting doubt. A single node or a new cluster has a leader even then.
-    pub servers: Vec<Recipient<TipDoubted>>,
+    /// Refuses transactions during a lasting doubt. A single node or a new cluster has a leader even then.
+    pub intake: Recipient<TipDoubted>,
+    /// Holds consistent reads likewise. On a node that waits for DA, it does so during any doubt.
+    pub reads: Option<Recipient<TipDoubted>>,
     pub integrity_stop: Recipient<IntegrityStop>,
     /// `None` on a witness, which only members confirm. It stays a candidate, because its log may be the newest.
     pub sources: Option<Sources>,
@@ -325,8 +327,10 @@ impl Lookout {
 
     fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
-            for server in &self.links.servers {
-                server.do_send(if lasts { doubt.clone() } else { TipDoubted::default() });
+            let only_if = |applies| if applies { doubt.clone() } else { TipDoubted::default() };
+            self.links.intake.do_send(only_if(lasts));
+            if let Some(reads) = &self.links.reads {
+                reads.do_send(only_if(lasts || self.setup.waits_for_da));
             }
             self.links.doubt.do_send(doubt);
         }

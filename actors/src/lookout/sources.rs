@@ -71,7 +71,7 @@ impl Sources {
         let progress = reader.da_progress();
         let place =
             reader.da_height(Lane::Header, progress.headers).ok().flatten().filter(|place| place.0 > 0);
-        place.unwrap_or(progress.da_height).max(reader.genesis().da_start_height)
+        place.unwrap_or(progress.da_height.max(reader.genesis().da_start_height))
     }
 
     /// Reads some DA blocks from `from` on. The finding is `Pending` if more are left.

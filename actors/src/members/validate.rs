@@ -70,10 +70,10 @@ pub enum Fault {
         entry: &'static str,
         index: u64,
     },
-    /// The snapshot conflicts with a committed entry.
-    #[error("the snapshot ends with entry {} of term {}, but entry {} of term {} is committed here", .covered.index, .covered.term, .committed.index, .committed.term)]
+    /// A snapshot or an append conflicts with a committed entry.
+    #[error("the sender has entry {} of term {}, but entry {} of term {} is committed here", .covered.index, .covered.term, .committed.index, .committed.term)]
     Contradiction {
-        /// The last entry in the snapshot.
+        /// The sender's entry.
         covered: LogIdRecord,
         /// This node's last committed entry.
         committed: LogIdRecord,
@@ -118,6 +118,11 @@ pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
 /// with a committed entry.
 pub fn snapshot(vote: &VoteRecord, covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
     position("the end of the snapshot", covered, vote.term)?;
+    agrees(covered, known)
+}
+
+/// Refuses an entry of a later term in the place of a committed one. Only a majority on old disks can write it.
+fn agrees(covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
     let (Some(covered), Some(committed)) = (covered, known.committed) else { return Ok(()) };
     if covered.term > committed.term && covered.index <= committed.index {
         return Err(Fault::Contradiction { covered, committed });
@@ -147,6 +152,10 @@ fn entries(append: &Append, known: &Known) -> Result<(), Fault> {
     leader(&append.vote, known)?;
     position("the previous entry", append.previous, term)?;
     position("the last committed entry", append.committed, term)?;
+    // A deposed leader may have such entries. Raft refuses it, and tells it the new term.
+    let known = &Known { committed: known.committed.filter(|_| term >= known.term), ..*known };
+    agrees(append.previous, known)?;
+    agrees(append.committed, known)?;
     let mut previous = append.previous;
     for entry in &append.entries {
         let expected = previous.map_or(0, |previous| previous.index + 1);
@@ -157,6 +166,7 @@ fn entries(append: &Append, known: &Known) -> Result<(), Fault> {
             return Err(Fault::TermFalls(entry.id.index));
         }
         position("an entry", Some(entry.id), term)?;
+        agrees(Some(entry.id), known)?;
         previous = Some(entry.id);
     }
     Ok(())
@@ -219,6 +229,14 @@ mod tests {
         let ballot = Ballot { vote: asked(4), last: Some(id(3, 12)), transfer: false };
         assert_eq!(call(&Call::Vote(ballot), &KNOWN), Ok(()));
         assert_eq!(call(&Call::PreVote(ballot), &KNOWN), Ok(()));
+    }
+
+    #[test]
+    fn no_leader_replaces_a_committed_entry() {
+        for sent in [append(Some(id(2, 8)), &[id(3, 9)]), append(Some(id(3, 9)), &[])] {
+            assert_eq!(refused(&sent), Fault::Contradiction { covered: id(3, 9), committed: id(2, 10) });
+            assert_eq!(call(&sent, &Known { term: 4, ..KNOWN }), Ok(()));
+        }
     }
 
     #[test]

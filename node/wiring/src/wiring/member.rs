@@ -338,7 +338,8 @@ impl Wiring {
         let links = lookout::Links {
             survey: port(&actors.raft),
             doubt: port(supervisor),
-            servers: actors.barrier.iter().map(port).chain([port(sequencer)]).collect(),
+            intake: port(sequencer),
+            reads: actors.barrier.as_ref().map(port),
             integrity_stop: self.integrity_stop.clone(),
             sources: reads_da.then_some(sources),
             expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
