@@ -13,7 +13,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, ResponseFuture, SpawnHandle, WrapFuture};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::relay::{AdmitPosts, Admitted, PostResults, RelayError, RelayedPost, SendToLeader};
 use baton_messages::sequencer::{CheckQueued, CountAccepted, FindTxs, PostEach, Posted, SubmitError};
@@ -267,7 +266,7 @@ impl Relay {
 
     fn begin_send(&mut self, deadline: Instant, ctx: &mut Context<Self>) {
         let (batch, links, now) = (self.next_batch(), self.links.clone(), Instant::now());
-        let is_active = self.reader.command_version() >= SHARED_VERSION;
+        let is_active = self.reader.voters_support_sharing();
         let until = self
             .local_first
             .as_mut()
@@ -334,7 +333,7 @@ impl Relay {
         (self.phase, self.has_answered_locally) = (Phase::Local, true);
         ctx.spawn(results.into_actor(self).map(|results, this, ctx| {
             // The sequencer refuses the posts if the shared queue was activated meanwhile.
-            let is_active = this.reader.command_version() >= SHARED_VERSION && !this.answers_locally();
+            let is_active = this.reader.voters_support_sharing() && !this.answers_locally();
             this.end_batch(unlogged(results), is_active, ctx);
         }));
     }

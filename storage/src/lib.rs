@@ -14,6 +14,7 @@ mod checkpoint;
 mod da_notes;
 mod filler;
 pub mod follow;
+mod founding;
 pub mod head;
 mod headers;
 mod jobs;
@@ -53,6 +54,7 @@ pub use filler::Filler;
 #[doc(hidden)]
 pub use follow::MAX_EVIDENCE as MOST_EVIDENCE;
 pub use follow::{Evidence, FollowError, FollowRecord, LeftOut, MAX_EVIDENCE};
+pub use founding::marked_cluster_id;
 pub use head::{Head, HeadError};
 pub use jobs::Completion;
 pub use log_store::LogStore;

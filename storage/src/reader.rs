@@ -29,7 +29,7 @@ use crate::store::Inner;
 /// (P4).
 #[derive(Clone)]
 pub struct Reader {
-    inner: Arc<Inner>,
+    pub(crate) inner: Arc<Inner>,
 }
 
 impl std::fmt::Debug for Reader {

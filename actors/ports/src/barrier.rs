@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::{AwaitFresh, ReadError, ReadMode, Stage};
 use baton_messages::types::Height;
 use baton_storage::{Backend, Reader, Store};
@@ -54,7 +53,7 @@ impl Gate {
     /// A node that has not applied its own addition yet knows an outdated version, and has an outdated state.
     #[doc(hidden)]
     pub fn mode(&self) -> ReadMode {
-        match self.reader.command_version() >= SHARED_VERSION || self.reader.has_belonged() == Ok(false) {
+        match self.reader.voters_support_sharing() || self.reader.has_belonged() == Ok(false) {
             true => ReadMode::Consistent,
             false => ReadMode::AwaitingVersion,
         }

@@ -143,7 +143,7 @@ async fn check_version(shared: &ClusterState, node: &Member) -> Result<(), Chang
     let id = MemberId::of(node.storage);
     let is_member =
         shared.view().is_some_and(|view| view.membership_config.membership().get_node(&id).is_some());
-    if is_member || shared.reader().command_version() < SHARED_VERSION {
+    if is_member || !shared.reader().voters_support_sharing() {
         return Ok(());
     }
     // A node that requests to join waits for the reply meanwhile.

@@ -8,17 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, WrapFuture};
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Member, MemberId};
+use baton_storage::marked_cluster_id;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
 use crate::log_throttle::LogThrottle;
-use crate::members::question;
+use crate::members::denial::Denial;
 use crate::members::shared::{self, ClusterState};
-use crate::members::transport::CallError;
-use crate::members::wire::{Identity, JoinRefusal};
+use crate::members::transport::{CallError, Class};
+use crate::members::wire::{self, Identity, JoinRefusal, Request};
+use crate::members::{legacy, question};
 use crate::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
 use crate::raft::{Openraft, Raft};
 
@@ -28,6 +31,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// Time without a cluster after which a warning is logged. The members of a new cluster normally start within
 /// this time.
 const WARN_AFTER: Duration = Duration::from_secs(60);
+/// Maximum time for a listed node to reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Raft {
     /// Spawns a task that runs until this node has a membership.
@@ -97,7 +102,7 @@ async fn round(
 }
 
 async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, String> {
-    let within = shared.times.request_timeout.min(Duration::from_secs(1));
+    let within = shared.times.request_timeout.min(REPLY_TIMEOUT);
     match shared.ask(&shared::unidentified(address), &question::identify().within(within)).await {
         Ok(identity) => Ok(identity),
         // Strip the address, because the caller adds it again.
@@ -108,6 +113,21 @@ async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, Stri
     }
 }
 
+/// Returns whether a founder supports the shared queue and consistent reads. An identity has no version, so the check
+/// sends a request that earlier releases do not know.
+async fn supports_sharing(shared: &ClusterState, founder: &Member) -> Result<bool, String> {
+    if founder.storage == shared.own.storage {
+        return Ok(shared.store.known_command_version() >= SHARED_VERSION);
+    }
+    let (request, within) =
+        (wire::encode(&Request::ReadIndex), shared.times.request_timeout.min(REPLY_TIMEOUT));
+    match shared.transport.call(founder.clone(), Class::Urgent, request, within).await {
+        Ok(_) => Ok(true),
+        Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => Ok(false),
+        Err(error) => Err(WaitReason::NoReply(vec![format!("{} ({error})", founder.address)]).to_string()),
+    }
+}
+
 /// Forms a cluster, or resumes an interrupted attempt. The cluster id is stored before the first log entry.
 pub(crate) async fn initialise(
     shared: &ClusterState,
@@ -115,6 +135,9 @@ pub(crate) async fn initialise(
     fresh: Uuid,
     members: BTreeMap<MemberId, Member>,
 ) -> Result<(), String> {
+    let support = members.values().map(|founder| supports_sharing(shared, founder));
+    let is_mixed = futures::future::try_join_all(support).await?.contains(&false);
+    let fresh = if is_mixed { fresh } else { marked_cluster_id(fresh) };
     let cluster = shared.store.make_cluster(fresh).await.map_err(|error| error.to_string())?;
     let names: Vec<&str> = members.values().map(|member| member.name.as_str()).collect();
     info!(%cluster, members = names.join(" "), "forming the cluster");

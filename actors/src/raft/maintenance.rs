@@ -199,7 +199,7 @@ impl Raft {
         let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
             _ if id == own || Some(id) == record => Some(known),
             Some((condition, age)) if *age < fresh => Some(condition.command_version),
-            Some(_) | None => None,
+            Some(_) | None => self.shared.reader().voters_support_sharing().then_some(SHARED_VERSION),
         });
         let Some(version) = common_version(voters) else { return };
         if version <= self.shared.reader().command_version() {

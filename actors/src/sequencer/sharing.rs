@@ -68,9 +68,7 @@ impl Sequencer {
     pub(super) fn acknowledging(&self) -> Acknowledging {
         match self.config.acknowledge {
             Acknowledge::Local => Acknowledging::Local,
-            Acknowledge::Quorum if self.reader.command_version() < SHARED_VERSION => {
-                Acknowledging::AwaitingVersion
-            }
+            Acknowledge::Quorum if !self.reader.voters_support_sharing() => Acknowledging::AwaitingVersion,
             Acknowledge::Quorum => Acknowledging::Quorum,
         }
     }
@@ -78,7 +76,8 @@ impl Sequencer {
     /// Notifies the pool whether it admits transactions itself. Until the shared queue is active they pass through
     /// the relay, which activates it if every voter supports it.
     pub(super) fn review_admission(&mut self) {
-        let admits = self.leads && self.acknowledging() != Acknowledging::AwaitingVersion;
+        let is_active = self.reader.command_version() >= SHARED_VERSION;
+        let admits = self.leads && (is_active || self.config.acknowledge == Acknowledge::Local);
         if std::mem::replace(&mut self.pool_admits, admits) != admits {
             self.notify_pool(|| QueueChanged::Leads(admits));
         }
@@ -101,6 +100,9 @@ impl Sequencer {
                 &not_ready("this node is a witness, or is not the leader"),
             );
         };
+        if self.reader.command_version() < SHARED_VERSION {
+            return self.fail_incoming(self.incoming.len(), &not_ready("the shared queue is not active yet"));
+        }
         let within = self.config.quorum_within;
         let late = self.incoming.iter().take_while(|waiting| waiting.arrived.elapsed() >= within).count();
         self.fail_incoming(late, &not_ready("the leader is catching up with its log"));

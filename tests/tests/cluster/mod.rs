@@ -9,6 +9,7 @@ mod da;
 mod damage;
 mod failover;
 mod forced;
+mod founding;
 mod gossip;
 mod handoff;
 mod hints;

@@ -67,15 +67,15 @@ fn no_leader(reason: impl ToString) -> RelayError {
 
 pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
     let shared = &*services.cluster;
-    let is_active = shared.reader().command_version() >= SHARED_VERSION;
-    if !is_active && has_old_voter(shared) {
+    let is_supported = shared.reader().voters_support_sharing();
+    if !is_supported && has_old_voter(shared) {
         return Err(RelayError::Unsupported);
     }
     let leader = shared.hint().ok_or_else(|| no_leader(LeaderError::Unknown))?.id;
     if leader == shared.id() {
         return admit(services, posts).await;
     }
-    if !is_active && shared.reported_version(leader) < Some(SHARED_VERSION) {
+    if !is_supported && shared.reported_version(leader) < Some(SHARED_VERSION) {
         return Err(no_leader(ACTIVATING));
     }
     shared.ask_leader(Some(leader), &question::admit(posts)).await.map_err(|error| match error {
@@ -121,7 +121,11 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
     // A new cluster would otherwise activate its version only at the leader's next heartbeat.
     if reader.command_version() < SHARED_VERSION {
         let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
-        match supported_version(shared, &view).await {
+        let supported = match reader.voters_support_sharing() {
+            true => Ok(SHARED_VERSION),
+            false => supported_version(shared, &view).await,
+        };
+        match supported {
             Ok(version) if version >= SHARED_VERSION => append(Command::Activate(version)).await?,
             Ok(_) | Err(_) => return Err(no_leader(ACTIVATING)),
         };

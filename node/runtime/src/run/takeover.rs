@@ -5,7 +5,7 @@ mod forced;
 use baton_actors::signer::files::{self, Overwrite};
 use baton_messages::command::ForcedPosition;
 use baton_messages::types::Member;
-use baton_storage::{Continuation, Store, TakeOverError};
+use baton_storage::{Continuation, Store, TakeOverError, marked_cluster_id};
 use uuid::Uuid;
 
 pub use self::forced::forced_position;
@@ -47,7 +47,7 @@ pub async fn take_over(
         Member { name: config.raft.node_id.clone(), storage: store.identity().storage, ..Member::default() };
     let writer = store.writer(Box::new(|_| {}));
     writer
-        .take_over_with(last.height, last.hash, member, Uuid::new_v4(), term, continuation)
+        .take_over_with(last.height, last.hash, member, marked_cluster_id(Uuid::new_v4()), term, continuation)
         .await
         .map_err(refused)?;
     Ok(pause.into_iter().chain(queue).collect())

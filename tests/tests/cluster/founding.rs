@@ -1,0 +1,70 @@
+//! Tests that a new cluster keeps P3 and P12 before its log has activated the shared queue.
+
+use std::time::Duration;
+
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::reads::Stage;
+use baton_messages::types::Height;
+use sim::history::Tuning;
+use sim::{Ack, Cluster, ClusterPlan, Readers, Weather, cluster_run};
+
+/// Starts three members, and returns the leader as soon as all have the first entry and it has applied that.
+fn just_founded(seed: u64) -> (Cluster, usize) {
+    let plan = ClusterPlan {
+        weather: Weather { min_ms: 5, max_ms: 5, ..Weather::default() },
+        readers: Some(Readers::every(Duration::ZERO)),
+        tuning: Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() },
+        observed: true,
+        ..ClusterPlan::default()
+    };
+    let mut cluster = Cluster::start_with(3, seed, plan);
+    let leader = cluster.wait_for_leader();
+    cluster.until("a membership", |cluster| cluster.reader(leader).has_other_members());
+    assert!(cluster.reader(leader).command_version() < SHARED_VERSION);
+    (cluster, leader)
+}
+
+fn is_acknowledged(cluster: &Cluster) -> bool {
+    cluster.machine(0).oracle.all().iter().any(|(_, ack)| *ack != Ack::Unknown)
+}
+
+#[test]
+fn a_frozen_first_leader_does_not_answer_from_old_state() {
+    cluster_run(1, |seed| {
+        let (mut cluster, leader) = just_founded(seed);
+        cluster.freeze(leader, true);
+        cluster.reach(5);
+        let reading = cluster.begin_read(leader, Stage::Executed);
+        cluster.freeze(leader, false);
+        cluster.until("the end of the read", |_| reading.borrow().is_some());
+        assert!(reading.take().unwrap().expect("it catches up") >= Height(5));
+    });
+}
+
+#[test]
+fn an_isolated_first_leader_acknowledges_nothing() {
+    cluster_run(2, |seed| {
+        let (mut cluster, leader) = just_founded(seed);
+        cluster.partition(&[leader]);
+        cluster.submit(leader, "a=1");
+        cluster.pass(Duration::from_secs(3));
+        assert!(!is_acknowledged(&cluster));
+        cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn a_majority_acknowledges_by_quorum_without_a_founder() {
+    for offset in [0, 1] {
+        cluster_run(3, move |seed| {
+            let (mut cluster, leader) = just_founded(seed);
+            let survivor = (leader + 2) % 3;
+            cluster.kill((leader + offset) % 3);
+            cluster.reach_everywhere(1);
+            cluster.submit(survivor, "a=1");
+            cluster.until("an acknowledgement", is_acknowledged);
+            assert_eq!(cluster.reader(survivor).command_version(), SHARED_VERSION);
+            cluster.come_to_rest();
+        });
+    }
+}
