@@ -104,6 +104,9 @@ pub(super) struct Fates {
     met_equal_tips: BTreeSet<B256>,
     /// The drops that have passed the checks. Through the shared queue they reach members that lack the evidence.
     justified: BTreeSet<(B256, String)>,
+    /// The transaction that has used each nonce, up to block `scanned`. All engines may lose a committed block for a while.
+    mined: BTreeMap<(Address, u64), B256>,
+    scanned: u64,
     is_shared: bool,
     pub(super) coverage: Coverage,
 }
@@ -119,6 +122,8 @@ impl Fates {
             met_full_pool: BTreeMap::new(),
             met_equal_tips: BTreeSet::new(),
             justified: BTreeSet::new(),
+            mined: BTreeMap::new(),
+            scanned: 0,
             is_shared,
             coverage: Coverage::default(),
         }
@@ -144,6 +149,16 @@ impl Fates {
                 due: BTreeSet::new(),
             },
         );
+    }
+
+    /// Records the transactions of the blocks that a member's engine is the first to show.
+    pub(super) fn note_mined(&mut self, node: usize) {
+        let state = self.boot(node).state();
+        while let Ok(Some(block)) = records::block_record(state.as_ref(), self.scanned + 1) {
+            let txs = block.txs.iter().filter_map(|hash| self.txs.get(hash));
+            self.mined.extend(txs.map(|tx| ((tx.sender, tx.nonce), tx.hash)));
+            self.scanned += 1;
+        }
     }
 
     /// Records a member's time. Must be called in its runtime.
@@ -324,6 +339,10 @@ impl Fates {
 
     /// Returns the reason why it is not true that another transaction has used the nonce of `tx`.
     fn refutes_nonce_used(&self, tx: &PendingTx) -> Option<&'static str> {
+        if let Some(mined) = self.mined.get(&(tx.sender, tx.nonce)) {
+            debug!(hash = %tx.hash, %mined, "the chain has used the nonce");
+            return (*mined == tx.hash).then_some("it was mined");
+        }
         let states: Vec<_> = self.members.values().filter_map(|member| member.boot.opened()).collect();
         if states.iter().any(|state| matches!(records::place(state.as_ref(), &tx.hash), Ok(Some(_)))) {
             return Some("it was mined");

@@ -111,6 +111,7 @@ impl Ledger for ObservedLedger {
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {
         self.fates.lock().note_time(self.node);
+        self.fates.lock().note_mined(self.node);
         self.boot.ledger().read_now(addresses)
     }
 
