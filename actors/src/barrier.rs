@@ -17,7 +17,7 @@ use actix::{
 };
 use baton_messages::engine::{BlockExecuted, GetPosition};
 use baton_messages::raft::{Applied, LeadershipChanged};
-use baton_messages::reads::{AwaitFresh, GetReadIndex, GetReadsView, ReadError, ReadsView, Stage};
+use baton_messages::reads::{AwaitFresh, GetReadIndex, GetReadsView, ReadError, ReadMode, ReadsView, Stage};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::types::{Height, LogIndex};
@@ -258,6 +258,8 @@ impl Barrier {
                 let _ = reply.send(Err(error));
             }
         }
+        // A node that has joined members of an earlier release reads locally. They would refuse every probe.
+        self.trouble.take_if(|_| self.gate.mode() != ReadMode::Consistent);
         // A load balancer sends no reads to a node that is not ready, so recovery must not depend on them.
         if self.trouble.is_some() && !self.waiters.has(Stage::Executed) {
             self.waiters.push(Stage::Executed, self.next_round, now, Caller::Probe);

@@ -267,6 +267,17 @@ fn reads_stay_local_until_every_voter_is_upgraded() {
 }
 
 #[test]
+fn a_read_before_joining_an_older_cluster_leaves_the_member_ready() {
+    cluster_run(11, |seed| {
+        let command_versions = [(0, SHARED_VERSION - 1), (1, SHARED_VERSION - 1)].into();
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { command_versions, ..plan() });
+        cluster.step();
+        assert!(read(&mut cluster, 2).0.is_err());
+        assert_eq!(view(&mut cluster, 2).trouble, None);
+    });
+}
+
+#[test]
 fn a_stopping_member_answers_or_refuses_its_waiting_reads() {
     for is_cut_off in [false, true] {
         cluster_run(10, move |seed| {
