@@ -9,6 +9,8 @@ use baton_messages::sequencer::Results;
 use baton_messages::types::{Hash, Place, Tx};
 use baton_storage::Reader;
 
+use crate::moments::{self, Moment};
+
 /// The strongest acknowledgement that a client received for a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ack {
@@ -23,31 +25,51 @@ pub enum Ack {
 /// Stands for a node in an acknowledgement by quorum, which no loss of a minority excuses.
 pub(crate) const QUORUM: usize = usize::MAX;
 
+/// The acknowledgements that a node owes according to the history, whatever the node itself reports.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Owed {
+    Local,
+    /// By quorum, from the first block.
+    Quorum,
+    /// By quorum once the node has applied the entry that ends an upgrade.
+    QuorumAfterUpgrade,
+}
+
 /// Classifies a node's acknowledgement as local or by quorum. Create it before the request.
 #[derive(Debug)]
 pub(crate) struct Voucher {
     node: usize,
-    /// The node's store, if the node has `sequencer.acknowledge: quorum`.
-    reader: Option<Reader>,
-    was_shared: bool,
+    owed: Owed,
+    reader: Reader,
+    /// `None` if the node had no membership yet.
+    was_shared: Option<bool>,
 }
 
 impl Voucher {
-    pub(crate) fn new(node: usize, by_quorum: bool, reader: &Reader) -> Self {
-        let voucher = Self { node, reader: by_quorum.then(|| reader.clone()), was_shared: false };
-        Self { was_shared: voucher.is_shared(), ..voucher }
+    pub(crate) fn new(node: usize, owed: Owed, reader: &Reader) -> Self {
+        let voucher = Self { node, owed, reader: reader.clone(), was_shared: None };
+        Self { was_shared: reader.applied().map(|_| voucher.is_shared()), ..voucher }
     }
 
     fn is_shared(&self) -> bool {
-        let is_active =
-            |reader: &Reader| reader.command_version() >= SHARED_VERSION && reader.has_other_members();
-        self.reader.as_ref().is_some_and(is_active)
+        let is_owed = match self.owed {
+            Owed::Local => false,
+            Owed::Quorum => true,
+            Owed::QuorumAfterUpgrade => self.reader.command_version() >= SHARED_VERSION,
+        };
+        // The only member's own disk is the quorum.
+        is_owed && self.reader.has_other_members()
     }
 
     /// Records an acknowledgement. One whose kind is unknown, because the cluster changed meanwhile, promises nothing.
     pub(crate) fn record(&self, oracle: &Oracle, tx: &Tx, ack: Ack) {
-        match (self.was_shared, self.is_shared()) {
-            (true, true) => oracle.told_by(QUORUM, tx, ack),
+        let is_shared = self.is_shared();
+        match (self.was_shared.unwrap_or(is_shared), is_shared) {
+            (true, true) if ack == Ack::Accepted => {
+                oracle.told_by(QUORUM, tx, ack);
+                oracle.lock().quorum_acks.push((self.node, tx.clone()));
+                moments::reach(Moment::Acknowledged, Some(self.node));
+            }
             (true, false) | (false, true) if ack == Ack::Accepted => {}
             _ => oracle.told_by(self.node, tx, ack),
         }
@@ -65,6 +87,8 @@ struct Attempt {
     dropped_by: BTreeSet<usize>,
     /// Whether a committed log entry has dropped the transaction from the shared queue.
     is_drop_committed: bool,
+    /// Whether the reason for a drop has passed the checks on any node.
+    is_drop_justified: bool,
     /// The nodes on which the transaction is due to expire.
     expires_on: BTreeSet<usize>,
     /// Whether the transaction was submitted more than once. If so, its order is not checked, because any of
@@ -74,6 +98,16 @@ struct Attempt {
     /// forced copy even if an earlier block has the posted copy. The transaction may therefore be in two
     /// blocks.
     also_forced: bool,
+}
+
+impl Attempt {
+    /// Returns whether a drop releases `node` from its acknowledgement. Only the log releases a quorum.
+    fn is_dropped_by(&self, node: usize) -> bool {
+        match node {
+            QUORUM => self.is_drop_committed && self.is_drop_justified,
+            node => self.dropped_by.contains(&node),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +120,8 @@ struct Records {
     sittings: BTreeMap<u64, (usize, Vec<Hash>)>,
     /// The positions reported to clients, in the order of the replies.
     places: Vec<Place>,
+    /// The acknowledgements by quorum that are not checked yet, each with its node.
+    quorum_acks: Vec<(usize, Tx)>,
 }
 
 impl Records {
@@ -96,6 +132,7 @@ impl Records {
             accepted_by: BTreeSet::new(),
             dropped_by: BTreeSet::new(),
             is_drop_committed: false,
+            is_drop_justified: false,
             expires_on: BTreeSet::new(),
             repeated: false,
             also_forced: false,
@@ -149,6 +186,11 @@ impl Oracle {
         }
     }
 
+    /// Returns the acknowledgements by quorum since the last call.
+    pub(crate) fn take_quorum_acks(&self) -> Vec<(usize, Tx)> {
+        std::mem::take(&mut self.lock().quorum_acks)
+    }
+
     /// Records that a client submits `tx` again.
     pub fn repeats(&self, tx: &Tx) {
         self.lock().attempt(tx).repeated = true;
@@ -177,7 +219,8 @@ impl Oracle {
     /// acknowledgement no longer requires the transaction to be in the chain.
     pub fn dropped_by(&self, node: usize, hash: &Hash) {
         if let Some(attempt) = self.lock().attempts.get_mut(hash) {
-            attempt.dropped_by.extend([node, QUORUM]);
+            attempt.dropped_by.insert(node);
+            attempt.is_drop_justified = true;
         }
     }
 
@@ -192,9 +235,7 @@ impl Oracle {
     #[cfg(feature = "evm")]
     pub(crate) fn unchecked_drops(&self) -> BTreeSet<Hash> {
         let is_unchecked = |attempt: &Attempt| {
-            attempt.is_drop_committed
-                && !attempt.accepted_by.is_empty()
-                && !attempt.dropped_by.contains(&QUORUM)
+            attempt.is_drop_committed && !attempt.accepted_by.is_empty() && !attempt.is_drop_justified
         };
         self.lock()
             .attempts
@@ -220,8 +261,7 @@ impl Oracle {
     pub(crate) fn excuse_absence(&self, node: usize, hash: &Hash) -> bool {
         let mut records = self.lock();
         let Some(attempt) = records.attempts.get_mut(hash) else { return false };
-        let is_dropped = (attempt.is_drop_committed && attempt.dropped_by.contains(&QUORUM))
-            || attempt.expires_on.contains(&node);
+        let is_dropped = attempt.is_dropped_by(QUORUM) || attempt.expires_on.contains(&node);
         if is_dropped {
             tracing::debug!(node, %hash, "dropped without a fate");
             attempt.dropped_by.insert(node);
@@ -268,7 +308,7 @@ impl Oracle {
         let is_open = |attempt: &Attempt| {
             attempt.ack == Ack::Accepted
                 && attempt.accepted_by.contains(&node)
-                && !attempt.dropped_by.contains(&node)
+                && !attempt.is_dropped_by(node)
         };
         self.lock().attempts.iter().filter(|(_, attempt)| is_open(attempt)).map(|(hash, _)| *hash).collect()
     }
@@ -295,7 +335,7 @@ impl Oracle {
         for hash in places.keys() {
             assert!(records.attempts.contains_key(hash), "P3: the chain holds {hash}, nobody sent it");
         }
-        for (hash, Attempt { tx, ack, also_forced, accepted_by, dropped_by, .. }) in &records.attempts {
+        for (hash, attempt @ Attempt { tx, ack, also_forced, accepted_by, .. }) in &records.attempts {
             let found = places.get(hash).map_or(&[][..], Vec::as_slice);
             let is_in_two_blocks = matches!(found, [first, second] if first.height != second.height);
             assert!(
@@ -305,7 +345,7 @@ impl Oracle {
             );
             match ack {
                 Ack::Unknown => {}
-                Ack::Accepted if accepted_by.is_subset(dropped_by) => {}
+                Ack::Accepted if accepted_by.iter().all(|node| attempt.is_dropped_by(*node)) => {}
                 Ack::Accepted => assert_eq!(found.len(), 1, "P3: {tx:?} was accepted and is lost"),
                 Ack::Committed(place) => {
                     assert_eq!(found, [*place], "P3: {tx:?} was said to be committed elsewhere");

@@ -70,6 +70,7 @@ use checks::{Checks, Recorder};
 pub use full::Sources;
 pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
+pub(crate) use observe::forge_body;
 pub use readers::{Readers, Reading};
 use shared_runtime::SharedRuntime;
 

@@ -15,6 +15,7 @@ use baton_messages::engine::{
     InitChain, PendingTxs,
 };
 use baton_messages::forced::OWED_BYTES;
+use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::{Backend, Reader, StateExport, Store};
@@ -23,10 +24,12 @@ use tokio::sync::Notify;
 
 use crate::app::ChainApp;
 use crate::key::{Keys, rotating};
+use crate::moments::{self, Moment, Reply};
 use crate::node::{Machine, MakeEngine};
 
 #[derive(Debug, Default)]
 struct State {
+    member: Option<usize>,
     slow: Duration,
     hanging: bool,
     picky: bool,
@@ -60,6 +63,18 @@ pub const CALLS: [&str; 7] =
 impl Script {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn belongs_to(&self, member: usize) {
+        self.state().member = Some(member);
+    }
+
+    /// Reports a call that has taken effect. Returns an error if its reply is lost.
+    fn reach(&self, moment: Moment) -> Result<(), EngineError> {
+        match moments::reach(moment, self.state().member) {
+            Reply::Lost => Err(EngineError::Unavailable("the reply was lost".to_owned())),
+            _ => Ok(()),
+        }
     }
 
     /// Sets the latency of every call.
@@ -273,6 +288,9 @@ impl Execution for FakeEngine {
         self.apply_script("filter_txs").await?;
         let txs = request.candidates.txs.clone();
         let built = self.inner.build_block(request).await?;
+        if !txs.is_empty() {
+            self.script.reach(Moment::Built)?;
+        }
         Ok(Built { statuses: self.scripted_statuses(&txs, built.statuses), ..built })
     }
 
@@ -298,6 +316,9 @@ impl Execution for FakeEngine {
         let mut executed = self.inner.execute_block(block).await?;
         executed.root = self.root(executed.height, executed.root);
         self.script.state().executed.push(executed.height);
+        if !executed.results.is_empty() {
+            self.script.reach(Moment::Executed)?;
+        }
         Ok(executed)
     }
 
@@ -353,7 +374,8 @@ impl Execution for FakeEngine {
         if ignores_rollback {
             return self.position().await;
         }
-        self.inner.rollback(height).await
+        let position = self.inner.rollback(height).await?;
+        self.script.reach(Moment::RolledBack).map(|()| position)
     }
 
     async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
@@ -375,6 +397,21 @@ impl Execution for FakeEngine {
         } else if !self.importing {
             return Err(EngineError::Unavailable("its process was started again".to_owned()));
         }
-        self.inner.import_state(store, step).await
+        let is_finishing = step == ImportStep::Finish;
+        let progress = self.inner.import_state(store, step).await?;
+        if is_finishing {
+            self.script.reach(Moment::StateImported)?;
+        }
+        Ok(progress)
+    }
+
+    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
+        // Only an engine in the node's store starts from snapshots.
+        self.inner.history().filter(|_| matches!(self.place, StateDisk::Store(_)))
+    }
+
+    async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {
+        self.inner.store_history(verified).await?;
+        self.script.reach(Moment::HistoryStored)
     }
 }

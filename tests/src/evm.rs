@@ -11,18 +11,19 @@ mod files;
 mod pools;
 mod work;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 use alloy_consensus::Transaction;
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, B256, U256};
 use baton_actors::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::rules::{ev_tx, tx};
-use baton_evm_engine::state::tables::Account;
+use baton_evm_engine::state::tables::{Account, ReceiptRecord};
 use baton_evm_engine::state::{self, records};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle, OpenError};
 use baton_messages::engine::EngineError;
@@ -31,7 +32,7 @@ use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
 use crate::app::{Sender, SimApp, SimPools};
-use crate::history::{Form, History, Limits};
+use crate::history::{Form, History, Limits, add_late_full_node};
 
 const CHAIN_ID: u64 = 31_337;
 
@@ -53,6 +54,11 @@ const SMALL_QUEUE_TXS: u64 = 40;
 /// A nonce that no account ever reaches. Transactions at or above it cannot execute.
 const UNREACHABLE_NONCE: u64 = 1 << 40;
 
+thread_local! {
+    /// The receipts of each block, from the first node that was checked.
+    static RECEIPTS: RefCell<BTreeMap<B256, Vec<ReceiptRecord>>> = RefCell::default();
+}
+
 /// An app in which every node runs the EVM and every client sends transfers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvmChain;
@@ -71,6 +77,7 @@ pub(crate) fn history_with(form: Form, seed: u64) -> History {
     if seed % 5 < 2 && history.shape.limits.epoch == Limits::default().epoch {
         history.shape.limits.epoch = abuse::LONG_EPOCH;
     }
+    add_late_full_node(&mut history);
     history
 }
 
@@ -156,6 +163,11 @@ impl SimApp for EvmChain {
         );
         for number in first..=head.number {
             let block = records::block_record(state, number).expect("it can be read").expect("it is kept");
+            if let Some(own) = records::receipts(state, number).expect("it can be read") {
+                let is_same = RECEIPTS
+                    .with_borrow_mut(|all| *all.entry(block.hash).or_insert_with(|| own.clone()) == own);
+                assert!(is_same, "P12: two nodes have different receipts of block {number}");
+            }
             burnt +=
                 U256::from(block.header.gas_used) * U256::from(block.header.base_fee_per_gas.unwrap_or(0));
             for (at, (sender, hash)) in block.senders.iter().zip(&block.txs).enumerate() {

@@ -15,6 +15,7 @@
 //! assert_eq!(outcome.broken, None);
 //! ```
 
+mod aims;
 mod cache;
 mod clients;
 mod clocks;
@@ -23,6 +24,7 @@ mod deeds;
 mod draw;
 mod drive;
 mod event;
+mod false_history;
 mod forced;
 mod forgeries;
 mod form;
@@ -34,6 +36,7 @@ mod operator;
 pub(crate) mod panics;
 mod record;
 mod recovery;
+mod rewind;
 mod rollout;
 mod trials;
 mod triggers;
@@ -55,7 +58,7 @@ use drive::Adjust;
 pub use crate::cluster::Sources;
 pub use coverage::{Coverage, Situation};
 #[cfg(feature = "evm")]
-pub(crate) use draw::SeededRng;
+pub(crate) use draw::{SeededRng, add_late_full_node};
 pub use event::{Event, EventKind};
 pub use forgeries::Lie;
 pub use form::{Form, NoForm};

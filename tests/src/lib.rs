@@ -52,6 +52,7 @@ mod following;
 pub mod history;
 mod key;
 pub mod kind;
+mod moments;
 #[cfg(feature = "mutations")]
 pub mod mutants;
 mod neighbours;

@@ -14,6 +14,8 @@ use baton_storage::{LogIdRecord, VoteRecord};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
+use crate::moments::{self, Moment};
+
 /// The address of the simulated record.
 pub const RECORD_ADDRESS: &str = "etcd://store:2379/baton";
 
@@ -45,6 +47,7 @@ struct Fields {
     counter: u64,
     vote: VoteRecord,
     last: Option<LogIdRecord>,
+    asked: bool,
     restored: bool,
 }
 
@@ -60,6 +63,21 @@ enum Request {
         seen: Option<Stored>,
         value: String,
     },
+}
+
+impl Request {
+    fn moment(&self) -> Option<Moment> {
+        let Self::Write { seen, value } = self else { return None };
+        let was_asked = seen.as_ref().and_then(|seen| fields(&seen.value)).is_some_and(|old| old.asked);
+        Some(match fields(value)? {
+            Fields { restored: true, .. } => Moment::RecordFoundRestored,
+            Fields { counter: 0, .. } => Moment::RecordClaimed,
+            Fields { vote, .. } if !vote.committed => Moment::RecordVotes,
+            Fields { asked: false, .. } => Moment::RecordCheckpointed,
+            _ if was_asked => Moment::RecordAdvanced,
+            _ => Moment::RecordAsked,
+        })
+    }
 }
 
 /// A cell that receives the outcome of a request.
@@ -160,6 +178,15 @@ impl FakeVoteStore {
         locked(&self.0).object.clone()
     }
 
+    /// Returns the record's vote and last entry.
+    pub(crate) fn position(&self) -> Option<(VoteRecord, Option<LogIdRecord>)> {
+        fields(&self.object()?.value).map(|record| (record.vote, record.last))
+    }
+
+    pub(crate) fn counter(&self) -> Option<u64> {
+        fields(&self.object()?.value).map(|record| record.counter)
+    }
+
     /// Restores the newest backup of the current record whose counter is below `counter`. Returns whether there is
     /// one.
     pub fn restore_below(&self, counter: u64) -> bool {
@@ -198,6 +225,11 @@ impl Client {
         assert!(calling.is_ok(), "P1: n{} has two calls to the store in flight", self.member);
         let (mut state, now) = (locked(&self.store.0), Instant::now());
         let fault = state.faults.get(&Some(self.member)).or(state.faults.get(&None)).copied();
+        let fault = fault.or_else(|| match moments::reach(request.moment()?, Some(self.member)) {
+            moments::Reply::Lost => Some(RecordFault::LosesReplies),
+            moments::Reply::Late(ms) => Some(RecordFault::Late(ms)),
+            moments::Reply::Intact | moments::Reply::Forged => None,
+        });
         let is_write = matches!(request, Request::Write { .. });
         if is_write && fault == Some(RecordFault::ReadOnly) {
             return Box::pin(std::future::ready(Err(VoteStoreError::Denied("read only".to_owned()))));

@@ -13,7 +13,7 @@ use baton_messages::types::{Height, Place, Tx};
 use super::host::Host;
 use super::observe::Executions;
 use super::{Cluster, Rc, RefCell};
-use crate::client::{Ack, Oracle, Voucher};
+use crate::client::{Ack, Oracle, Owed, Voucher};
 use crate::node::Node;
 use crate::power::Power;
 
@@ -32,7 +32,7 @@ struct Connection {
     /// The progress of the node's engine.
     engine: Executions,
     is_sequencer_replaced: bool,
-    by_quorum: bool,
+    owed: Owed,
     /// Number of blocks in the node's replay window.
     replay_window: u64,
     /// The hosts to which the node may relay a post. The leader among them checks it against its own window.
@@ -47,7 +47,7 @@ impl Connection {
     /// Posts transactions and records their receipts. Returns whether the node accepted them.
     async fn post(&self, node: &Node, post: PostTxs, sitting: Option<u64>) -> bool {
         let Self { index, oracle, power, .. } = self;
-        let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, self.by_quorum, node.reader()));
+        let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, self.owed, node.reader()));
         let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
         if let Ok(Err(SubmitError::TooOld { since, .. })) = &reply {
             let others = self.relays_to.iter().filter_map(Weak::upgrade).map(|host| host.tip().height);
@@ -118,7 +118,7 @@ impl Cluster {
             power: host.power(),
             engine: host.executions().clone(),
             is_sequencer_replaced: !host.uses_stored_queue(),
-            by_quorum: host.acknowledges_by_quorum(),
+            owed: host.owed(),
             replay_window: host.replay_window(),
             relays_to: match host.acknowledges_by_quorum() {
                 true => self.hosts.iter().map(Rc::downgrade).collect(),
@@ -139,7 +139,7 @@ impl Cluster {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));
             loop {
                 let post = PostTxs { txs: vec![tx.clone()], since };
-                let voucher = Voucher::new(index, connection.by_quorum, node.reader());
+                let voucher = Voucher::new(index, connection.owed, node.reader());
                 if let Ok(Ok(_)) = sequencer.post_txs.send(post).timeout(within).await {
                     voucher.record(&connection.oracle, &tx, Ack::Accepted);
                     if let Some(place) = connection.outcome(&node, &tx, Level::Executed, within).await {

@@ -6,10 +6,12 @@
 //!
 //! Codes such as I2, L1 and A8 refer to `docs/internals/hazards.md`.
 
+mod acks;
 mod followed;
 mod keys;
 mod log;
 mod notes;
+mod rehearsal;
 mod replicated;
 mod restart;
 
@@ -58,6 +60,7 @@ pub(super) struct Checks {
     logs: Logs,
     states: States,
     txs: restart::TxIndex,
+    acks: acks::Acks,
     /// Machines whose disk was lost or copied. Other members may report them as rolled back.
     may_roll_back: BTreeSet<usize>,
     /// Time of the next search for false reports of a rolled-back disk.
@@ -141,6 +144,7 @@ impl Checks {
                 let tracked = self.tracked.entry(host.index()).or_default();
                 self.states.step(host, &mut tracked.state);
             }
+            host.show();
             self.queue(host);
             self.commits(host);
             self.installed_snapshots(host);
@@ -153,6 +157,8 @@ impl Checks {
                 restart::check(host, now_ms, progress, &self.committed, &mut self.txs);
             }
         }
+        let tip = self.tip();
+        self.acks.step(hosts, &self.logs, &mut self.txs, tip);
         if self.notes.is_on() && now_ms >= self.next_rollback_check_ms {
             self.next_rollback_check_ms = now_ms + ROLLBACK_CHECK_INTERVAL_MS;
             self.rollback_reports(hosts);

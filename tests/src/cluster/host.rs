@@ -10,7 +10,7 @@ use actix::Addr;
 use baton_actors::raft::Bootstrap;
 use baton_actors::signer::slot::Slots;
 use baton_actors::world::World;
-use baton_messages::command::COMMAND_VERSION;
+use baton_messages::command::{COMMAND_VERSION, SHARED_VERSION};
 use baton_messages::engine::EngineError;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
@@ -27,6 +27,7 @@ use super::gate::SyncGate;
 use super::observe::{Delays, Executions, Observers, adjust_history};
 use super::relay::{HoldBack, Relay};
 use super::{ClusterPlan, Way, member, name, readers, tcp};
+use crate::client::Owed;
 use crate::engine::{FakeEngine, Script};
 use crate::history::{Port, Tuning};
 use crate::net::Net;
@@ -392,6 +393,26 @@ impl Host {
         self.plan.tuning.acknowledges_by_quorum(self.index)
     }
 
+    /// Returns whether the cluster began with a release that has neither shared queue nor consistent reads.
+    pub(super) fn began_older(&self) -> bool {
+        self.plan.command_versions.values().any(|version| *version < SHARED_VERSION)
+    }
+
+    pub(crate) fn owed(&self) -> Owed {
+        match (self.acknowledges_by_quorum(), self.began_older()) {
+            (false, _) => Owed::Local,
+            (true, false) => Owed::Quorum,
+            (true, true) => Owed::QuorumAfterUpgrade,
+        }
+    }
+
+    /// Counts the node's state as shown to clients.
+    pub(super) fn show(&self) {
+        if let Some((readers, node)) = self.plan.readers.as_ref().zip(self.node()) {
+            readers.show(self, &node);
+        }
+    }
+
     /// Returns the rate of the host's clocks.
     fn rate(&self) -> Rate {
         Rate { ppm: self.plan.rates_ppm.get(self.index).copied().unwrap_or_default() }
@@ -567,6 +588,7 @@ pub(super) async fn run_node(host: Rc<Host>) {
     if host.standalone.get() {
         (member.name, member.address) = ("baton".to_owned(), String::new());
     }
+    host.script.belongs_to(host.index);
     let execution = host.plan.observed.then(|| match host.plan.snapshots_every {
         None => FakeEngine::by(&machine, &host.script),
         Some(_) => FakeEngine::in_store(&machine, &host.script),

@@ -5,6 +5,7 @@
 
 mod durability;
 mod engine;
+mod replies;
 mod signer;
 
 use std::cell::RefCell;
@@ -28,6 +29,7 @@ use crate::tap::{Delay, delayed};
 use durability::CheckedTransport;
 pub(super) use durability::is_durable;
 pub(crate) use engine::Executions;
+pub(crate) use replies::forge_body;
 
 /// The observers of one machine.
 pub(super) struct Observers {

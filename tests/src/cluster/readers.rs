@@ -1,6 +1,6 @@
 //! Simulated readers, which check that reads never go back (P12).
 //!
-//! Each member has one reader. When a read passes the barrier, the member must have every block that any member
+//! Each member has one reader. When a read passes the barrier, the member must have every entry that any member
 //! could have shown when the read began.
 
 use std::cell::Cell;
@@ -8,8 +8,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::barrier;
-use baton_messages::reads::{ReadError, ReadMode, Stage};
-use baton_messages::types::Height;
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::reads::{ReadError, Stage};
+use baton_messages::types::{Height, LogIndex};
 
 use super::{Cluster, Host};
 use crate::node::Node;
@@ -22,8 +23,8 @@ pub(super) const BARRIER: barrier::Config =
 #[derive(Clone, Debug)]
 pub struct Readers {
     interval: Duration,
-    /// The highest block that any member could have shown. `None` once the checks have ended.
-    shown: Rc<Cell<Option<Height>>>,
+    /// The last log entry and block that any member could have shown. `None` once the checks have ended.
+    shown: Rc<Cell<Option<(LogIndex, Height)>>>,
 }
 
 impl Readers {
@@ -31,7 +32,7 @@ impl Readers {
     /// reads, but only the test reads.
     #[must_use]
     pub fn every(interval: Duration) -> Self {
-        Self { interval, shown: Rc::new(Cell::new(Some(Height(0)))) }
+        Self { interval, shown: Rc::new(Cell::new(Some((LogIndex(0), Height(0))))) }
     }
 
     /// Ends the checks, before an operator deliberately starts a sole voter on an old store.
@@ -54,32 +55,41 @@ impl Readers {
         });
     }
 
+    /// Counts a member's state as shown. Receipts, acknowledgements and subscriptions do not pass the barrier.
+    pub(super) fn show(&self, host: &Host, node: &Node) {
+        if !host.power().is_off() {
+            self.shown.set(self.shown.get().map(|shown| shown.max((applied(node), node.tip().height))));
+        }
+    }
+
     /// Performs and checks one read. Returns the height that it shows.
     async fn read(&self, host: &Host, node: &Node, stage: Stage) -> Result<Height, ReadError> {
-        let power = host.power();
-        let height = || match stage {
+        self.show(host, node);
+        // The history decides whether the promise is in force. After an upgrade, a log entry begins it.
+        let is_owed = !host.began_older()
+            || node.reader().command_version() >= SHARED_VERSION
+            || node.reader().has_belonged() == Ok(false);
+        let (power, floor) = (host.power(), self.shown.get().filter(|_| is_owed));
+        node.ports().reads.wait(stage).await?;
+        let height = match stage {
             Stage::Executed if !host.is_witness() => node.tip().height.min(host.executions().reached()),
             Stage::Executed | Stage::Applied => node.tip().height,
         };
-        let show = |height: Height| self.shown.set(self.shown.get().map(|shown| shown.max(height)));
-        // Receipts and subscriptions show a block without passing the barrier.
-        if !power.is_off() {
-            show(height());
-        }
-        let reads = &node.ports().reads;
-        let (floor, mode) = (self.shown.get(), reads.mode());
-        reads.wait(stage).await?;
-        let height = height();
-        if let Some(floor) = floor.filter(|_| !power.is_off()) {
+        if let Some((index, floor)) = floor.filter(|_| !power.is_off()) {
             assert!(
-                mode != ReadMode::Consistent || height >= floor,
-                "P12: n{} answered a read at height {height}, but height {floor} was shown before it began",
-                host.index()
+                height >= floor && applied(node) >= index,
+                "P12: n{} answered a read at height {height} and entry {}, but height {floor} and entry {index} were \
+                 shown before it began",
+                host.index(),
+                applied(node)
             );
-            show(height);
         }
         Ok(height)
     }
+}
+
+fn applied(node: &Node) -> LogIndex {
+    node.reader().applied().map(|(index, _)| index).unwrap_or_default()
 }
 
 /// A cell that receives the height that a read shows.

@@ -270,9 +270,9 @@ fn sponsored(tx: &TxEip1559, account: usize, sponsor: usize) -> Tx {
 pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Option<Height>) {
     let (oracle, power) = (cluster.machine(node).oracle, cluster.host(node).power());
     txs.iter().for_each(|tx| oracle.attempt(tx));
-    let by_quorum = cluster.host(node).acknowledges_by_quorum();
+    let owed = cluster.host(node).owed();
     drop(cluster.begin(node, move |member| async move {
-        let voucher = Voucher::new(node, by_quorum, member.reader());
+        let voucher = Voucher::new(node, owed, member.reader());
         let acks: Vec<Option<Ack>> = if since.is_some() {
             let posted = member.ports().sequencer.post_txs.send(PostTxs { txs: txs.clone(), since }).await;
             let Ok(Ok(posted)) = posted else { return };

@@ -28,6 +28,7 @@ use super::{EvmChain, chain, open_with};
 use crate::app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 use crate::cluster::{Cluster, HEARTBEAT};
 use crate::history::{Coverage, History};
+use crate::moments::{self, Moment};
 use crate::node::{Machine, QUEUE_BYTES};
 
 /// Lifetime of a waiting transaction. It is shorter than many faults and than the interval of resends.
@@ -169,6 +170,7 @@ impl Pools {
             actix::spawn(async move {
                 if let Ok(Some(fate)) = pool.departure(hash).await {
                     fates.lock().dropped(node, hash, &fate, Some(Instant::now()));
+                    moments::reach(Moment::TxDropped, Some(node));
                 }
             })
         };

@@ -13,10 +13,12 @@ use baton_storage::memory::Keep;
 
 use super::drive::Driver;
 use super::forgeries::Lie;
+use super::rewind::{self, Rewound};
 use super::triggers::Armed;
 use super::{Among, DaFault, DiskFault, EngineFault, EventKind, Left, Port, Situation, What, Who};
 use crate::cluster::{Sources, address, name};
 use crate::engine::{CALLS, REJECTED};
+use crate::moments::{self, Aim};
 use crate::power::Power;
 
 /// A cell that receives the reply to a hand-off request.
@@ -42,6 +44,12 @@ pub(super) const RESUME_AGAIN_MS: u64 = 200;
 pub(super) enum Action {
     /// Applies a fault that an event has triggered (`What::On`).
     Deed(What),
+    Arm(Aim),
+    /// Begins a read on every member.
+    Read,
+    /// Gives a member the keys that it lacks.
+    AddKeys,
+    Rewind(rewind::Step),
     /// Ends the delay of a node's port.
     Delay(usize, Port),
     /// Reports that a node has enough free space again.
@@ -476,6 +484,10 @@ impl Driver {
         if self.operator.is_busy() || !self.command_versions.is_empty() {
             return None;
         }
+        // The other two voters must stay, to outvote an old disk.
+        if matches!(self.rewound, Some(Rewound::Disk(_))) {
+            return None;
+        }
         let change = match what {
             What::Promote { node } => MemberChange::Promote(vec![name(self.who(*node)?)]),
             What::Demote { node } => MemberChange::Demote(name(self.who(*node)?)),
@@ -526,6 +538,10 @@ impl Driver {
         match action {
             Action::SpaceFreed(index) => self.cluster.report_low_space(index, false),
             Action::Deed(what) => self.deed(&what),
+            Action::Arm(aim) => moments::arm(aim, self.cluster.host(0).power()),
+            Action::Read => self.read_everywhere(),
+            Action::AddKeys => self.add_keys(),
+            Action::Rewind(step) => self.rewind(step),
             Action::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),
             Action::Start(index) => {
                 if !self.cluster.is_up(index) && !self.operator.retired.contains(&index) {

@@ -23,11 +23,17 @@ use super::{
 use crate::key::KeyPlan;
 
 /// Duration of the fault phase.
-const SPAN_MS: u64 = 20_000;
+pub(super) const SPAN_MS: u64 = 20_000;
 /// Initial period without faults, in which the cluster forms.
 const CALM_MS: u64 = 400;
 /// Maximum downtime of a node.
 const LONGEST_MS: u64 = 1_000_000;
+
+/// Seeds besides the pinned ones that get no aimed faults, because a regression or a planted bug relies on their runs.
+const UNAIMED: [u64; 18] = [
+    19, 36, 42, 205, 2_795_804, 2_795_805, 2_795_845, 2_795_873, 2_795_897, 3_100_022, 4_100_283, 4_100_301,
+    4_200_346, 5_000_021, 5_000_034, 5_100_028, 5_200_008, 5_300_450,
+];
 
 /// A kind of deed that a history can enable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +100,7 @@ impl SeededRng {
         usize::try_from(self.below(end as u64)).unwrap_or_default()
     }
 
-    fn between(&mut self, from: u64, to: u64) -> u64 {
+    pub(super) fn between(&mut self, from: u64, to: u64) -> u64 {
         from + self.below(to.saturating_sub(from) + 1)
     }
 
@@ -103,13 +109,13 @@ impl SeededRng {
         self.below(100) < percentage
     }
 
-    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(super) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.index(of.len())]
     }
 
     /// Returns a roughly log-uniform number in `from..=to`, so that every order of magnitude is equally
     /// likely.
-    fn log_uniform(&mut self, from: u64, to: u64) -> u64 {
+    pub(super) fn log_uniform(&mut self, from: u64, to: u64) -> u64 {
         let (mut low, mut steps) = (from.max(1), 0);
         while low < to {
             low *= 2;
@@ -178,6 +184,32 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     deeds.extend(clocks::deeds(seed, &shape, &deeds));
     deeds.sort_by_key(|deed| deed.at_ms);
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
+}
+
+fn is_aimed(seed: u64) -> bool {
+    ![&stress::PINNED[..], &keys::ALSO_PINNED, &UNAIMED].iter().any(|seeds| seeds.contains(&seed))
+}
+
+/// Returns whether a history gets aimed faults: it has deeds, and the network and load that its seed draws.
+pub(super) fn has_aims(given: &History) -> bool {
+    let load = |shape: &Shape| (shape.weather, shape.fsync_ms, shape.clients, shape.client_ms);
+    is_aimed(given.seed)
+        && !given.deeds.is_empty()
+        && load(&given.shape) == load(&history(given.seed, given.form).shape)
+}
+
+/// Gives some histories a full node that starts from a snapshot, and fetches the history below it.
+#[cfg(feature = "evm")]
+pub(crate) fn add_late_full_node(History { seed, shape, .. }: &mut History) {
+    let mut rng = SeededRng::new(*seed ^ 0x6c61_7465);
+    if is_aimed(*seed)
+        && shape.full.is_none()
+        && rng.percent(if shape.snapshots_every > 0 { 100 } else { 10 })
+    {
+        let (sources, from_ms) = (super::Sources { peers: true, da: true }, rng.between(11_000, 16_000));
+        shape.full = Some(super::FullNode { sources, from_ms, light: false });
+        shape.snapshots_every = rng.between(20, 30);
+    }
 }
 
 /// Draws rare faults and operator actions. These are independent of the kinds of faults that the history has
@@ -295,10 +327,17 @@ fn snapshots_every(seed: u64) -> u64 {
     if rng.percent(16) { rng.log_uniform(10, 40) } else { 0 }
 }
 
-/// Draws the time between two reads. Zero disables consistent reads. One history in three has them.
+/// Draws the time between two reads. Zero disables consistent reads. One history in three reads often. Another
+/// one reads mostly around aimed faults.
 fn read_ms(seed: u64) -> u64 {
     let mut rng = SeededRng::new(seed ^ 0x7265_6164_6572);
-    if rng.percent(33) { rng.log_uniform(30, 240) } else { 0 }
+    if rng.percent(33) {
+        rng.log_uniform(30, 240)
+    } else if is_aimed(seed) && rng.percent(50) {
+        970
+    } else {
+        0
+    }
 }
 
 /// Draws the time between two forced transactions. Zero disables forced inclusion. One history in five has
@@ -345,7 +384,7 @@ fn down(rng: &mut SeededRng) -> u64 {
     }
 }
 
-fn left(rng: &mut SeededRng) -> Left {
+pub(super) fn left(rng: &mut SeededRng) -> Left {
     match rng.below(4) {
         0 => Left::All,
         1 => Left::Nothing,

@@ -15,12 +15,14 @@ use baton_messages::types::{Hash, Height};
 use baton_storage::runtime::seed_rng;
 use baton_wiring::wiring::Wiring;
 
+use super::aims::Aims;
 use super::clients::Clients;
 use super::deeds::{Action, HandingOff};
 use super::draw::SeededRng;
 use super::full::FullFaults;
 use super::invalid_requests::{PendingVerdicts, Refusals};
 use super::operator::Operator;
+use super::rewind::Rewound;
 use super::triggers::Triggers;
 use super::{
     Broken, Coverage, Deed, EventKind, Form, History, Left, Outcome, Situation, What, forced, panics,
@@ -122,6 +124,8 @@ pub(super) struct Driver {
     pub(super) pools: Option<Rc<dyn SimPools>>,
     pub(super) operator: Operator,
     pub(super) triggers: Triggers,
+    pub(super) aims: Aims,
+    pub(super) rewound: Option<Rewound>,
     pub(super) usual: Weather,
     /// Scheduled actions, keyed by due time and insertion order.
     pub(super) scheduled: BTreeMap<(u64, u64), Action>,
@@ -217,6 +221,8 @@ impl Driver {
             pools,
             operator: Operator::default(),
             triggers: Triggers::default(),
+            aims: Aims::new(history, is_adjusted),
+            rewound: None,
             usual,
             scheduled: BTreeMap::new(),
             order: 0,
@@ -267,6 +273,7 @@ impl Driver {
         if let Some(full) = history.shape.full {
             self.schedule(full.from_ms, Action::FullStarts);
         }
+        self.begin_aims(history);
         let mut deeds = history.deeds.iter().peekable();
         while self.now_ms() < history.span_ms {
             self.turn(&mut deeds, history.span_ms);
@@ -308,6 +315,7 @@ impl Driver {
         }
         self.crash_full_if_unpowered();
         self.fire_triggers();
+        self.strike_hits();
         let now = self.now_ms();
         while let Some(entry) = self.scheduled.first_entry().filter(|entry| entry.key().0 <= now) {
             let action = entry.remove();

@@ -62,7 +62,7 @@ const CATCH_UP_MS: u64 = 30_000;
 /// The state of the full node's active faults.
 pub(super) struct FullFaults {
     pub(super) forger: Forger,
-    net: Option<P2pNet>,
+    pub(super) net: Option<P2pNet>,
     hostile_peers: usize,
     /// Set while a power failure is scheduled. Holds the unsynced writes that will survive, and the downtime
     /// in milliseconds.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::deeds::Action;
 use super::drive::Driver;
 use super::recovery::CATCH_UP_MS;
+use super::rewind::Rewound;
 use super::{Left, Who};
 use crate::vote_store::{FakeVoteStore, RecordFault};
 
@@ -46,7 +47,10 @@ impl Driver {
                 let node = node.map_or(Some(None), |node| self.who(node).map(Some))?;
                 store.set_fault(node, Some(fault));
                 self.schedule(for_ms, Action::Record(node));
+                return Some(());
             }
+            // Two losses would be those of a majority, or let the counter pass for one that was never restored.
+            _ if self.aims.is_on && self.rewound.is_some() => return None,
             RecordDeed::Restore => {
                 let identity = self.record_member()?.storage;
                 let durable_counter = |index| {
@@ -58,6 +62,7 @@ impl Driver {
             }
             RecordDeed::Delete => store.delete(),
         }
+        self.rewound = Some(Rewound::Record);
         Some(())
     }
 

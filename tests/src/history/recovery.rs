@@ -12,6 +12,7 @@ use super::drive::Driver;
 use super::{DiskFault, EventKind, History, Left, Limits, Port, Situation};
 use crate::app::Sender;
 use crate::cluster::name;
+use crate::moments;
 use crate::net::Weather;
 
 /// Time limit for two new blocks after the faults end: twenty election timeouts, plus the maximum backoff for
@@ -46,6 +47,7 @@ const HAND_OFF_EVERY: u64 = 4;
 impl Driver {
     pub(super) fn recover(&mut self, history: &History) {
         self.faults_end();
+        self.finish_rewind();
         let block_time = history.shape.block_time_ms;
         let before = self.cluster.reached_heights().0;
         // The first block may have been in flight already. Only the second block proves that a leader is
@@ -89,6 +91,12 @@ impl Driver {
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
         });
+        if self.command_versions.values().all(|version| *version >= self.newer_version) {
+            self.wait("L1: a version that all voters support is not activated", ELIGIBLE_MS, |drive| {
+                let leader = drive.cluster.leader().map(|leader| drive.cluster.reader(leader));
+                leader.is_some_and(|reader| reader.command_version() >= drive.newer_version)
+            });
+        }
         // The next check needs every member to accept a transaction. If the queues are small, the history's
         // clients can keep them full, and a node then correctly refuses new transactions. So pause the
         // clients and let the queues drain first.
@@ -140,6 +148,7 @@ impl Driver {
     fn faults_end(&mut self) {
         self.pending_crashes.clear();
         self.triggers.armed.clear();
+        moments::disarm();
         for index in 0..self.cluster.len() {
             self.cluster.freeze(index, false);
             self.cluster.host(index).power().disarm();
@@ -149,6 +158,7 @@ impl Driver {
         for index in self.cluster.lost_power() {
             self.crash(index, Left::All, 0, "power lost at an effect");
         }
+        self.add_keys();
         for (_, action) in std::mem::take(&mut self.scheduled) {
             match action {
                 Action::Reinstall(index) => self.run_action(Action::Reinstall(index)),

@@ -6,11 +6,13 @@ use baton_messages::settings::{FROM_BLOCK, SettingsRecord};
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 
+use super::aims::LONGEST_BLOW_MS;
 use super::draw::SeededRng;
 use super::drive::Driver;
 use super::recovery::CATCH_UP_MS;
 use super::{History, Left};
 use crate::app::RuleFiles;
+use crate::moments::{self, Moment};
 
 /// A rule must take effect if every member has it this many blocks before its height.
 const MARGIN_BLOCKS: u64 = 10;
@@ -25,6 +27,8 @@ struct Rollout<'a> {
     from: Height,
     /// Whether the rule applied when its first block was first executed.
     applies: Option<bool>,
+    /// Whether the block before the first one is committed.
+    is_due: bool,
 }
 
 impl Rollout<'_> {
@@ -39,6 +43,10 @@ impl Rollout<'_> {
 
     /// Checks that the files and records of all members that have executed the first block agree.
     fn check(&mut self, drive: &Driver) {
+        if drive.cluster.reached_heights().0.next() >= self.from && !std::mem::replace(&mut self.is_due, true)
+        {
+            moments::reach(Moment::RuleDue, None);
+        }
         for &index in &self.members {
             if !self.has_executed(drive, index) {
                 continue;
@@ -60,8 +68,11 @@ impl Rollout<'_> {
     }
 
     fn pass(&mut self, drive: &mut Driver, ms: u64) {
-        drive.pass(ms);
-        self.check(drive);
+        let until_ms = drive.now_ms() + ms;
+        drive.wait("L1: time does not pass", ms + 1_000, |drive| {
+            self.check(drive);
+            drive.now_ms() >= until_ms
+        });
     }
 
     /// Restarts a member with or without the rule.
@@ -93,9 +104,11 @@ impl Driver {
         let from = Height(self.cluster.reached_heights().0.0 + 3 + rng.below(12 * members.len() as u64));
         // In half of the rollouts, the member that completes the majority returns around the rule's height.
         let slow = rng.percent(50).then(|| members[members.len() / 2]);
-        let mut rollout = Rollout { files, members: members.clone(), updated: vec![], from, applies: None };
+        let mut rollout =
+            Rollout { files, members: members.clone(), updated: vec![], from, applies: None, is_due: false };
         // The full node has no record. It gets the chain's file in the end.
         self.cluster.crash_full(Keep::All);
+        self.aim_at_rollout();
         for &index in &members {
             let blocks_left = from.0.saturating_sub(self.cluster.reached_heights().0.0 + 3);
             let delay = if slow == Some(index) { blocks_left + rng.below(8) } else { 0 };
@@ -115,6 +128,10 @@ impl Driver {
             let blocks = if drive.voters_up().iter().any(can_produce) { MARGIN_BLOCKS } else { 0 };
             leader.tip().height.0 >= from.0 + blocks
         });
+        if self.aims.is_on {
+            moments::disarm();
+            rollout.pass(self, LONGEST_BLOW_MS + 10);
+        }
         assert!(applies || !is_in_time, "D11: a rule that all members had in time does not apply");
         for &index in &members {
             if rollout.updated.contains(&index) != applies {

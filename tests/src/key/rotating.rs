@@ -18,6 +18,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use baton_storage::{Backend, StateExport};
 
 use super::Keys;
+use crate::moments::{self, Moment, Reply};
 
 /// Adds the planned rotations, if any, to an engine.
 pub(crate) fn rotating(inner: Box<dyn Execution>, keys: &Arc<Keys>) -> Box<dyn Execution> {
@@ -36,6 +37,9 @@ impl Execution for Rotating {
         // Like the embedded EVM, this engine replies only for its last block.
         if at != height {
             return Err(EngineError::Unavailable(format!("the engine is at {at}, not at {height}")));
+        }
+        if self.keys.changes_at(next) && moments::reach(Moment::ProposerNamed, None) == Reply::Lost {
+            return Err(EngineError::Unavailable("the reply was lost".to_owned()));
         }
         let is_named = self.keys.plan().repeats_proposer || self.keys.changes_at(next);
         Ok(is_named.then(|| Hash::of(&self.keys.due(next).public())))

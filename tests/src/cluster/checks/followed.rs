@@ -30,6 +30,8 @@ pub(super) struct FullNodeChecks {
     starts: u64,
     tip: Height,
     included: Height,
+    /// The highest block below a snapshot. Such blocks arrive later, with the history.
+    skipped: Height,
     executed: u64,
     /// Heights whose blocks have not yet been compared with the cluster's blocks. Each value is the time at
     /// which the full node first had the block.
@@ -90,6 +92,7 @@ impl FullNodeChecks {
         assert!(tip >= self.tip, "P1: the full node had {}, and has {tip} in the same life", self.tip);
         // A node that started from a snapshot has no blocks below the snapshot.
         let mut grown = self.tip.max(reader.initial_height().previous()).max(reader.pruned());
+        self.skipped = self.skipped.max(reader.pruned());
         while grown < tip {
             grown = grown.next();
             self.open.insert(grown, notes.now_ms);
@@ -265,6 +268,13 @@ impl FullNodeChecks {
             if !full.is_light() {
                 let block = reader.block(height).ok().flatten();
                 let block = block.unwrap_or_else(|| panic!("P1: the full node lacks the body of {height}"));
+                let is_true = data.get(&height).is_none_or(|posted| posted.data.txs == block.txs());
+                assert!(is_true, "P1: the full node has other transactions at {height}");
+                if height <= self.skipped
+                    && let Ok(Some(signed)) = reader.signed_header(height, &machine.signer())
+                {
+                    machine.keys.check_header(&signed, "in the full node's history");
+                }
                 let there = block.txs().is_empty() || data.contains_key(&height);
                 assert!(
                     height > included || there,

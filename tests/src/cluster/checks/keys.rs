@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use baton_actors::signer::key::Key;
 use baton_messages::chain::{Header, Signer};
 use baton_messages::types::{Hash, Height};
 
 use super::notes::Recorder;
 use crate::cluster::host::Host;
 use crate::history::Situation;
+use crate::moments::{self, Moment};
 
 /// Checks the proposer of a newly committed header.
 pub(super) fn check_proposer(host: &Host, header: &Header, notes: &mut Recorder) {
@@ -18,6 +20,16 @@ pub(super) fn check_proposer(host: &Host, header: &Header, notes: &mut Recorder)
     );
     if keys.changes_at(height) {
         notes.reached(Situation::Rotated);
+        moments::reach(Moment::Rotated, None);
+    }
+    if keys.changes_at(height.next()) {
+        moments::reach(Moment::RotationDue, None);
+    }
+    let (tip, leader) = (host.tip(), host.vote().map(|vote| (vote.leader_id.term, vote.leader_id.voted_for)));
+    if tip.height == height && leader == Some((tip.term.0, host.id())) && !keys.plan().rotations.is_empty() {
+        let held = host.with_machine(|machine| machine.key_service.held(&keys));
+        let has_key = held.iter().any(|key| key.public() == keys.due(height).public());
+        assert!(has_key, "P6: n{} committed block {height} for a key that it lacks", host.index());
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use baton_messages::command::Command;
-use baton_messages::types::{Hash, MemberId};
+use baton_messages::types::{Hash, MemberId, Tx};
 use baton_storage::FIRST_SHARED;
 use baton_storage::raft_types::{Entry as RaftEntry, Payload};
 use bytes::Bytes;
@@ -27,6 +27,8 @@ pub(super) struct Logs {
     /// The index of the last committed membership entry, and the state of each host when that entry was
     /// committed. A host's state is its number of starts and whether it was running.
     changing: Option<(u64, Vec<(u64, bool)>)>,
+    /// The committed entries whose drops the oracle does not know yet.
+    unread: Vec<u64>,
     /// Members whose disks are lost.
     pub(super) lost: BTreeSet<MemberId>,
 }
@@ -130,30 +132,45 @@ impl Logs {
                 None => {
                     self.durable(host, hosts, index, &entry);
                     self.decided.insert(index, entry);
-                    Self::note_drops(host, index);
+                    self.unread.extend(host.has_pools().then_some(index));
                 }
             }
         }
+        self.unread.retain(|index| *index > applied || Self::note_drops(host, *index).is_none());
         tracked.applied = applied;
     }
 
-    /// Reports to the oracle the transactions that an applied entry has dropped from the shared queue.
-    fn note_drops(host: &Host, index: u64) {
-        let Some(node) = host.node().filter(|_| host.has_pools()) else { return };
-        let entries = node.store().log().try_get_log_entries(index..=index).now_or_never();
-        for entry in entries.and_then(Result::ok).unwrap_or_default() {
-            if let Payload::Normal(Command::Queue(entry)) = &entry.payload
-                && !entry.dropped.is_empty()
-                && let Ok(queued) = node.store().queue().load()
-            {
-                // The state machine may have refused the entry.
-                let shared = queued.iter().filter(|(number, _)| *number >= FIRST_SHARED);
-                let kept: BTreeSet<Hash> = shared.map(|(_, tx)| tx.hash()).collect();
-                for (hash, _) in entry.dropped.iter().filter(|(hash, _)| !kept.contains(hash)) {
-                    host.with_machine(|machine| machine.oracle.drop_committed(hash));
-                }
+    /// Reports to the oracle the transactions that an applied entry has dropped from the shared queue. Returns `None`
+    /// if this member cannot tell.
+    fn note_drops(host: &Host, index: u64) -> Option<()> {
+        let node = host.node()?;
+        let entries = node.store().log().try_get_log_entries(index..=index).now_or_never()?.ok()?;
+        if let Payload::Normal(Command::Queue(entry)) = &entries.first()?.payload
+            && !entry.dropped.is_empty()
+        {
+            // The state machine may have refused the entry.
+            let queued = node.store().queue().load().ok()?;
+            let shared = queued.iter().filter(|(number, _)| *number >= FIRST_SHARED);
+            let kept: BTreeSet<Hash> = shared.map(|(_, tx)| tx.hash()).collect();
+            for (hash, _) in entry.dropped.iter().filter(|(hash, _)| !kept.contains(hash)) {
+                host.with_machine(|machine| machine.oracle.drop_committed(hash));
             }
         }
+        Some(())
+    }
+
+    /// Returns whether a quorum of disks holds an entry with this transaction. The record of a block has none.
+    pub(super) fn is_on_quorum(&self, tx: &Tx, hosts: &[Rc<Host>]) -> bool {
+        let has_tx =
+            |record: &Bytes| record.windows(tx.0.len()).any(|part| part[0] == tx.0[0] && *part == tx.0);
+        // `durable` has counted the disks of each decided entry. It does not see what a written-off member applies.
+        let is_unseen = |index| {
+            let lost =
+                hosts.iter().filter(|host| self.lost.contains(&host.id())).filter_map(|host| host.node());
+            lost.filter_map(|node| node.reader().applied()).any(|(applied, _)| applied.0 >= index)
+        };
+        self.decided.values().rev().any(|(_, record)| has_tx(record))
+            || is_unseen(self.decided.last_key_value().map_or(0, |(index, _)| index + 1))
     }
 
     fn durable(&mut self, host: &Host, hosts: &[Rc<Host>], index: u64, entry: &Entry) {

@@ -21,6 +21,8 @@ use crate::cluster::observe::is_durable;
 /// Time between two checks of a member. It is not a multiple of the block time, so that the checks hit every
 /// phase of a block.
 const INTERVAL_MS: u64 = 330;
+/// Number of checks per rehearsal of a restore. It is odd, so that both kinds of crash precede one.
+const REHEARSE_EVERY: usize = 23;
 
 /// The state of this check for one member.
 #[derive(Debug, Default)]
@@ -37,14 +39,14 @@ pub(super) struct Progress {
 /// The height of each committed transaction.
 #[derive(Debug, Default)]
 pub(super) struct TxIndex {
-    heights: BTreeMap<Hash, Height>,
-    tip: Height,
+    pub(super) heights: BTreeMap<Hash, Height>,
+    pub(super) tip: Height,
 }
 
 impl TxIndex {
     /// Adds the transactions of the new blocks in `reader`. Returns whether the index now reaches the tip of
     /// `reader`.
-    fn extend(&mut self, reader: &Reader) -> bool {
+    pub(super) fn extend(&mut self, reader: &Reader) -> bool {
         while self.tip < reader.tip().height {
             let Ok(Some(block)) = reader.block(self.tip.next()) else { return false };
             self.tip = self.tip.next();
@@ -95,6 +97,9 @@ pub(super) fn check(
     let verified = restarted.check_blocks(progress.verified, committed);
     progress.verified = verified.min(machine.disk.durable_tip());
     if host.uses_stored_queue() && txs.extend(node.reader()) {
+        if progress.count % REHEARSE_EVERY == host.index() % REHEARSE_EVERY {
+            super::rehearsal::check(&machine, &restarted.disk, txs);
+        }
         restarted.check_queue(txs, node.store());
     }
 }

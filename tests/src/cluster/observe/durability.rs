@@ -18,6 +18,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use uuid::Uuid;
 
+use super::replies;
+use crate::moments::Moment;
 use crate::tap::tap;
 
 /// Returns whether this log entry, or a state that includes it, survives a power loss.
@@ -34,7 +36,8 @@ pub(super) struct CheckedTransport {
     pub(super) append_bytes: Option<usize>,
 }
 
-fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &[u8]) {
+/// Checks a reply, and returns the moment that it marks.
+fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &[u8]) -> Option<Moment> {
     let call = || match wire::request(request) {
         Ok(Request::Raft(RaftCall { call, .. })) => Some(call),
         _ => None,
@@ -44,20 +47,22 @@ fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &
         // Heartbeats are not checked, because their replies do not count towards a quorum. They use another
         // message class.
         Ok(Answer::Append(Appended::Success)) if class == Class::Append => {
-            let Some(Call::Append(append)) = call() else { return };
-            let Some(id) = append.entries.last().map(|entry| entry.id).or(append.previous) else { return };
+            let Some(Call::Append(append)) = call() else { return None };
+            let id = append.entries.last().map(|entry| entry.id).or(append.previous)?;
             // A later leader may have replaced the entry already.
             let is_kept = is_durable(disk, id) || durable_term() > append.vote.term;
             assert!(is_kept, "B13: n{index} acknowledged {id:?}, which is not durable");
+            replies::of_append(&append)
         }
         Ok(Answer::Vote { granted: true, .. }) => {
-            let Some(Call::Vote(ballot)) = call() else { return };
+            let Some(Call::Vote(ballot)) = call() else { return None };
             assert!(
                 durable_term() >= ballot.vote.term,
                 "I10: n{index} granted {ballot:?} before it was durable"
             );
+            None
         }
-        _ => {}
+        answer => replies::of_answer(&answer.ok()?),
     }
 }
 
@@ -80,9 +85,14 @@ impl Transport for CheckedTransport {
         let (index, disk) = (self.index, self.disk.clone());
         self.inner.serve(serve.map(|serve| -> Serve {
             Arc::new(move |caller, class, request| {
+                let name = caller.name.clone();
                 let (reply, disk) = (serve(caller, class, request.clone()), disk.clone());
                 Box::pin(async move {
-                    reply.await.inspect(|reply| check_reply(index, &disk, class, &request, reply))
+                    let reply = reply.await?;
+                    Ok(match check_reply(index, &disk, class, &request, &reply) {
+                        Some(moment) => replies::deliver(moment, index, &name, reply).await,
+                        None => reply,
+                    })
                 })
             })
         }));

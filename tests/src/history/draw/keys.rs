@@ -10,7 +10,7 @@ const PERCENT: u64 = 33;
 /// Percentage of the rotating chains without a full node that get one.
 const FULL_NODE_PERCENT: u64 = 33;
 /// Listed seeds besides `PINNED` that keep one key in memory.
-const ALSO_PINNED: [u64; 10] =
+pub(super) const ALSO_PINNED: [u64; 10] =
     [9, 11, 100_153, 130_172, 131_354, 200_009, 900_018, 910_037, 910_582, 1_227_181];
 /// Number of keys among which a chain rotates. It is small, so that earlier keys return.
 const KEYS: usize = 3;
