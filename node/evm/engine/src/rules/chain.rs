@@ -29,6 +29,8 @@ use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
 use self::extensions::Extensions;
+#[doc(hidden)]
+pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;
 pub use self::reading::Reading;
 

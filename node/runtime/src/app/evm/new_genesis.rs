@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use baton_actors::signer::files::{read_public, utf8};
-use baton_evm_engine::rules::chain::ImportedAccounts;
+use baton_evm_engine::rules::chain::{Dumps, ImportedAccounts};
 use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
@@ -133,10 +133,10 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
 
 /// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
 fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, ExitError> {
-    let (mut seen, mut has_funds) = (BTreeMap::new(), false);
+    let (mut seen, mut dumps, mut has_funds) = (BTreeMap::new(), Dumps::default(), false);
     for path in paths {
         let refuse = |why: String| ExitError::usage(format!("--import-accounts {}: {why}", path.display()));
-        for (address, mut account) in read_accounts(path).map_err(refuse)?.accounts {
+        for (address, mut account) in read_accounts(path, &mut dumps).map_err(refuse)?.accounts {
             if let Some(fund) = funds.iter().rfind(|fund| fund.address == address) {
                 account.balance = fund.balance;
             }
@@ -151,13 +151,14 @@ fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, 
             *entry = account;
         }
     }
+    dumps.check().map_err(|error| ExitError::usage(format!("--import-accounts: {error}")))?;
     Ok(has_funds)
 }
 
-fn read_accounts(path: &Path) -> Result<ImportedAccounts, String> {
+fn read_accounts(path: &Path, dumps: &mut Dumps) -> Result<ImportedAccounts, String> {
     let bytes = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?.into());
     let text = std::str::from_utf8(&bytes).map_err(|error| error.to_string())?;
-    let imported = ImportedAccounts::read(text).map_err(|error| error.to_string())?;
+    let imported = dumps.read(text).map_err(|error| error.to_string())?;
     if imported.accounts.is_empty() {
         return Err("the file has no accounts".to_owned());
     }
@@ -319,6 +320,13 @@ mod tests {
             (poor, "no account has ether"),
             (flag("factory", factory.to_string()), "preinstalled contract"),
             (flag("address", json!({ "0x12": account }).to_string()), "40 hex digits"),
+            (
+                flag(
+                    "page",
+                    json!({ "root": "11".repeat(32), "accounts": { ONE.to_string(): account } }).to_string(),
+                ),
+                "the dump is incomplete",
+            ),
             (flag("empty", "{}".to_owned()), "no accounts"),
         ] {
             let error = created(&flags).unwrap_err();

@@ -1,5 +1,6 @@
 //! Tests of reading genesis files.
 
+mod dumps;
 mod extensions;
 mod fingerprint;
 mod fuzz;
