@@ -75,12 +75,8 @@ impl Api {
         let proof = match id.is_some_and(|id| id.is_pending()) {
             true => self.pending_proof(address, &keys)?,
             false => {
-                let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Call));
-                let proof = crate::proof::prove(self.backend.as_ref(), &header, address, &keys, &|bytes| {
-                    budget.allow(bytes)
-                })?;
-                budget.result()?;
-                proof?
+                let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Proof));
+                self.with_trees(&header, &budget, |trees, allow| trees.prove(address, &keys, allow))?
             }
         };
         let bytes = |proof: Vec<bytes::Bytes>| proof.into_iter().map(Bytes::from).collect();

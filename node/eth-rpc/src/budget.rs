@@ -48,6 +48,8 @@ pub(super) enum Work {
     ParityTrace,
     /// A request for the transactions of an address.
     Search,
+    /// A request that rebuilds the tries of an earlier block.
+    Proof,
 }
 
 impl Work {
@@ -61,6 +63,7 @@ impl Work {
                  disableStorage"
             }
             Self::ParityTrace => "trace one transaction at a time, omit vmTrace",
+            Self::Proof => "request a more recent block",
             Self::Search => "request a smaller page",
             Self::BlockTrace => {
                 "trace each transaction with debug_traceTransaction, use a cheaper tracer such as callTracer"
@@ -137,6 +140,11 @@ impl Budget {
         self.record(bytes)
     }
 
+    /// Refunds a part of the bytes passed to `record`.
+    pub(super) fn refund(&self, bytes: usize) {
+        self.recorded.set(self.recorded.get().saturating_sub(bytes));
+    }
+
     /// Refunds the bytes passed to `record`.
     pub(super) fn release(&self) {
         self.recorded.set(0);
@@ -192,7 +200,7 @@ impl Budget {
             (None, Work::Trace | Work::BlockTrace | Work::ParityTrace, timeout) => {
                 self.exceed(-32000, &format!("execution timeout after {timeout:?}"), "eth.call_timeout");
             }
-            (None, Work::Call | Work::Blocks | Work::Replay | Work::Search, timeout) => {
+            (None, Work::Call | Work::Blocks | Work::Replay | Work::Search | Work::Proof, timeout) => {
                 self.exceed(
                     -32000,
                     &format!("execution aborted (timeout = {timeout:?})"),

@@ -1,7 +1,6 @@
 //! `eth_capabilities`: reports the oldest block for each kind of data, so that a router can choose a node.
 
 use alloy_primitives::{B256, U64};
-use baton_evm_engine::state::proof::MAX_AGE_BLOCKS;
 use baton_evm_engine::state::records::HISTORY;
 use serde::Serialize;
 
@@ -59,8 +58,8 @@ impl Api {
         let record_window = block_window.map(|blocks| blocks.max(HISTORY));
         let state_window = (config.keep_states > 0).then(|| config.keep_states.saturating_add(1));
         let state_window = state_window.into_iter().chain(record_window).min();
-        let proof_window = state_window.unwrap_or(u64::MAX).min(MAX_AGE_BLOCKS + 1);
-        let oldest_proof = oldest_state.max(head.number.saturating_sub(MAX_AGE_BLOCKS));
+        let proof_window = state_window.into_iter().chain(self.proof_blocks.checked_add(1)).min();
+        let oldest_proof = oldest_state.max(self.oldest_proof()?);
         // Block 0 is always stored, but it extends the range only if block 1 is stored too.
         let oldest = |first: u64| if first <= 1 { 0 } else { first };
         let bodies = Resource::new(oldest(self.first_body()?), block_window);
@@ -71,7 +70,7 @@ impl Api {
             logs: Resource::new(oldest(self.first_block()?), record_window),
             receipts: bodies,
             blocks: bodies,
-            stateproofs: Resource::new(oldest_proof, Some(proof_window)),
+            stateproofs: Resource::new(oldest_proof, proof_window),
         })
     }
 }

@@ -79,6 +79,7 @@ mod unsigned;
 mod view;
 mod watch;
 mod wire;
+mod witness;
 
 use std::sync::Arc;
 
@@ -195,6 +196,8 @@ pub struct Api {
     block_cache: Arc<indexed::BlockCache>,
     open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
+    /// Number of blocks below the final one that have proofs.
+    proof_blocks: u64,
     opened_states: history::OpenedStates,
     capacity: Capacity,
 }
@@ -231,6 +234,7 @@ impl Api {
             block_cache: Arc::default(),
             open_section: Default::default(),
             horizon: Default::default(),
+            proof_blocks: proof::DEFAULT_BLOCKS,
             opened_states: Default::default(),
             capacity,
         }

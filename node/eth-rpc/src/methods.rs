@@ -177,6 +177,7 @@ methods! {
     Read debug_getRawBlock(block: BlockId) -> Bytes = local(api) { api.raw_block(block)? }
     Scan debug_getRawReceipts(block: BlockId) -> Option<Vec<Bytes>> = local(api) { api.raw_receipts(block)? }
     Read debug_getRawTransaction(hash: B256) -> Option<Bytes> = local(api) { api.raw(&hash)? }
+    Execute debug_executionWitness(block: AnyBlock) -> Box<RawValue> = local(api) { api.witness(block.0)? }
     Execute debug_storageRangeAt(block: BlockId, index: Number, address: Address, start: Bytes, limit: Number)
         -> Value = local(api) { api.storage_range(block, index.0, address, &start, limit.0)? }
     Execute debug_traceTransaction(hash: B256, options: Option<GethDebugTracingOptions>)
@@ -246,7 +247,9 @@ methods! {
     Scan txpool_inspect() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
 
     // baton
-    Read baton_getChainParameters() -> baton_evm_engine::rules::fees::Report = local(api) { api.chain_parameters()? }
+    Read baton_getChainParameters(block: Option<BlockId>) -> baton_evm_engine::rules::fees::Report = local(api) {
+        api.chain_parameters(block)?
+    }
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
         server.transaction_status(hash).await?
     }

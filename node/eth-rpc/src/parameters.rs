@@ -1,5 +1,6 @@
 //! `baton_getChainParameters`: the gas limit, prices and accounts that apply to the next block.
 
+use alloy_eips::BlockId;
 use baton_evm_engine::rules::fee_admin::Stored;
 use baton_evm_engine::rules::fees::{PRECOMPILE, Report, floor};
 use baton_evm_engine::state;
@@ -8,9 +9,9 @@ use super::Api;
 use super::error::RpcError;
 
 impl Api {
-    /// Handles `baton_getChainParameters`.
-    pub(super) fn chain_parameters(&self) -> Result<Report, RpcError> {
-        let (chain, head) = (&self.shared.chain, self.block_with_state(None)?.header);
+    /// Handles `baton_getChainParameters` for the block after `id`, by default after the latest.
+    pub(super) fn chain_parameters(&self, id: Option<BlockId>) -> Result<Report, RpcError> {
+        let (chain, head) = (&self.shared.chain, self.block_with_state(id)?.header);
         let (number, env) = (head.number + 1, chain.next(&head, head.timestamp));
         let slot = |slot| state::slot_at(self.backend.as_ref(), PRECOMPILE, slot, head.number);
         let stored = Stored::of_genesis(chain, number).map(|genesis| genesis.read(slot)).transpose()?;

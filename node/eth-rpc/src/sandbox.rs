@@ -86,6 +86,16 @@ impl<'a> Sandbox<'a> {
         called.map_err(|error| RpcError::new(-32603, error.to_string()))
     }
 
+    /// Runs the system calls that follow the transactions of a block since Prague.
+    pub(super) fn end_block(&mut self) -> Result<(), RpcError> {
+        let budget = Rc::clone(self.budget());
+        let inspector = Metered::new(&budget, NoOpInspector);
+        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
+        let called = SystemCaller::new(self.chain).apply_post_execution_changes(&mut evm);
+        budget.result()?;
+        called.map(drop).map_err(|error| RpcError::internal(&error))
+    }
+
     /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &(impl Clone + Into<Runnable>)) -> Result<Outcome, RpcError> {
         self.transact(tx.clone().into(), NoOpInspector)

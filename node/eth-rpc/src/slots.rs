@@ -8,8 +8,7 @@ use alloy_eips::BlockId;
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_rlp::Decodable;
 use alloy_trie::EMPTY_ROOT_HASH;
-use baton_evm_engine::state::StoredNodes;
-use baton_evm_engine::state::proof::{Trees, retry_read, set_slot, slot_key};
+use baton_evm_engine::state::proof::slot_key;
 use baton_evm_engine::state::tables::{Key, damaged};
 use baton_storage::{Direction, Family, StoreError};
 use serde_json::{Value, json};
@@ -48,30 +47,20 @@ impl Api {
             .collect();
         let parent = self.block(BlockId::from(block.record.header.number - 1))?;
         let parent = parent.ok_or_else(|| RpcError::server("header not found"))?.header;
-        let (backend, most) =
-            (self.backend.as_ref(), usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default());
-        if !baton_evm_engine::state::proof::has_trees(backend, &parent)? {
-            return Err(RpcError::server("the storage of this block is not available any more"));
-        }
+        let most = usize::try_from(most.min(MAX_SLOTS)).unwrap_or_default();
         let mut from = [0; 32];
         let length = start.len().min(32);
         from[..length].copy_from_slice(&start[..length]);
-        let nodes = StoredNodes { backend, owner: Some(address) };
-        let budget = sandbox.budget();
-        let found = retry_read(|| {
-            budget.release();
-            let allow = |bytes| budget.allow(bytes);
-            let (account, mut trie) = Trees::after(backend, &parent, &allow)?.storage(address, &allow)?;
-            if account.storage_root == EMPTY_ROOT_HASH && changed.is_empty() {
+        let found = self.with_trees(&parent, sandbox.budget(), |trees, allow| {
+            let mut trie = trees.storage(address, allow)?;
+            if trie.root() == EMPTY_ROOT_HASH && changed.is_empty() {
                 return Ok(None);
             }
             for (slot, value) in &changed {
-                set_slot(&mut trie, &nodes, *slot, *value)?;
+                trie.set_slot(*slot, *value)?;
             }
-            trie.commit();
-            trie.range(&nodes, from.into(), most + 1).map(Some)
+            trie.range(from.into(), most + 1).map(Some)
         });
-        budget.result()?;
         let Some(mut found) = found? else { return Ok(json!({ "storage": null, "nextKey": null })) };
         let next = (found.len() > most).then(|| found.pop()).flatten().map(|(next, _)| next);
         let known =

@@ -19,6 +19,7 @@ mod otterscan;
 mod overload;
 mod overrides;
 mod parity;
+mod proofs;
 mod relaying;
 mod sockets;
 

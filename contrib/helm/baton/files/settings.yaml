@@ -76,6 +76,7 @@ eth.sender_txs: number
 eth.max_tx_gas: number
 eth.tx_lifetime: duration
 eth.client_filters: number
+eth.proof_blocks: number
 eth.strict_lookups: bool
 eth.address_index: text
 evm.eth_url: text

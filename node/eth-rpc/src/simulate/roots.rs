@@ -5,11 +5,9 @@ use std::rc::Rc;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, U256, keccak256};
-use alloy_trie::EMPTY_ROOT_HASH;
-use baton_evm_engine::state::proof::{Allow, Trees, charge, has_trees, retry_read, set_slot, slot_key};
+use baton_evm_engine::state::AccountChange;
+use baton_evm_engine::state::proof::{Allow, Overlay, Trees, charge, has_trees, retry_read, slot_key};
 use baton_evm_engine::state::tables::Account;
-use baton_evm_engine::state::trie::Trie;
-use baton_evm_engine::state::{AccountChange, StoredNodes};
 use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
 
@@ -51,7 +49,8 @@ pub(crate) struct Roots<'a> {
 
 struct State<'a> {
     trees: Trees<'a>,
-    storages: BTreeMap<Address, Trie>,
+    accounts: Overlay<'a>,
+    storages: BTreeMap<Address, Overlay<'a>>,
     /// Number of simulated blocks already applied to the tries.
     blocks: usize,
 }
@@ -70,28 +69,23 @@ impl<'a> Roots<'a> {
         }
         let state = retry_read(|| self.take_updated());
         self.budget.result()?;
-        Ok(self.trees.insert(state?).trees.accounts.commit().0)
+        Ok(self.trees.insert(state?).accounts.root())
     }
 
     /// Proves an account and some of its slots in the state after the last block.
     pub(crate) fn prove(mut self, address: Address, slots: &[U256]) -> Result<Paths, RpcError> {
-        let backend = self.backend;
         let paths = retry_read(|| {
             let mut state = self.take_updated()?;
             let mut storage = match state.storages.remove(&address) {
                 Some(storage) => storage,
-                None => state.trees.storage(address, &|bytes| self.budget.allow(bytes))?.1,
+                None => state.trees.storage(address, &|bytes| self.budget.allow(bytes))?,
             };
-            let (storage_root, nodes) = (storage.commit().0, StoredNodes { backend, owner: Some(address) });
-            let slots = slots.iter().map(|slot| match storage_root == EMPTY_ROOT_HASH {
-                true => Ok(vec![]),
-                false => storage.prove(&nodes, slot_key(*slot)),
-            });
-            let slots = slots.collect::<Result<_, _>>()?;
-            state.trees.accounts.commit();
-            let account =
-                state.trees.accounts.prove(&StoredNodes { backend, owner: None }, keccak256(address))?;
-            Ok(Paths { storage_root, account, slots })
+            let slots = slots.iter().map(|slot| storage.prove(slot_key(*slot))).collect::<Result<_, _>>()?;
+            Ok(Paths {
+                storage_root: storage.root(),
+                account: state.accounts.prove(keccak256(address))?,
+                slots,
+            })
         });
         self.budget.result()?;
         Ok(paths?)
@@ -106,8 +100,8 @@ impl<'a> Roots<'a> {
             Some(state) => state,
             None => {
                 self.budget.release();
-                let trees = Trees::after(self.backend, &self.base, &allow)?;
-                State { trees, storages: BTreeMap::new(), blocks: 0 }
+                let trees = Trees::after(self.backend, None, &self.base, &allow)?;
+                State { accounts: trees.accounts(&allow)?, trees, storages: BTreeMap::new(), blocks: 0 }
             }
         };
         for change in &self.blocks[state.blocks..] {
@@ -118,32 +112,34 @@ impl<'a> Roots<'a> {
     }
 }
 
-impl State<'_> {
-    fn apply(&mut self, backend: &dyn Backend, change: &Change, allow: Allow<'_>) -> Result<(), StoreError> {
-        let empty = || Trie::new(EMPTY_ROOT_HASH);
+impl<'a> State<'a> {
+    fn apply(
+        &mut self,
+        backend: &'a dyn Backend,
+        change: &Change,
+        allow: Allow<'_>,
+    ) -> Result<(), StoreError> {
         change.emptied.iter().for_each(|address| {
-            self.storages.insert(*address, empty());
+            self.storages.insert(*address, Overlay::empty(backend, *address));
         });
-        let accounts = StoredNodes { backend, owner: None };
         for (address, AccountChange { account, slots }) in &change.accounts {
             charge(allow, (1 + slots.len()) * CHANGE_BYTES)?;
             let Some(account) = account else {
-                self.storages.insert(*address, empty());
-                self.trees.accounts.remove(&accounts, keccak256(address))?;
+                self.storages.insert(*address, Overlay::empty(backend, *address));
+                self.accounts.set(keccak256(address), None)?;
                 continue;
             };
             let storage = match self.storages.entry(*address) {
                 std::collections::btree_map::Entry::Occupied(known) => known.into_mut(),
                 std::collections::btree_map::Entry::Vacant(new) => {
-                    new.insert(self.trees.storage(*address, allow)?.1)
+                    new.insert(self.trees.storage(*address, allow)?)
                 }
             };
-            let nodes = StoredNodes { backend, owner: Some(*address) };
             for (slot, value) in slots {
-                set_slot(storage, &nodes, *slot, *value)?;
+                storage.set_slot(*slot, *value)?;
             }
-            let account = Account { storage_root: storage.commit().0, ..*account };
-            self.trees.accounts.set(&accounts, keccak256(address), account.leaf())?;
+            let account = Account { storage_root: storage.root(), ..*account };
+            self.accounts.set(keccak256(address), Some(account.leaf()))?;
         }
         Ok(())
     }

@@ -49,6 +49,10 @@ impl Backend for Interrupted {
         self.inner.scan(family, range, direction, limit)
     }
 
+    fn freeze(&self, read: &mut baton_storage::backend::ReadView<'_>) -> Result<(), StoreError> {
+        self.inner.freeze(read)
+    }
+
     fn write(&self, _: Batch) -> Result<(), StoreError> {
         unreachable!("the API only reads")
     }
@@ -153,7 +157,7 @@ async fn readers_of_pruned_history_get_code_4444() {
     };
     let expected = json!({
         "head": { "number": "0x103", "hash": api.stored_block(259).unwrap().hash },
-        "state": resource(4, 256), "logs": resource(4, 256), "stateproofs": resource(131, 129),
+        "state": resource(4, 256), "logs": resource(4, 256), "stateproofs": resource(4, 256),
         "tx": resource(4, 200), "receipts": resource(4, 200), "blocks": resource(4, 200),
     });
     assert_eq!(windowed.answer("eth_capabilities", json!([])).await, Ok(expected));

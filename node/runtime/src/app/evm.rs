@@ -144,6 +144,7 @@ impl App for EvmApp {
         };
         let fees = Some((settings.value(table::ETH_COIN_SYMBOL), fees));
         let server = server_address(settings);
+        let proof_blocks = settings.value(table::ETH_PROOF_BLOCKS);
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             let network = Network::of(chain.id(), settings);
@@ -163,7 +164,8 @@ impl App for EvmApp {
                     None => Submission::Forward(Forward::new(members)),
                 };
                 let rpc = rpc::Config { reads: intake.reads.clone(), ..rpc };
-                let api = Api::new(rpc, shared, store, intake.reader.clone(), submission);
+                let api = Api::new(rpc, shared, store, intake.reader.clone(), submission)
+                    .with_proof_blocks(proof_blocks);
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));
                 tokio::spawn(api.track_sync(intake.status.clone()));

@@ -269,6 +269,7 @@ settings! {
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),
         recommended("256", Nodes::WithEngine(&["evm"]), "one client cannot take all filters");
+    ETH_PROOF_BLOCKS = own("eth.proof_blocks", Count, "4096").doc("Number of blocks below the final one that have proofs and execution witnesses, with `evm`; 0: all whose state is kept. The final block and newer ones are always in the window.");
     ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
     ETH_ADDRESS_INDEX = own("eth.address_index", Text, "off").rule(Rule::OneOf(&["off", "transactions", "calls"])).doc("Index by address for Otterscan and `trace_filter`, with `evm`: `transactions` finds senders, recipients and emitters of logs; `calls` also finds internal calls, but begins at the oldest state. It is built in the background, and needs `eth.address`.");
     // evm

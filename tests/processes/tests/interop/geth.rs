@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod witness;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 

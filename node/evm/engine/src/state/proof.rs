@@ -3,28 +3,31 @@
 //! Only the latest tries are stored on disk. The tries of an older block are rebuilt in memory by reverting
 //! the changes of all later blocks.
 
+mod overlay;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_trie::EMPTY_ROOT_HASH;
-use baton_storage::{Backend, StoreError};
+use baton_storage::{Backend, Family, StoreError, View};
 use bytes::Bytes;
 
-use super::tables::{Account, damaged};
-use super::trie::Trie;
+#[doc(hidden)]
+pub use self::overlay::Overlay;
+use super::tables::{self, Account, Head, SlotName, damaged};
 use super::{StoredNodes, records};
 use crate::state;
 
-/// Maximum age of a block whose tries can be rebuilt, in blocks. Matches geth.
+/// Maximum age of a block whose tries are rebuilt without a view of the store, in blocks. Matches geth.
 #[doc(hidden)]
 pub const MAX_AGE_BLOCKS: u64 = 128;
 
 /// Number of attempts to read the tries. A read fails if a block is executed concurrently.
 const READ_ATTEMPTS: usize = 5;
 
-/// Memory per account or slot that is reverted in a trie.
-const REVERTED_BYTES: usize = 512;
+/// Memory per account or slot in a set, and in the sorted list that is made from it.
+const KEY_BYTES: usize = 128;
 
 /// Decides whether rebuilding a trie may continue and allocate the given number of bytes.
 #[doc(hidden)]
@@ -40,15 +43,21 @@ pub struct Proof {
     pub slots: Vec<(U256, Vec<Bytes>)>,
 }
 
-/// In-memory view of the state tries after a given block.
+/// Accounts, each with some of its slots.
+#[doc(hidden)]
+pub type Keys = BTreeMap<Address, BTreeSet<U256>>;
+
+/// The state tries after a given block. Its methods fail if the store cannot be read, or `allow` refuses.
 #[doc(hidden)]
 pub struct Trees<'a> {
     backend: &'a dyn Backend,
+    view: Option<&'a dyn View>,
     number: u64,
-    /// The account trie.
-    pub accounts: Trie,
-    /// Slots changed by later blocks, by account.
-    changed: BTreeMap<Address, BTreeSet<U256>>,
+    state_root: B256,
+    /// The block whose tries are stored.
+    head: u64,
+    /// The accounts and slots that the blocks up to `head` have changed.
+    changed: Keys,
 }
 
 /// Returns whether the block is recent enough for its tries to be rebuilt.
@@ -83,69 +92,116 @@ pub fn charge(allow: Allow<'_>, bytes: usize) -> Result<(), StoreError> {
     allow(bytes).then_some(()).ok_or_else(|| damaged("a tree", &"rebuilding it exceeds the request's budget"))
 }
 
-impl<'a> Trees<'a> {
-    /// Rebuilds the account trie as it was after the given block.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the store cannot be read or a block is executed concurrently. Use `retry_read` to
-    /// handle the second case. Also returns an error if `allow` refuses.
-    pub fn after(backend: &'a dyn Backend, header: &Header, allow: Allow<'_>) -> Result<Self, StoreError> {
-        let (number, head) = (header.number, records::head(backend)?.map_or(0, |head| head.number));
-        let newest = records::block_record(backend, head)?.ok_or_else(|| damaged("a block", &"missing"))?;
-        let (mut later, mut slots) = (BTreeSet::new(), BTreeMap::<Address, BTreeSet<U256>>::new());
-        for number in number + 1..=head {
-            let undo = state::undo(backend, number)?;
-            charge(allow, undo.slots.len() * size_of::<[U256; 2]>())?;
-            later.extend(undo.accounts);
-            undo.slots.into_iter().for_each(|slot| {
-                slots.entry(slot.address).or_default().insert(slot.slot);
-            });
-        }
-        let mut accounts = Trie::new(newest.header.state_root);
-        let nodes = StoredNodes { backend, owner: None };
-        for address in later {
-            charge(allow, REVERTED_BYTES)?;
-            match state::account_at(backend, address, number)? {
-                Some(account) => accounts.set(&nodes, keccak256(address), account.leaf())?,
-                None => accounts.remove(&nodes, keccak256(address))?,
-            }
-        }
-        match accounts.commit().0 == header.state_root {
-            true => Ok(Self { backend, number, accounts, changed: slots }),
-            false => Err(changed("the state")),
-        }
+/// Adds the accounts and slots that block `number` has changed to `keys`.
+fn add_changes(
+    backend: &dyn Backend,
+    number: u64,
+    keys: &mut Keys,
+    allow: Allow<'_>,
+) -> Result<(), StoreError> {
+    let (undo, accounts, mut slots) = (state::undo(backend, number)?, keys.len(), 0);
+    for address in undo.accounts {
+        keys.entry(address).or_default();
     }
-
-    /// Returns an account and its storage trie.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the store cannot be read, a block is executed concurrently, or `allow` refuses.
-    pub fn storage(&self, address: Address, allow: Allow<'_>) -> Result<(Account, Trie), StoreError> {
-        let (backend, number) = (self.backend, self.number);
-        let account = state::account_at(backend, address, number)?.unwrap_or(Account::EMPTY);
-        let now = state::account(backend, address)?.map_or(EMPTY_ROOT_HASH, |account| account.storage_root);
-        let (mut trie, nodes) = (Trie::new(now), StoredNodes { backend, owner: Some(address) });
-        for slot in self.changed.get(&address).into_iter().flatten() {
-            charge(allow, REVERTED_BYTES)?;
-            let value = state::slot_at(backend, address, *slot, number)?;
-            set_slot(&mut trie, &nodes, *slot, value)?;
-        }
-        match trie.commit().0 == account.storage_root {
-            true => Ok((account, trie)),
-            false => Err(changed("the storage")),
-        }
+    for SlotName { address, slot } in undo.slots {
+        slots += usize::from(keys.entry(address).or_default().insert(slot));
     }
+    charge(allow, (keys.len() - accounts + slots) * KEY_BYTES)
 }
 
-/// Sets a slot in a storage trie. A zero value removes the slot.
-#[doc(hidden)]
-pub fn set_slot(trie: &mut Trie, nodes: &StoredNodes<'_>, slot: U256, value: U256) -> Result<(), StoreError> {
-    let key = slot_key(slot);
-    match value.is_zero() {
-        true => trie.remove(nodes, key),
-        false => trie.set(nodes, key, state::slot_leaf(value)),
+impl<'a> Trees<'a> {
+    /// Opens the tries after a block. Without a `view` of the store, reading them fails if a block is executed
+    /// meanwhile: use `retry_read`.
+    pub fn after(
+        backend: &'a dyn Backend,
+        view: Option<&'a dyn View>,
+        header: &Header,
+        allow: Allow<'_>,
+    ) -> Result<Self, StoreError> {
+        let head = match view {
+            Some(view) => overlay::get(view, Family::KvMeta, records::HEAD)?
+                .map(|bytes| tables::decode::<Head>("the engine's position", &bytes))
+                .transpose()?,
+            None => records::head(backend)?,
+        };
+        let (head, mut changed) = (head.map_or(0, |head| head.number), Keys::new());
+        for number in header.number + 1..=head {
+            add_changes(backend, number, &mut changed, allow)?;
+        }
+        Ok(Self { backend, view, number: header.number, state_root: header.state_root, head, changed })
+    }
+
+    /// Rebuilds the account trie.
+    pub fn accounts(&self, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
+        let backend = self.backend;
+        let head =
+            records::block_record(backend, self.head)?.ok_or_else(|| damaged("a block", &"missing"))?;
+        let mut trie = Overlay::new(StoredNodes { backend, owner: None }, self.view, head.header.state_root);
+        let addresses: Vec<Address> = self.changed.keys().copied().collect();
+        trie.revert(
+            addresses,
+            |address| keccak256(address.as_slice()),
+            allow,
+            |trie, address| {
+                let account = state::account_at(backend, *address, self.number)?;
+                trie.set(keccak256(address), account.as_ref().map(Account::leaf))
+            },
+        )?;
+        if trie.root() == self.state_root { Ok(trie) } else { Err(changed("the state")) }
+    }
+
+    /// Rebuilds the storage trie of an account.
+    pub fn storage(&self, address: Address, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
+        let backend = self.backend;
+        let root_after = |number| {
+            let account = state::account_at(backend, address, number);
+            account.map(|account| account.map_or(EMPTY_ROOT_HASH, |account| account.storage_root))
+        };
+        let stored = StoredNodes { backend, owner: Some(address) };
+        let mut trie = Overlay::new(stored, self.view, root_after(self.head)?);
+        let slots: Vec<U256> = self.changed.get(&address).into_iter().flatten().copied().collect();
+        trie.revert(
+            slots,
+            |slot| slot_key(*slot),
+            allow,
+            |trie, slot| trie.set_slot(*slot, state::slot_at(backend, address, *slot, self.number)?),
+        )?;
+        if trie.root() == root_after(self.number)? { Ok(trie) } else { Err(changed("the storage")) }
+    }
+
+    /// Proves an account and some of its slots.
+    pub fn prove(&self, address: Address, slots: &[U256], allow: Allow<'_>) -> Result<Proof, StoreError> {
+        let mut storage = self.storage(address, allow)?;
+        let slots = slots.iter().map(|slot| {
+            Ok((state::slot_at(self.backend, address, *slot, self.number)?, storage.prove(slot_key(*slot))?))
+        });
+        Ok(Proof {
+            slots: slots.collect::<Result<_, StoreError>>()?,
+            account: state::account_at(self.backend, address, self.number)?.unwrap_or(Account::EMPTY),
+            nodes: self.accounts(allow)?.prove(keccak256(address))?,
+        })
+    }
+
+    /// Returns the nodes that are needed to execute the next block and to compute its state root. `keys` are the
+    /// accounts and slots that it reads; those that it changes are added.
+    pub fn witness(&self, keys: &mut Keys, allow: Allow<'_>) -> Result<BTreeSet<Bytes>, StoreError> {
+        let (backend, next) = (self.backend, self.number + 1);
+        add_changes(backend, next, keys, allow)?;
+        let (mut nodes, mut accounts) = (BTreeSet::new(), vec![]);
+        for (address, slots) in &*keys {
+            charge(allow, KEY_BYTES)?;
+            accounts.push((keccak256(address), state::account_at(backend, *address, next)?.is_none()));
+            let slots = slots.iter().map(|slot| {
+                charge(allow, KEY_BYTES)?;
+                Ok((slot_key(*slot), state::slot_at(backend, *address, *slot, next)?.is_zero()))
+            });
+            let slots = slots.collect::<Result<Vec<_>, StoreError>>()?;
+            if !slots.is_empty() {
+                nodes.extend(self.storage(*address, allow)?.witness(&slots, allow)?);
+            }
+        }
+        nodes.extend(self.accounts(allow)?.witness(&accounts, allow)?);
+        Ok(nodes)
     }
 }
 
@@ -164,18 +220,5 @@ pub fn attempt(
     slots: &[U256],
     allow: Allow<'_>,
 ) -> Result<Proof, StoreError> {
-    let mut trees = Trees::after(backend, header, allow)?;
-    let (account, mut storage) = trees.storage(address, allow)?;
-    let stored = StoredNodes { backend, owner: Some(address) };
-    let proofs = slots.iter().map(|slot| {
-        let value = state::slot_at(backend, address, *slot, header.number)?;
-        let nodes = match account.storage_root == EMPTY_ROOT_HASH {
-            true => vec![],
-            false => storage.prove(&stored, slot_key(*slot))?,
-        };
-        Ok((value, nodes))
-    });
-    let slots = proofs.collect::<Result<_, StoreError>>()?;
-    let nodes = StoredNodes { backend, owner: None };
-    Ok(Proof { account, nodes: trees.accounts.prove(&nodes, keccak256(address))?, slots })
+    Trees::after(backend, None, header, allow)?.prove(address, slots, allow)
 }

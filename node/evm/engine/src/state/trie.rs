@@ -27,6 +27,19 @@ pub trait Nodes {
     ///
     /// Returns an error if the store cannot be read.
     fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError>;
+
+    /// Returns the encoded node at `path`, whose parent refers to it by `hash`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store cannot be read, or does not have that node.
+    fn verified_node(&self, path: &Nibbles, hash: B256) -> Result<Bytes, StoreError> {
+        let bytes = self.node(path)?.ok_or_else(|| damaged(path, &"missing"))?;
+        match keccak256(&bytes) == hash {
+            true => Ok(bytes),
+            false => Err(damaged(path, &format!("it is not {hash}"))),
+        }
+    }
 }
 
 /// Updates to the stored nodes. Apply the removals before the writes.
@@ -92,13 +105,7 @@ impl Link {
             let reference = self.reference.as_ref().expect("a link has a node or a reference to one");
             let bytes = match reference.as_hash() {
                 None => Bytes::copy_from_slice(reference),
-                Some(hash) => {
-                    let bytes = nodes.node(path)?.ok_or_else(|| damaged(path, &"missing"))?;
-                    if keccak256(&bytes) != hash {
-                        return Err(damaged(path, &format!("it is not {hash}")));
-                    }
-                    bytes
-                }
+                Some(hash) => nodes.verified_node(path, hash)?,
             };
             self.node = Some(Node::decode(&bytes).map_err(|error| damaged(path, &error))?);
         }

@@ -1,0 +1,168 @@
+//! A trie whose changes stay in memory, on top of the stored nodes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::{Bound, ControlFlow};
+
+use alloy_primitives::{Address, B256, U256};
+use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
+use baton_storage::{Backend, Family, StoreError, View};
+use bytes::Bytes;
+
+use super::{Allow, charge, slot_key};
+use crate::state::trie::{Nodes, Trie};
+use crate::state::{StoredNodes, slot_leaf, tables};
+
+/// Memory per encoded node in a collection, excluding the encoding.
+const NODE_BYTES: usize = 128;
+
+/// Number of keys after which decoded nodes are dropped. A decoded branch takes about 2 KiB.
+const STEP_KEYS: usize = 256;
+
+/// Reads one key from a view of the store.
+pub(super) fn get(view: &dyn View, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    let mut found = None;
+    view.each(family, (Bound::Included(key), Bound::Included(key)), &mut |_, value| {
+        found = Some(Bytes::copy_from_slice(value));
+        ControlFlow::Break(())
+    })?;
+    Ok(found)
+}
+
+/// The nodes of one trie in a view of the store.
+struct FrozenNodes<'a>(&'a dyn View, Option<Address>);
+
+impl Nodes for FrozenNodes<'_> {
+    fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
+        get(self.0, Family::KvTree, &tables::node_key(self.1, path))
+    }
+}
+
+/// The sources of an overlay's nodes, in the order in which they are tried.
+struct Layers<'a> {
+    reverted: BTreeMap<Nibbles, Bytes>,
+    stored: StoredNodes<'a>,
+    /// A view is slow for single keys, so it serves only the nodes that newer blocks have replaced.
+    frozen: Option<FrozenNodes<'a>>,
+    /// The nodes that have been loaded, while a witness is recorded.
+    loaded: Option<RefCell<Vec<Bytes>>>,
+}
+
+impl Nodes for Layers<'_> {
+    fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
+        self.reverted.get(path).map_or_else(|| self.stored.node(path), |node| Ok(Some(node.clone())))
+    }
+
+    fn verified_node(&self, path: &Nibbles, hash: B256) -> Result<Bytes, StoreError> {
+        let node = match self.reverted.get(path) {
+            Some(node) => node.clone(),
+            None => self.stored.verified_node(path, hash).or_else(|error| {
+                self.frozen.as_ref().map_or(Err(error), |frozen| frozen.verified_node(path, hash))
+            })?,
+        };
+        if let Some(loaded) = &self.loaded {
+            loaded.borrow_mut().push(node.clone());
+        }
+        Ok(node)
+    }
+}
+
+/// A trie whose changes stay in memory. Its methods fail if a node cannot be read.
+#[doc(hidden)]
+pub struct Overlay<'a> {
+    trie: Trie,
+    nodes: Layers<'a>,
+}
+
+impl<'a> Overlay<'a> {
+    /// Opens the stored trie with this root.
+    pub(super) fn new(stored: StoredNodes<'a>, view: Option<&'a dyn View>, root: B256) -> Self {
+        let frozen = view.map(|view| FrozenNodes(view, stored.owner));
+        Self {
+            trie: Trie::new(root),
+            nodes: Layers { reverted: BTreeMap::new(), stored, frozen, loaded: None },
+        }
+    }
+
+    /// Creates an empty storage trie.
+    pub fn empty(backend: &'a dyn Backend, owner: Address) -> Self {
+        Self::new(StoredNodes { backend, owner: Some(owner) }, None, EMPTY_ROOT_HASH)
+    }
+
+    /// Calls `restore` for each item, in the order of their trie keys. Afterwards no node is decoded.
+    pub(super) fn revert<T>(
+        &mut self,
+        mut items: Vec<T>,
+        key: impl FnMut(&T) -> B256,
+        allow: Allow<'_>,
+        restore: impl Fn(&mut Self, &T) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        items.sort_by_cached_key(key);
+        for step in items.chunks(STEP_KEYS) {
+            step.iter().try_for_each(|item| restore(self, item))?;
+            let (root, changes) = self.trie.commit();
+            charge(allow, changes.written.iter().map(|(_, node)| NODE_BYTES + node.len()).sum())?;
+            let written = changes.written.iter().map(|(path, node)| (*path, Bytes::copy_from_slice(node)));
+            self.nodes.reverted.extend(written);
+            self.trie = Trie::new(root);
+        }
+        Ok(())
+    }
+
+    /// Sets or removes a leaf.
+    pub fn set(&mut self, key: B256, leaf: Option<Vec<u8>>) -> Result<(), StoreError> {
+        match leaf {
+            Some(leaf) => self.trie.set(&self.nodes, key, leaf),
+            None => self.trie.remove(&self.nodes, key),
+        }
+    }
+
+    /// Sets a slot in a storage trie. A zero value removes the slot.
+    pub fn set_slot(&mut self, slot: U256, value: U256) -> Result<(), StoreError> {
+        self.set(slot_key(slot), (!value.is_zero()).then(|| slot_leaf(value)))
+    }
+
+    /// Hashes the changes, and returns the root.
+    pub fn root(&mut self) -> B256 {
+        self.trie.commit().0
+    }
+
+    /// Returns the nodes on the path to `key`. An empty trie has none.
+    pub fn prove(&mut self, key: B256) -> Result<Vec<Bytes>, StoreError> {
+        if self.root() == EMPTY_ROOT_HASH { Ok(vec![]) } else { self.trie.prove(&self.nodes, key) }
+    }
+
+    /// Returns up to `most` leaves whose keys are at least `from`.
+    pub fn range(&mut self, from: B256, most: usize) -> Result<Vec<(B256, Vec<u8>)>, StoreError> {
+        self.root();
+        self.trie.range(&self.nodes, from, most)
+    }
+
+    /// Returns the nodes that are needed to read, write and remove `keys`, each given with whether it is removed.
+    /// No node may have been loaded yet.
+    ///
+    /// A removal can merge a branch with its last child, which is on no key's path. Removals without the insertions
+    /// merge the most branches, so the result suffices for every order of the changes.
+    pub(super) fn witness(
+        mut self,
+        keys: &[(B256, bool)],
+        allow: Allow<'_>,
+    ) -> Result<Vec<Bytes>, StoreError> {
+        /// Memory per loaded node, decoded and encoded.
+        const LOADED_BYTES: usize = 2_048;
+        let mut all = vec![];
+        // Proofs need a trie without changes, so the removals come last.
+        let (removed, kept): (Vec<_>, Vec<_>) = keys.iter().copied().partition(|(_, is_removed)| *is_removed);
+        for (key, is_removed) in kept.into_iter().chain(removed) {
+            self.nodes.loaded = Some(RefCell::default());
+            match is_removed {
+                true => self.set(key, None)?,
+                false => drop(self.prove(key)?),
+            }
+            let loaded = self.nodes.loaded.take().unwrap_or_default().into_inner();
+            charge(allow, loaded.len() * LOADED_BYTES)?;
+            all.extend(loaded);
+        }
+        Ok(all)
+    }
+}
