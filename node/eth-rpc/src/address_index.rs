@@ -8,6 +8,7 @@ use std::ops::{Bound, RangeInclusive};
 
 use alloy_primitives::{Address, B256};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
+use baton_evm_engine::execution::machine::mint;
 use baton_evm_engine::state::tables::{self, damaged};
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
@@ -24,7 +25,8 @@ const VERSION: [u8; 1] = [1];
 pub enum Scope {
     /// As sender, sponsor, recipient, created contract or emitter of a log. This needs no state.
     Transactions,
-    /// Also as either side of an internal call, creation or self-destruction. This needs the parent block's state.
+    /// Also as either side of an internal call, creation, self-destruction, mint or burn.
+    /// This needs the parent block's state.
     Calls,
 }
 
@@ -34,6 +36,8 @@ enum Key {
     /// deleted by a snapshot, even if a write raced with the deletion.
     Version,
     Coverage,
+    /// The last block that was indexed by a version that records the holders of minted and burnt coins.
+    LastWithHolders,
     /// The undo record of a block with transactions.
     Undo(u64),
     /// An address that takes part in the transaction at a block number and index. The value is empty.
@@ -49,6 +53,7 @@ impl Key {
         match self {
             Self::Version => key(0, &[]),
             Self::Coverage => key(1, &[]),
+            Self::LastWithHolders => key(2, &[]),
             Self::Undo(number) => key(b'u', &[&number.to_be_bytes()]),
             Self::Party(address, number, index) => {
                 key(b'p', &[address.as_slice(), &number.to_be_bytes(), &index.to_be_bytes()])
@@ -81,12 +86,22 @@ impl Coverage {
     /// Reads the coverage. Returns `None` if the store has no usable index.
     pub(crate) fn read(backend: &dyn Backend) -> Result<Option<Self>, StoreError> {
         match backend.get(Family::KvState, &Key::Version.bytes())?.is_some_and(|found| found == VERSION[..]) {
-            true => Key::Coverage.read(backend),
+            true => {
+                Key::Coverage.read::<Self>(backend)?.map(|stored| stored.with_holders(backend)).transpose()
+            }
             false => Ok(None),
         }
     }
 
+    /// Excludes the calls of the mint precompile that an earlier version has indexed, so that they are traced again.
+    fn with_holders(self, backend: &dyn Backend) -> Result<Self, StoreError> {
+        let from = self.calls_from.max(Key::LastWithHolders.read::<u64>(backend)?.map_or(0, |last| last + 1));
+        let newest = places(backend, mint::ADDRESS, from..=self.last, Direction::Reverse, 1)?;
+        Ok(Self { calls_from: newest.first().map_or(self.calls_from, |(number, _)| number + 1), ..self })
+    }
+
     pub(crate) fn write(&self, batch: &mut Batch) {
+        batch.put(Family::KvState, Key::LastWithHolders.bytes(), tables::encode(&self.last));
         batch.put(Family::KvState, Key::Coverage.bytes(), tables::encode(self));
     }
 

@@ -21,7 +21,8 @@ use serde::Serialize;
 pub(super) use self::follow::Progress;
 use super::Api;
 use super::address_index::{self, Coverage, Scope};
-use super::budget::Budget;
+use super::budget::{Budget, Work};
+use super::capacity::Cost;
 use super::error::RpcError;
 use super::history::chain_changed;
 
@@ -77,6 +78,25 @@ impl Api {
         }
         let first = coverage.first_for(scope).max(self.first_body()?);
         Ok(Index { api: self, scope, coverage, first, epoch })
+    }
+
+    /// Returns the highest block under `below` in which `address` takes part, with the indices of those
+    /// transactions. Without such a block, it returns the lowest indexed one and no indices.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the index is off, or does not cover the block under `below`.
+    #[doc(hidden)]
+    pub async fn previous_match(&self, address: Address, below: u64) -> Result<(u64, Vec<u32>), RpcError> {
+        let search = move |api: &Self| {
+            let (index, last) = (api.address_index()?, below.saturating_sub(1).min(api.head()));
+            let (mut blocks, budget) = (index.first..=last, api.budget(Work::Search));
+            let found = index.next_match(address, &mut blocks, Direction::Reverse, &budget)?;
+            let Match { number, indices } = found.unwrap_or(Match { number: index.first, indices: vec![] });
+            index.confirm(number.min(last))?;
+            Ok((number, indices))
+        };
+        self.run(Cost::Execute, search).await
     }
 
     /// Handles `baton_getAddressIndex`.

@@ -43,6 +43,7 @@ mod logs;
 mod memory;
 mod message;
 mod methods;
+mod minting;
 mod namespaces;
 mod next_block;
 mod oracle;

@@ -1,5 +1,6 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
+mod accountant;
 mod addresses;
 mod blooms;
 mod budgets;

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, U256};
 use baton_evm_engine::rules::runnable::Runnable;
 use baton_evm_engine::state::tables::BlockRecord;
 use revm::Inspector;
+use revm::context::ContextTr;
 use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome};
 
 use crate::Api;
@@ -14,6 +15,7 @@ use crate::address_index::{Creation, Entries};
 use crate::budget::Budget;
 use crate::error::RpcError;
 use crate::history::PRUNED;
+use crate::minting::{self, Transfer};
 
 /// The gas of a transaction that executes no instruction.
 const TRANSFER_GAS: u64 = 21_000;
@@ -26,11 +28,17 @@ struct Parties {
     creators: BTreeMap<Address, Address>,
 }
 
-impl<CTX> Inspector<CTX> for Parties {
+impl<CTX: ContextTr> Inspector<CTX> for Parties {
     fn call(&mut self, _: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
         // The caller is the transaction's sender, or is recorded with an enclosing frame.
         self.addresses.extend([inputs.bytecode_address, inputs.target_address]);
         None
+    }
+
+    fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
+        if let Some(Transfer { from, to, .. }) = minting::transfer(context, inputs, outcome) {
+            self.addresses.extend([from, to]);
+        }
     }
 
     fn create_end(&mut self, _: &mut CTX, inputs: &CreateInputs, outcome: &mut CreateOutcome) {

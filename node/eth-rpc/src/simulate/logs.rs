@@ -9,6 +9,7 @@ use revm::interpreter::{CallInputs, CallOutcome, CallScheme, CreateInputs, Creat
 use revm_inspectors::transfer::{TRANSFER_EVENT_TOPIC, TRANSFER_LOG_EMITTER};
 
 use crate::budget::Budget;
+use crate::minting::{self, Transfer};
 
 /// Memory per log, excluding its data, in the call's result, its receipt and the response together.
 const LOG_BYTES: usize = 1_024;
@@ -68,7 +69,10 @@ impl<CTX: ContextTr> Inspector<CTX> for Logs {
         None
     }
 
-    fn call_end(&mut self, _: &mut CTX, _: &CallInputs, outcome: &mut CallOutcome) {
+    fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
+        if let Some(Transfer { from, to, value }) = minting::transfer(context, inputs, outcome) {
+            self.transfer(from, to, value);
+        }
         self.end(outcome.result.is_ok());
     }
 

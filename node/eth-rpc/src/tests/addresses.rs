@@ -5,7 +5,9 @@ use std::ops::Bound;
 use alloy_primitives::{Address, U64, U256};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::{CHAIN_ID, funds};
+use baton_evm_engine::execution::machine::mint;
 use baton_evm_engine::fixtures::ev_tx::{sign, transfer};
+use baton_evm_engine::fixtures::extensions::{self, call, single};
 use baton_evm_engine::rules::ev_tx::{Call, EvTx};
 use baton_evm_engine::rules::genesis;
 use baton_evm_engine::state::records;
@@ -32,7 +34,7 @@ fn with_scope(node: &Node, scope: Scope) -> Api {
 }
 
 /// Brings the index up to date, and returns an API that reads it.
-fn indexed(node: &Node, scope: Scope) -> Api {
+pub(super) fn indexed(node: &Node, scope: Scope) -> Api {
     let api = with_scope(node, scope);
     while api.index_step(scope).unwrap() == Progress::Partial {}
     api
@@ -283,4 +285,28 @@ async fn after_a_snapshot_the_index_follows_the_backfill() {
     indexed(&node, Scope::Transactions);
     assert_eq!(page(&api, "After", factory, 0, 25).await, json!([[5, 3, 1], true, true]));
     assert_eq!(page(&indexed(&node, Scope::Calls), "Before", HEIR, 0, 25).await, json!([[5], true, false]));
+}
+
+#[tokio::test]
+async fn an_earlier_versions_index_gains_minted_coins() {
+    let (mut node, holder) = (super::extensions::node(), extensions::PAYEE);
+    node.execute(vec![single(0, 0, call(mint::ADDRESS, 0, super::extensions::minting(5)))]);
+    node.execute(vec![]);
+    let (api, whole) = (indexed(&node, Scope::Calls), entries(&node));
+
+    let mut batch = Batch::default();
+    batch.delete(Family::KvState, b"x\x02".to_vec());
+    for (key, _) in whole.iter().filter(|(key, _)| key[2..].starts_with(holder.as_slice())) {
+        batch.delete(Family::KvState, key.clone());
+    }
+    node.store.backend().write(batch).unwrap();
+    assert_eq!(page(&api, "Before", holder, 0, 25).await, -32002);
+    assert!(api.previous_match(holder, 2).await.is_err());
+    let found = get(&api, "trace_filter", json!([{ "fromBlock": 0, "toAddress": [holder] }])).await;
+    assert_eq!(column(&found, "/action/value"), json!(["0x5"]));
+
+    indexed(&node, Scope::Calls);
+    assert_eq!(entries(&node), whole);
+    assert_eq!(page(&api, "Before", holder, 0, 25).await, json!([[1], true, true]));
+    assert_eq!(api.previous_match(holder, u64::MAX).await, Ok((1, vec![0])));
 }

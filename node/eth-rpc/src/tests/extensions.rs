@@ -23,14 +23,14 @@ fn admin() -> Address {
     Key::of(0).address()
 }
 
-fn node() -> Node {
+pub(super) fn node() -> Node {
     Node::of(extended(json!({
         "baseFeeSink": SINK, "baseFeeMaxChangeDenominator": 100, "contractSizeLimit": 30_000,
         "deployAllowlist": [admin()], "mintAdmin": admin(), "strictPrecompiles": true,
     })))
 }
 
-fn minting(amount: u64) -> Bytes {
+pub(super) fn minting(amount: u64) -> Bytes {
     INativeToken::mintCall { to: PAYEE, amount: U256::from(amount) }.abi_encode().into()
 }
 
@@ -43,18 +43,20 @@ fn raw(tx: &Tx) -> Value {
 }
 
 #[actix::test]
-async fn a_batch_shows_only_what_its_first_recipient_gets() {
+async fn a_batch_shows_its_payments_only_as_internal_calls() {
     let mut node = node();
     let api = limited(node.member(100).await.0, AMPLE);
     let tx = batch(0, None, unsigned(0, &[pay(1), call(admin(), 50, Bytes::new())]));
     let hash = get(&api, "eth_sendRawTransaction", raw(&tx)).await;
-    assert_eq!(get(&api, "eth_getTransactionByHash", json!([hash])).await["value"], "0x1");
+    assert_eq!(get(&api, "eth_getTransactionByHash", json!([hash])).await["value"], "0x0");
     let listed = get(&api, "txpool_inspect", json!([])).await.to_string();
-    assert!(listed.contains(&format!("{PAYEE}: 1 wei")), "{listed}");
+    assert!(listed.contains(&format!("{PAYEE}: 0 wei")), "{listed}");
 
     node.execute(vec![tx]);
     let shown = &get(&api, "eth_getBlockByNumber", json!(["0x1", true])).await["transactions"][0];
-    assert_eq!([&shown["to"], &shown["value"]], [&json!(PAYEE), &json!("0x1")]);
+    assert_eq!([&shown["to"], &shown["value"]], [&json!(PAYEE), &json!("0x0")]);
+    let paid = &get(&api, "ots_getInternalOperations", json!([hash])).await[0];
+    assert_eq!([&paid["to"], &paid["value"]], [&json!(PAYEE), &json!("0x1")]);
     assert_eq!(get(&api, "eth_getBalance", json!([PAYEE, "latest"])).await, "0x1");
 }
 
@@ -82,7 +84,7 @@ async fn a_sponsored_batch_is_pending_and_then_has_a_receipt() {
     ]);
     let expected = json!({
         "type": "0x76", "hash": hash, "from": admin(), "feePayer": sponsor, "calls": calls, "to": PAYEE,
-        "value": "0x3", "input": "0x", "gas": "0x6acfc0", "gasLimit": "0x6acfc0", "nonce": "0x0",
+        "value": "0x0", "input": "0x", "gas": "0x6acfc0", "gasLimit": "0x6acfc0", "nonce": "0x0",
     });
     for (field, value) in expected.as_object().unwrap() {
         assert_eq!(&shown[field], value, "{field}");
@@ -214,4 +216,16 @@ async fn the_next_proposer_is_served_only_with_its_precompile() {
             json!(expected)
         );
     }
+}
+
+#[tokio::test]
+async fn a_simulation_logs_minted_coins_as_a_transfer() {
+    let calls = [json!({ "from": admin(), "to": mint::ADDRESS, "input": minting(5) })];
+    let request = json!([{ "traceTransfers": true, "blockStateCalls": [{ "calls": calls }] }]);
+    let log = &get(&node().reads(), "eth_simulateV1", request).await[0]["calls"][0]["logs"][0];
+    assert_eq!(
+        json!([log["topics"][1], log["topics"][2]]),
+        json!([mint::ADDRESS.into_word(), PAYEE.into_word()])
+    );
+    assert_eq!(number(&log["data"]), 5);
 }

@@ -202,3 +202,24 @@ async fn a_trace_beyond_a_limit_is_an_error() {
     let error = api.answer("trace_filter", json!([{ "fromBlock": 1 }])).await.unwrap_err();
     assert!(error.message.ends_with("eth.call_timeout"), "{error}");
 }
+
+#[tokio::test]
+async fn calls_that_are_not_requested_take_no_memory() {
+    // Calls `HEIR` 2 000 times with 64 KiB of input, and then pays one wei to `PAYEE`.
+    let code = hex!("6107d0" "5b" "5f5f620100005f60cc5afa50" "60019003" "80600357" "5f5f5f5f600160bb5af1");
+    let mut node = Node::at(0);
+    let wide = paying(0, deploy(&mut node, 1, &code));
+    let hash = keccak256(&wide.0);
+    node.execute(vec![wide, paying(1, PAYEE)]);
+
+    let api = limited(node.reads(), CallLimits { memory_bytes: 300_000, ..AMPLE });
+    let found = get(&api, "trace_filter", json!([{ "toAddress": [PAYEE] }])).await;
+    assert_eq!(column(&found, "/traceAddress"), json!([[2_000], []]));
+    assert_eq!(column(&get(&api, "ots_getInternalOperations", json!([hash])).await, "/to"), json!([PAYEE]));
+
+    let api = node.reads();
+    assert_eq!(api.answer("trace_filter", json!([{ "toAddress": [HEIR] }])).await.unwrap_err().code, -32005);
+    let page = get(&api, "trace_filter", json!([{ "toAddress": [HEIR], "after": 1_500, "count": 2 }])).await;
+    assert_eq!(column(&page, "/traceAddress"), json!([[1_500], [1_501]]));
+    assert_eq!(page[1]["action"]["input"], json!(Bytes::from(vec![0_u8; 1 << 16])));
+}

@@ -17,14 +17,19 @@ pub(super) fn traces(frames: &[Frame]) -> impl Iterator<Item = TransactionTrace>
     let mut path = Vec::new();
     frames.iter().map(move |frame| {
         frame.advance(&mut path);
-        TransactionTrace {
-            action: action(frame),
-            error: frame.status.and_then(error),
-            result: output(frame),
-            subtraces: frame.children,
-            trace_address: path.clone(),
-        }
+        TransactionTrace { trace_address: path.clone(), ..trace(frame) }
     })
+}
+
+/// Returns the trace of a frame, without its `traceAddress`.
+pub(super) fn trace(frame: &Frame) -> TransactionTrace {
+    TransactionTrace {
+        action: action(frame),
+        error: frame.status.and_then(error),
+        result: output(frame),
+        subtraces: frame.children,
+        trace_address: vec![],
+    }
 }
 
 /// Like `traces`, with the position of the transaction at `index` in `block`.

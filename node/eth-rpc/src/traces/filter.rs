@@ -10,10 +10,13 @@ use std::rc::Rc;
 use alloy_eips::BlockId;
 use alloy_primitives::{Address, B256};
 use alloy_rpc_types_trace::filter::{TraceFilter, TraceFilterMatcher, TraceFilterMode};
+use baton_evm_engine::rules::runnable::Runnable;
 use baton_storage::Direction;
 use serde::Deserialize;
 
-use super::parity::visit_block;
+use super::actions::{located, trace};
+use super::frames::{Frame, Keep};
+use super::recorder::Recorder;
 use crate::Api;
 use crate::address_index::Scope;
 use crate::addresses::Index;
@@ -22,6 +25,8 @@ use crate::error::RpcError;
 use crate::history::chain_changed;
 use crate::logs::{invalid_range, with_range};
 use crate::params::{AnyBlock, Number};
+use crate::replay::Replay;
+use crate::sandbox::Sandbox;
 use crate::table::Answer;
 
 /// Maximum number of addresses in each list of a query.
@@ -72,7 +77,7 @@ impl Candidates<'_> {
 struct Search<'a> {
     api: &'a Api,
     budget: Rc<Budget>,
-    matcher: TraceFilterMatcher,
+    matcher: Rc<TraceFilterMatcher>,
     candidates: Option<Candidates<'a>>,
     /// The positions of the requested traces among all matches.
     wanted: Range<u64>,
@@ -104,22 +109,44 @@ impl Search<'_> {
         if block.txs.is_empty() {
             return Ok(());
         }
-        let sandbox = self.api.begin_within(&block, &self.budget)?;
-        let own = Rc::clone(sandbox.budget());
-        let visited = visit_block(sandbox, &block, |found| {
-            if self.matcher.matches(&found.trace) {
-                if self.wanted.contains(&self.matches) {
-                    self.json.element().value(found);
-                }
-                self.matches += 1;
-            }
-            self.matches < self.wanted.end && !self.json.has_failed()
-        });
-        if own.is_exceeded() {
+        let mut sandbox = self.api.begin_within(&block, &self.budget)?;
+        let searched = self.search_txs(&mut sandbox, &block);
+        if sandbox.budget().is_exceeded() {
             // The request's own deadline has the better message.
             self.budget.proceed()?;
         }
-        visited
+        searched
+    }
+
+    /// Runs each transaction to find its matches, and again to record the input and output of the requested ones.
+    /// Inputs cost almost no gas, so those of all calls could exceed any budget.
+    fn search_txs(&mut self, sandbox: &mut Sandbox<'_>, block: &Replay) -> Result<(), RpcError> {
+        let matcher = Rc::clone(&self.matcher);
+        let is_match = move |frame: &Frame| matcher.matches(&trace(frame));
+        for (index, tx) in block.txs.iter().map(Runnable::of).enumerate() {
+            let (frames, done) = Recorder::calls(sandbox, &tx, Keep::Outlines(Box::new(is_match.clone())))?;
+            let mut ordinals = vec![];
+            for frame in frames.into_iter().filter(&is_match) {
+                ordinals.extend(self.wanted.contains(&self.matches).then_some(frame.ordinal));
+                self.matches += 1;
+            }
+            sandbox.budget().release();
+            if !ordinals.is_empty() {
+                let (frames, _) = Recorder::calls(sandbox, &tx, Keep::Ordinals(ordinals.clone()))?;
+                for (frame, found) in frames.iter().zip(located(&frames, &block.record, index)) {
+                    if ordinals.binary_search(&frame.ordinal).is_ok() {
+                        self.json.element().value(found);
+                        self.budget.result()?;
+                    }
+                }
+                sandbox.budget().release();
+            }
+            if self.matches >= self.wanted.end {
+                break;
+            }
+            sandbox.commit(done);
+        }
+        Ok(())
     }
 }
 
@@ -148,7 +175,7 @@ impl Api {
             api: self,
             json: Json::new(&budget),
             budget,
-            matcher: filter.matcher(),
+            matcher: Rc::new(filter.matcher()),
             candidates: index.map(|index| Candidates { index, next }),
             wanted: skipped..skipped.saturating_add(query.count.map_or(u64::MAX, |count| count.0)),
             matches: 0,

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use alloy_primitives::{Address, Bytes, Log, U64, U256};
+use baton_evm_engine::execution::machine::mint;
 use revm::Inspector;
 use revm::bytecode::opcode;
 use revm::context::{ContextTr, JournalTr};
@@ -16,6 +17,7 @@ use revm::interpreter::{
 use super::faults::{Instruction, REVERTED};
 use crate::budget::{Budget, Json};
 use crate::error::RpcError;
+use crate::minting::{self, Transfer};
 
 /// Memory per frame, excluding its input and output. The list is copied when it grows.
 const FRAME_BYTES: usize = 2 * size_of::<Frame>();
@@ -31,7 +33,7 @@ pub(super) struct Selection {
     pub(super) precompiles: Precompiles,
 }
 
-/// Selects the calls to precompiles that are recorded. The outermost call always is.
+/// Selects the calls to precompiles that are recorded. The outermost call and calls to the mint precompile always are.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Precompiles {
     #[default]
@@ -53,12 +55,40 @@ impl Precompiles {
     }
 }
 
+/// Selects the frames that stay in memory, so that the others cannot exhaust a request's budget. The ancestors of a
+/// selected frame stay too, without input and output.
+pub(super) enum Keep {
+    All,
+    /// The frames with these ordinals, which are sorted.
+    Ordinals(Vec<usize>),
+    /// The frames that meet a condition when they end, without input and output.
+    Outlines(Box<dyn Fn(&Frame) -> bool>),
+}
+
+impl Keep {
+    fn has_data(&self, frame: &Frame) -> bool {
+        matches!(self, Self::All | Self::Ordinals(_)) && self.selects(frame)
+    }
+
+    fn selects(&self, frame: &Frame) -> bool {
+        match self {
+            Self::All => true,
+            Self::Ordinals(ordinals) => ordinals.binary_search(&frame.ordinal).is_ok(),
+            Self::Outlines(condition) => condition(frame),
+        }
+    }
+}
+
 /// A call, a creation or a self-destruction.
 #[derive(Debug, Default)]
 pub(super) struct Frame {
     pub(super) op: u8,
     /// Number of enclosing frames.
     pub(super) depth: usize,
+    /// Number of frames that began earlier in the transaction.
+    pub(super) ordinal: usize,
+    /// The frame's index among its siblings.
+    position: usize,
     pub(super) from: Address,
     /// `None` for a failed creation.
     pub(super) to: Option<Address>,
@@ -95,11 +125,8 @@ impl Frame {
     /// Moves `path` from the previous frame to this one. A path is a frame's index among its siblings, preceded by
     /// those of its ancestors.
     pub(super) fn advance(&self, path: &mut Vec<usize>) {
-        path.truncate(self.depth);
-        match path.len() < self.depth {
-            true => path.push(0),
-            false => path.last_mut().into_iter().for_each(|index| *index += 1),
-        }
+        path.truncate(self.depth.saturating_sub(1));
+        path.extend((self.depth > 0).then_some(self.position));
     }
 
     /// Writes the fields that `callTracer` shows, except for the logs and calls.
@@ -127,10 +154,23 @@ impl Frame {
     }
 }
 
+/// Returns each frame with whether its effects were reverted, because it or an enclosing frame has failed.
+pub(super) fn with_reverted(frames: &[Frame]) -> impl Iterator<Item = (&Frame, bool)> {
+    // The depth of the outermost failed frame that encloses the current one.
+    let mut failed_at = None;
+    frames.iter().map(move |frame| {
+        failed_at =
+            failed_at.filter(|depth| *depth < frame.depth).or(frame.error.as_ref().map(|_| frame.depth));
+        (frame, failed_at.is_some())
+    })
+}
+
 /// An inspector that records call frames.
-#[derive(Debug)]
 pub(super) struct Frames {
     selection: Selection,
+    pub(super) keep: Keep,
+    /// Number of frames that have begun.
+    count: usize,
     budget: Rc<Budget>,
     /// Number of logs that earlier transactions of the block emitted.
     earlier_logs: usize,
@@ -143,11 +183,15 @@ pub(super) struct Frames {
     destruction: Option<Frame>,
 }
 
+baton_ports::debug_with!(Frames { selection });
+
 impl Frames {
     pub(super) fn new(selection: Selection, budget: &Rc<Budget>, earlier_logs: usize) -> Self {
         let (budget, last) = (Rc::clone(budget), Instruction::default());
         Self {
             selection,
+            keep: Keep::All,
+            count: 0,
             budget,
             earlier_logs,
             all: Vec::new(),
@@ -171,16 +215,12 @@ impl Frames {
 
     /// Writes the frames as a tree. `extend` adds further fields to the frame with the given index.
     pub(super) fn write(&self, json: &mut Json, mut extend: impl FnMut(usize, &mut Json)) {
-        // The depth of the outermost failed frame that encloses the current one. Logs within it were reverted.
-        let mut failed_at = None;
-        for (index, frame) in self.all.iter().enumerate() {
+        for (index, (frame, is_reverted)) in with_reverted(&self.all).enumerate() {
             if json.has_failed() {
                 return;
             }
-            failed_at =
-                failed_at.filter(|depth| *depth < frame.depth).or(frame.error.as_ref().map(|_| frame.depth));
             frame.write(if index == 0 { json.raw("{") } else { json.element().raw("{") });
-            if failed_at.is_none() && !frame.logs.is_empty() {
+            if !is_reverted && !frame.logs.is_empty() {
                 frame.write_logs(json);
             }
             extend(index, json);
@@ -195,35 +235,59 @@ impl Frames {
         }
     }
 
-    /// Records a frame below the current one, and returns its index. `frame` is only called within the budget.
-    fn add(&mut self, input_len: usize, frame: impl FnOnce() -> Frame) -> Option<usize> {
-        let depth = self.running.len();
-        if (self.selection.only_top_call && depth > 0) || !self.budget.record(FRAME_BYTES + input_len) {
+    /// Records a frame below the current one, and returns its index. `input` is only called within the budget.
+    fn add(&mut self, frame: Frame, input_len: usize, input: impl FnOnce() -> Bytes) -> Option<usize> {
+        let mut frame = Frame { depth: self.running.len(), ordinal: self.count, ..frame };
+        if (self.selection.only_top_call && frame.depth > 0) || !self.budget.record(FRAME_BYTES) {
             return None;
         }
+        if self.keep.has_data(&frame) && self.budget.record(input_len) {
+            frame.input = input();
+        }
         if let Some(parent) = self.current() {
+            frame.position = self.all[parent].children;
             self.all[parent].children += 1;
         }
-        self.all.push(Frame { depth, ..frame() });
+        self.count += 1;
+        self.all.push(frame);
         Some(self.all.len() - 1)
     }
 
-    fn end(&mut self, result: &InterpreterResult) -> Option<&mut Frame> {
+    /// Records a frame that runs no code.
+    fn add_ended(&mut self, frame: Frame) {
+        if let Some(index) = self.add(frame, 0, Bytes::new) {
+            self.discard_unselected(index);
+        }
+    }
+
+    /// Removes a frame that has ended, unless it or a frame below it is selected.
+    fn discard_unselected(&mut self, index: usize) {
+        if index + 1 == self.all.len() && !self.keep.selects(&self.all[index]) {
+            self.all.pop();
+            self.budget.refund(FRAME_BYTES);
+        }
+    }
+
+    /// Ends the current frame. `attempted` is the address of a creation.
+    fn end(&mut self, result: &InterpreterResult, attempted: Option<Address>) {
         // A constructor that destroys itself ends with the result `Return`.
         if let Some(frame) = self.destruction.take().filter(|_| result.result.is_ok()) {
-            self.add(0, || frame);
+            self.add_ended(frame);
         }
-        let frame = &mut self.all[self.running.pop().flatten()?];
+        let Some(index) = self.running.pop().flatten() else { return };
+        let frame = &mut self.all[index];
         frame.status = Some(result.result);
         frame.error = self.last.error(result.result);
+        frame.attempted = attempted;
+        frame.to = frame.to.or(attempted.filter(|_| frame.error.is_none()));
         frame.gas_used = frame.gas;
         if result.result.is_ok_or_revert() {
             frame.gas_used = frame.gas.saturating_sub(result.gas.remaining());
-            if self.budget.record(result.output.len()) {
+            if self.keep.has_data(frame) && self.budget.record(result.output.len()) {
                 frame.output = result.output.clone();
             }
         }
-        Some(frame)
+        self.discard_unselected(index);
     }
 }
 
@@ -260,42 +324,41 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
             }
         };
         let (to, gas) = (inputs.bytecode_address, inputs.gas_limit);
-        let is_skipped = !self.running.is_empty() && self.selection.precompiles.omits(inputs, context);
-        let frame = || Frame {
-            op,
-            from,
-            to: Some(to),
-            value,
-            gas,
-            input: inputs.input.bytes(context),
-            ..Frame::default()
+        let is_skipped = !self.running.is_empty()
+            && to != mint::ADDRESS
+            && self.selection.precompiles.omits(inputs, context);
+        let frame = Frame { op, from, to: Some(to), value, gas, ..Frame::default() };
+        let index = if is_skipped {
+            None
+        } else {
+            self.add(frame, inputs.input.len(), || inputs.input.bytes(context))
         };
-        let index = if is_skipped { None } else { self.add(inputs.input.len(), frame) };
         self.running.push(index);
         None
     }
 
-    fn call_end(&mut self, _: &mut CTX, _: &CallInputs, outcome: &mut CallOutcome) {
-        self.end(&outcome.result);
+    fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
+        if let Some(Transfer { from, to, value }) = minting::transfer(context, inputs, outcome) {
+            let (op, status) = (opcode::CALL, Some(InstructionResult::Stop));
+            self.add_ended(Frame { op, from, to: Some(to), value: Some(value), status, ..Frame::default() });
+        }
+        self.end(&outcome.result, None);
     }
 
     fn create(&mut self, _: &mut CTX, inputs: &mut CreateInputs) -> Option<CreateOutcome> {
-        let index = self.add(inputs.init_code().len(), || Frame {
+        let frame = Frame {
             op: if inputs.scheme() == CreateScheme::Create { opcode::CREATE } else { opcode::CREATE2 },
             from: inputs.caller(),
             value: Some(inputs.value()),
             gas: inputs.gas_limit(),
-            input: inputs.init_code().clone(),
             ..Frame::default()
-        });
+        };
+        let index = self.add(frame, inputs.init_code().len(), || inputs.init_code().clone());
         self.running.push(index);
         None
     }
 
     fn create_end(&mut self, _: &mut CTX, _: &CreateInputs, outcome: &mut CreateOutcome) {
-        if let Some(frame) = self.end(&outcome.result) {
-            frame.attempted = outcome.address;
-            frame.to = outcome.address.filter(|_| frame.error.is_none());
-        }
+        self.end(&outcome.result, outcome.address);
     }
 }

@@ -1,10 +1,10 @@
-//! Otterscan's methods that replay a transaction. As in Erigon, they include frames that were reverted.
+//! Otterscan's methods that replay a transaction.
 
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_rpc_types_trace::otterscan::{InternalOperation, OperationType, TraceEntry};
 use revm::bytecode::opcode;
 
-use super::frames::Frame;
+use super::frames::{Frame, Keep, with_reverted};
 use super::recorder::Recorded;
 use crate::Api;
 use crate::error::RpcError;
@@ -45,19 +45,23 @@ fn entry(frame: &Frame) -> TraceEntry {
 }
 
 impl Api {
-    fn recorded(&self, hash: &B256) -> Result<Recorded, RpcError> {
-        self.record_calls(hash)?.ok_or_else(|| not_found(hash))
+    fn recorded(&self, hash: &B256, keep: Keep) -> Result<Recorded, RpcError> {
+        self.record_calls(hash, keep)?.ok_or_else(|| not_found(hash))
     }
 
     /// Handles `ots_getInternalOperations`: the transfers, creations and self-destructions below the outermost call.
+    ///
+    /// An operation has no status. Unlike in Erigon, one with a value is therefore omitted if it was reverted.
     pub(crate) fn internal_operations(&self, hash: &B256) -> Answer {
-        let recorded = self.recorded(hash)?;
-        recorded.list(recorded.frames.iter().filter_map(operation))
+        let recorded = self.recorded(hash, Keep::Outlines(Box::new(|frame| operation(frame).is_some())))?;
+        recorded.list(with_reverted(&recorded.frames).filter_map(|(frame, is_reverted)| {
+            operation(frame).filter(|operation| !is_reverted || operation.value.is_zero())
+        }))
     }
 
     /// Handles `ots_traceTransaction`.
     pub(crate) fn call_entries(&self, hash: &B256) -> Answer {
-        let recorded = self.recorded(hash)?;
+        let recorded = self.recorded(hash, Keep::All)?;
         recorded.list(recorded.frames.iter().map(entry))
     }
 
@@ -67,6 +71,11 @@ impl Api {
         if self.indexed(block.header.number)?.receipt(index)?.success {
             return Ok(Bytes::new());
         }
-        Ok(self.recorded(hash)?.frames.first().map(|root| root.output.clone()).unwrap_or_default())
+        Ok(self
+            .recorded(hash, Keep::Ordinals(vec![0]))?
+            .frames
+            .first()
+            .map(|root| root.output.clone())
+            .unwrap_or_default())
     }
 }

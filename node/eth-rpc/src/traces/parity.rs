@@ -11,6 +11,7 @@ use revm_inspectors::tracing::parity::populate_state_diff;
 use serde_json::value::RawValue;
 
 use super::actions::{located, traces};
+use super::frames::Keep;
 use super::recorder::Recorder;
 use crate::Api;
 use crate::budget::{Json, Work};
@@ -26,13 +27,13 @@ fn unknown() -> Answer {
 }
 
 /// Traces the transactions of a block that has begun in `sandbox`, until `visit` returns `false`.
-pub(super) fn visit_block(
+fn visit_block(
     mut sandbox: Sandbox<'_>,
     block: &Replay,
     mut visit: impl FnMut(LocalizedTransactionTrace) -> bool,
 ) -> Result<(), RpcError> {
     for (index, tx) in block.txs.iter().enumerate() {
-        let (frames, done) = Recorder::calls(&mut sandbox, &Runnable::of(tx))?;
+        let (frames, done) = Recorder::calls(&mut sandbox, &Runnable::of(tx), Keep::All)?;
         if !located(&frames, &block.record, index).all(&mut visit) {
             break;
         }
@@ -86,7 +87,7 @@ fn results(mut sandbox: Sandbox<'_>, tx: &Runnable, hash: Option<&B256>, types: 
 impl Api {
     /// Handles `trace_transaction`.
     pub(crate) fn parity_transaction(&self, hash: &B256) -> Answer {
-        let Some(recorded) = self.record_calls(hash)? else { return unknown() };
+        let Some(recorded) = self.record_calls(hash, Keep::All)? else { return unknown() };
         recorded.list(located(&recorded.frames, &recorded.block, recorded.index))
     }
 
@@ -96,7 +97,7 @@ impl Api {
         hash: &B256,
         path: &[Number],
     ) -> Result<Option<LocalizedTransactionTrace>, RpcError> {
-        let Some(recorded) = self.record_calls(hash)? else { return Ok(None) };
+        let Some(recorded) = self.record_calls(hash, Keep::All)? else { return Ok(None) };
         let path: Vec<usize> =
             path.iter().map(|index| usize::try_from(index.0).unwrap_or(usize::MAX)).collect();
         let mut all = located(&recorded.frames, &recorded.block, recorded.index);

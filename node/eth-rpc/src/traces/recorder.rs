@@ -12,7 +12,7 @@ use revm::inspector::JournalExt;
 use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome, Interpreter};
 use serde::Serialize;
 
-use super::frames::{Frame, Frames, Precompiles, Selection};
+use super::frames::{Frame, Frames, Keep, Precompiles, Selection};
 use super::vm::VmTrace;
 use crate::Api;
 use crate::budget::{Budget, Json, Work};
@@ -39,8 +39,12 @@ impl<'a> Recorder<'a> {
     pub(super) fn calls(
         sandbox: &mut Sandbox<'_>,
         tx: &Runnable,
+        keep: Keep,
     ) -> Result<(Vec<Frame>, ResultAndState), RpcError> {
         let mut recorder = Recorder::new(sandbox, true, None);
+        if let Some(frames) = &mut recorder.frames {
+            frames.keep = keep;
+        }
         let done = sandbox.inspect(tx, &mut recorder)?;
         Ok((recorder.finish(), done))
     }
@@ -120,11 +124,11 @@ impl Recorded {
 
 impl Api {
     /// Replays an executed transaction. Returns `None` if the hash is unknown.
-    pub(super) fn record_calls(&self, hash: &B256) -> Result<Option<Recorded>, RpcError> {
+    pub(super) fn record_calls(&self, hash: &B256, keep: Keep) -> Result<Option<Recorded>, RpcError> {
         let Some((block, index)) = self.place(hash)? else { return Ok(None) };
         let block = self.replay_of(block)?;
         let mut sandbox = self.before(&block, index as u64, Work::ParityTrace)?;
-        let (frames, _) = Recorder::calls(&mut sandbox, &Runnable::of(&block.txs[index]))?;
+        let (frames, _) = Recorder::calls(&mut sandbox, &Runnable::of(&block.txs[index]), keep)?;
         Ok(Some(Recorded { block: block.record, index, frames, budget: Rc::clone(sandbox.budget()) }))
     }
 }

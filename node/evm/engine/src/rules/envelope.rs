@@ -120,11 +120,12 @@ impl Envelope {
         }
     }
 
-    /// Returns the value that is sent to `to`. For a batch, that is its first call's value, whereas `value` is the
-    /// total that the sender must hold.
+    /// Returns the value that clients see beside `to`, whereas `value` is the total that the sender must hold.
+    ///
+    /// It is zero for several calls. Traces show those as internal calls, which deposit scanners add to this value.
     #[doc(hidden)]
     pub fn recipient_value(&self) -> U256 {
-        self.batch().and_then(|batch| batch.calls().first()).map_or_else(|| self.value(), |call| call.value)
+        if self.batch().is_some_and(|batch| batch.calls().len() > 1) { U256::ZERO } else { self.value() }
     }
 
     /// Returns the sponsor of a transaction of type `0x76`, if it has a valid one.

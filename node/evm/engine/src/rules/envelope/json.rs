@@ -27,7 +27,7 @@ struct ShownBatch<'a> {
     hash: &'a B256,
     /// Not in ev-reth, like `summary`. Libraries fail on a transaction without these fields.
     gas: U64,
-    /// The first call. Deposit scanners credit `value` to `to`, so it must not include later calls.
+    /// The first call's recipient and input, with [`Envelope::recipient_value`].
     #[serde(flatten)]
     summary: ShownCall<'a>,
 }
