@@ -1,5 +1,6 @@
 //! Tests a cluster's status page in a real browser, with failovers, a lost quorum, and markup in user data.
 
+mod addresses;
 mod wallets;
 
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! An account's sheet. Its transactions are searched from the newest block down, a part of the chain per request.
+//! An account's sheet. Its transactions come from the index by address. Blocks outside the index are read from the
+//! newest down, a part of the chain per request.
 
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
@@ -21,6 +22,8 @@ use crate::explorer::{Cell, Sheet, Table, reading};
 const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);
 /// Number of an account's transactions, and of its token transfers, per page.
 const ROWS: usize = 25;
+/// Maximum number of blocks that one request searches for token transfers, whose parties are not in the index.
+const TOKEN_BLOCKS: u64 = 100_000;
 /// The start of the code of an account that delegates to a contract (EIP-7702).
 const DELEGATION: [u8; 3] = [0xef, 0x01, 0x00];
 
@@ -49,9 +52,11 @@ impl Cursor {
 /// The result of one request's search.
 struct Searched {
     rows: Vec<Vec<Cell>>,
-    /// The lowest and highest block with transactions that no earlier page has reached.
+    /// The lowest and highest block that may have transactions, and that no earlier page has reached.
     busy: Option<RangeInclusive<u64>>,
     next: Cursor,
+    /// Whether all blocks were searched through the index.
+    is_indexed: bool,
 }
 
 impl Accounts {
@@ -77,12 +82,13 @@ impl Accounts {
             fields.extend(self.token_fields(address).await?);
         }
         let start = Cursor { below: cursor.below.min(head.next()), ..cursor };
-        let Searched { rows, busy, next } = self.search(address, start).await?;
+        let Searched { rows, busy, next, is_indexed } = self.search(address, start).await?;
         let more = (next.below > self.oldest()).then(|| {
             Cell::text("Older transactions").to(format!("account/{address}/{}/{}", next.below, next.shown))
         });
         let lowest = if next.shown > 0 { next.below.previous() } else { next.below };
-        let title = format!("Transactions in blocks {lowest} to {}", start.below.previous());
+        let scope = if is_indexed { "" } else { ", as sender or direct recipient" };
+        let title = format!("Transactions in blocks {lowest} to {}{scope}", start.below.previous());
         let columns = vec!["Block", "Hash", "From", "To", "Amount", "What"];
         let mut tables = vec![Table { title, columns, rows, more }];
         if let Some(blocks) = busy {
@@ -99,24 +105,36 @@ impl Accounts {
         self.reader.first_height_with_body().max(self.reader.initial_height())
     }
 
-    /// Searches for transactions from or to `address`, newest first.
+    /// Searches for the transactions of `address`, newest first.
     async fn search(&self, address: Address, mut next: Cursor) -> Result<Searched, RpcError> {
         let (until, oldest) = (Instant::now() + SEARCH_TIME_LIMIT, self.oldest());
         let involves =
             |tx: &Transaction| tx.from == address || tx.calls().iter().any(|call| call.to == Some(address));
         let (mut rows, mut busy) = (vec![], None::<RangeInclusive<u64>>);
+        let mut is_indexed = true;
         while next.below > oldest {
+            let found =
+                if is_indexed { self.api.previous_match(address, next.below.0).await.ok() } else { None };
+            is_indexed = found.is_some();
             let reader = self.reader.clone();
-            let height = reading(move || next_non_empty(&reader, next.below, oldest, until)).await?;
-            let mut txs = self.block_at(height).await?.map(|block| block.transactions).unwrap_or_default();
-            if next.shown == 0 && !txs.is_empty() {
-                busy = Some(height.0..=busy.map_or(height.0, |busy| *busy.end()));
+            let height = match &found {
+                Some((number, _)) => Height(*number),
+                None => reading(move || next_non_empty(&reader, next.below, oldest, until)).await?,
+            };
+            let txs = self.block_at(height).await?.map(|block| block.transactions).unwrap_or_default();
+            if next.shown == 0 && (is_indexed || !txs.is_empty()) {
+                let highest = if is_indexed { next.below.previous() } else { height };
+                busy = Some(height.0..=busy.map_or(highest.0, |busy| *busy.end()));
             }
-            txs.retain(involves);
+            let txs: Vec<&Transaction> = match found {
+                Some((_, indices)) => indices.iter().filter_map(|index| txs.get(*index as usize)).collect(),
+                None => txs.iter().filter(|tx| involves(tx)).collect(),
+            };
             let left = txs.len().saturating_sub(next.shown);
             let taken = left.min(ROWS - rows.len());
             for tx in txs[left - taken..left].iter().rev() {
-                rows.push([block_link(height.0)].into_iter().chain(self.summary(tx).await?).collect());
+                let summary = self.summary(tx, Some(address)).await?;
+                rows.push([block_link(height.0)].into_iter().chain(summary).collect());
             }
             next = match taken < left {
                 true => Cursor { below: height.next(), shown: next.shown + taken },
@@ -126,7 +144,7 @@ impl Accounts {
                 break;
             }
         }
-        Ok(Searched { rows, busy, next })
+        Ok(Searched { rows, busy, next, is_indexed })
     }
 
     /// Returns the tables of an account's newest token transfers in `blocks`, and of its balances of those tokens.
@@ -136,7 +154,10 @@ impl Accounts {
         blocks: RangeInclusive<u64>,
     ) -> Result<Vec<Table>, RpcError> {
         let (transfer, party) = (keccak256("Transfer(address,address,uint256)"), address.into_word());
-        let (from, to) = (U64::from(*blocks.start()), U64::from(*blocks.end()));
+        let lowest = blocks.end().saturating_sub(TOKEN_BLOCKS - 1).max(*blocks.start());
+        let more = (lowest > *blocks.start())
+            .then(|| Cell::text("Older token transfers").to(format!("account/{address}/{lowest}")));
+        let (from, to) = (U64::from(lowest), U64::from(*blocks.end()));
         let mut logs: Vec<Log> = vec![];
         for topics in [json!([transfer, party]), json!([transfer, null, party])] {
             let filter = json!([{ "fromBlock": from, "toBlock": to, "topics": topics }]);
@@ -144,10 +165,11 @@ impl Accounts {
         }
         logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
         logs.dedup_by_key(|log| (log.block_number, log.log_index));
+        let range = if more.is_some() { format!("blocks {from} to {to}") } else { "these blocks".to_owned() };
         let title = match logs.len() {
-            0 => return Ok(vec![]),
-            1..=ROWS => "Token transfers in these blocks".to_owned(),
-            count => format!("Token transfers in these blocks: the newest {ROWS} of {count}"),
+            0 if more.is_none() => return Ok(vec![]),
+            0..=ROWS => format!("Token transfers in {range}"),
+            count => format!("Token transfers in {range}: the newest {ROWS} of {count}"),
         };
         logs.truncate(ROWS);
         let tokens = self.tokens(logs.iter().map(|log| log.address).collect()).await;
@@ -157,8 +179,7 @@ impl Accounts {
             Some(place.into_iter().chain(tokens.transfer(log)?).collect())
         };
         let columns = vec!["Block", "Hash", "Token", "From", "To", "Amount"];
-        let mut tables =
-            vec![Table { title, columns, rows: logs.iter().filter_map(row).collect(), more: None }];
+        let mut tables = vec![Table { title, columns, rows: logs.iter().filter_map(row).collect(), more }];
         if !balances.is_empty() {
             let title = "Balances of these tokens".to_owned();
             tables.push(Table { title, columns: vec!["Token", "Balance"], rows: balances, more: None });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{B256, U64, U256};
+use alloy_primitives::{Address, B256, U64, U256};
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::chain::Block;
@@ -31,7 +31,7 @@ impl Accounts {
             let (hash, link) = (hash_of(&tx.0), format!("tx/{}/{index}", block.height()));
             let mut row = vec![Cell::text(index.to_string()).to(&link)];
             match executed.get(&hash) {
-                Some(tx) => row.extend(self.summary(tx).await?),
+                Some(tx) => row.extend(self.summary(tx, None).await?),
                 None => {
                     row.push(brief(tx_link(hash)).to(link));
                     row.resize(5, Cell::default());
@@ -52,7 +52,14 @@ impl Accounts {
     }
 
     /// Returns the cells for an executed transaction's hash, sender, recipient, amount and kind.
-    pub(super) async fn summary(&self, tx: &Transaction) -> Result<[Cell; 5], RpcError> {
+    ///
+    /// In the list of an `owner` other than its sender, a batch has the amount that its calls pay to that owner.
+    pub(super) async fn summary(
+        &self,
+        tx: &Transaction,
+        owner: Option<Address>,
+    ) -> Result<[Cell; 5], RpcError> {
+        let payee = owner.filter(|owner| *owner != tx.from && tx.calls().len() > 1);
         let (to, what) = match tx.calls() {
             [call] if call.to.is_none() => (None, "new contract".to_owned()),
             [call] if call.input.is_empty() => (call.to, "transfer".to_owned()),
@@ -65,7 +72,8 @@ impl Accounts {
             }
             _ => Cell::text(what),
         };
-        let value = tx.calls().iter().fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
+        let paid = tx.calls().iter().filter(|call| payee.is_none() || call.to == payee);
+        let value = paid.fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
         let (from, to) = (brief(account(tx.from)), to.map(account).map(brief).unwrap_or_default());
         Ok([brief(tx_link(tx.hash)), from, to, Cell::text(self.network.coin.format(value)), what])
     }

@@ -96,24 +96,28 @@ fn failure(frame: &Frame) -> Option<String> {
 }
 
 fn table(trace: &Frame, coin: &Unit) -> Table {
-    let (mut rows, mut next) = (vec![], vec![(0, trace)]);
+    let (mut rows, mut next) = (vec![], vec![(0, false, trace)]);
     while rows.len() < MAX_CALLS
-        && let Some((depth, call)) = next.pop()
+        && let Some((depth, is_undone, call)) = next.pop()
     {
         let is_call = !call.input.is_empty() && !call.kind.starts_with("CREATE");
+        // These two have a value, but pay nothing to the account whose code they run.
+        let is_delegated = matches!(call.kind.as_str(), "DELEGATECALL" | "CALLCODE");
         rows.push(vec![
             Cell::text(format!("{}{}", "· ".repeat(depth), call.kind.to_lowercase())),
             brief(account(call.from)),
             call.to.map(account).unwrap_or_default(),
-            Cell::text(coin.format(call.value)),
+            if is_delegated { Cell::default() } else { Cell::text(coin.format(call.value)) },
             if is_call { Cell::code(function(&call.input)) } else { Cell::default() },
             Cell::text(call.gas_used.to_string()),
             match failure(call) {
                 Some(reason) => Cell::text(reason).state(State::Failed),
+                None if is_undone => Cell::text("reverted with its caller").state(State::Failed),
                 None => Cell::text("ok").state(State::Done),
             },
         ]);
-        next.extend(call.calls.iter().rev().map(|call| (depth + 1, call)));
+        let is_undone = is_undone || call.error.is_some();
+        next.extend(call.calls.iter().rev().map(|call| (depth + 1, is_undone, call)));
     }
     let title = if next.is_empty() { String::new() } else { format!("The first {MAX_CALLS} calls") };
     Table {
@@ -158,6 +162,17 @@ mod tests {
         assert_eq!(cause(&top), format!("in a call to {}: out of gas", Address::ZERO));
         let caught = failed(REVERTED, vec![failed("out of gas", vec![]), Frame::default()]);
         assert_eq!(cause(&caught), "the contract gave no reason");
+    }
+
+    #[test]
+    fn undone_and_delegated_calls_are_not_shown_as_payments() {
+        let paid = json!({ "type": "CALL", "value": "0xde0b6b3a7640000" });
+        let delegated = json!({ "type": "DELEGATECALL", "value": "0x1" });
+        let trace = json!({ "calls": [{ "error": "out of gas", "calls": [paid] }, paid, delegated] });
+        let rows = table(&serde_json::from_value(trace).unwrap(), &Unit::coin("ETH")).rows;
+        let shown: Vec<_> =
+            rows[2..].iter().map(|row| [row[3].text.as_str(), row[6].text.as_str()]).collect();
+        assert_eq!(shown, [["1 ether", "reverted with its caller"], ["1 ether", "ok"], ["", "ok"]]);
     }
 
     #[test]
