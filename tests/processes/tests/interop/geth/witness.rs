@@ -78,7 +78,14 @@ async fn geth_executes_blocks_from_their_witnesses_alone() {
     std::fs::write(&path, file.to_string()).unwrap();
     let (path, address) =
         (format!("--eth.genesis={}", path.display()), format!("--eth.address={}", eth.server()));
-    let flags = ["--engine.kind=evm", "--node.block_time=100ms", "--eth.call_timeout=1m", &path, &address];
+    let flags = [
+        "--engine.kind=evm",
+        "--node.block_time=100ms",
+        "--eth.call_timeout=1m",
+        "--eth.min_tip=0",
+        &path,
+        &address,
+    ];
     let geth = Geth::start(program, home.path(), &genesis::new(CHAIN_ID, &[])).await;
     let site = Site::new(&flags).await;
     let node = site.started().await;
