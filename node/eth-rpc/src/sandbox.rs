@@ -10,10 +10,11 @@ use alloy_primitives::B256;
 use alloy_rpc_types_eth::BlockOverrides;
 use alloy_rpc_types_eth::state::StateOverride;
 use baton_evm_engine::Chain;
-use baton_evm_engine::execution::machine::Machine;
+use baton_evm_engine::execution::machine::{Machine, mint};
+use baton_evm_engine::rules::proposer;
 use baton_evm_engine::rules::runnable::Runnable;
 use revm::context::result::{EVMError, ResultAndState};
-use revm::database::CacheDB;
+use revm::database::{AccountState, CacheDB};
 use revm::inspector::NoOpInspector;
 use revm::{DatabaseCommit, Inspector};
 
@@ -114,7 +115,21 @@ impl<'a> Sandbox<'a> {
         self.transact(tx.clone(), inspector)?.map_err(|error| refused(error, &tx, &env))
     }
 
-    pub(super) fn commit(&mut self, done: ResultAndState) {
+    pub(super) fn commit(&mut self, mut done: ResultAndState) {
+        // Without `strictPrecompiles`, these accounts can have storage but neither code nor a nonce. Once a block has
+        // changed such an account, its executor takes unread slots for zero. A replay must have the same results.
+        for address in [mint::ADDRESS, proposer::PRECOMPILE] {
+            let Some(after) = done.state.get_mut(&address).filter(|after| after.is_touched()) else {
+                continue;
+            };
+            if after.is_empty() {
+                after.mark_selfdestruct();
+            } else if let Some(before) = self.db.cache.accounts.get_mut(&address)
+                && before.info.has_no_code_and_nonce()
+            {
+                before.account_state = AccountState::StorageCleared;
+            }
+        }
         self.logs += done.result.logs().len();
         self.db.commit(done.state);
     }
