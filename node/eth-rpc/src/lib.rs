@@ -43,6 +43,7 @@ mod logs;
 mod memory;
 mod message;
 mod methods;
+mod minting;
 mod namespaces;
 mod next_block;
 mod oracle;
@@ -79,6 +80,7 @@ mod unsigned;
 mod view;
 mod watch;
 mod wire;
+mod witness;
 
 use std::sync::Arc;
 
@@ -195,6 +197,8 @@ pub struct Api {
     block_cache: Arc<indexed::BlockCache>,
     open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
+    /// Number of blocks below the final one that have proofs.
+    proof_blocks: u64,
     opened_states: history::OpenedStates,
     capacity: Capacity,
 }
@@ -231,6 +235,7 @@ impl Api {
             block_cache: Arc::default(),
             open_section: Default::default(),
             horizon: Default::default(),
+            proof_blocks: proof::DEFAULT_BLOCKS,
             opened_states: Default::default(),
             capacity,
         }

@@ -10,10 +10,11 @@ use alloy_primitives::B256;
 use alloy_rpc_types_eth::BlockOverrides;
 use alloy_rpc_types_eth::state::StateOverride;
 use baton_evm_engine::Chain;
-use baton_evm_engine::execution::machine::Machine;
+use baton_evm_engine::execution::machine::{Machine, mint};
+use baton_evm_engine::rules::proposer;
 use baton_evm_engine::rules::runnable::Runnable;
 use revm::context::result::{EVMError, ResultAndState};
-use revm::database::CacheDB;
+use revm::database::{AccountState, CacheDB};
 use revm::inspector::NoOpInspector;
 use revm::{DatabaseCommit, Inspector};
 
@@ -86,6 +87,16 @@ impl<'a> Sandbox<'a> {
         called.map_err(|error| RpcError::new(-32603, error.to_string()))
     }
 
+    /// Runs the system calls that follow the transactions of a block since Prague.
+    pub(super) fn end_block(&mut self) -> Result<(), RpcError> {
+        let budget = Rc::clone(self.budget());
+        let inspector = Metered::new(&budget, NoOpInspector);
+        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
+        let called = SystemCaller::new(self.chain).apply_post_execution_changes(&mut evm);
+        budget.result()?;
+        called.map(drop).map_err(|error| RpcError::internal(&error))
+    }
+
     /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &(impl Clone + Into<Runnable>)) -> Result<Outcome, RpcError> {
         self.transact(tx.clone().into(), NoOpInspector)
@@ -104,7 +115,21 @@ impl<'a> Sandbox<'a> {
         self.transact(tx.clone(), inspector)?.map_err(|error| refused(error, &tx, &env))
     }
 
-    pub(super) fn commit(&mut self, done: ResultAndState) {
+    pub(super) fn commit(&mut self, mut done: ResultAndState) {
+        // Without `strictPrecompiles`, these accounts can have storage but neither code nor a nonce. Once a block has
+        // changed such an account, its executor takes unread slots for zero. A replay must have the same results.
+        for address in [mint::ADDRESS, proposer::PRECOMPILE] {
+            let Some(after) = done.state.get_mut(&address).filter(|after| after.is_touched()) else {
+                continue;
+            };
+            if after.is_empty() {
+                after.mark_selfdestruct();
+            } else if let Some(before) = self.db.cache.accounts.get_mut(&address)
+                && before.info.has_no_code_and_nonce()
+            {
+                before.account_state = AccountState::StorageCleared;
+            }
+        }
         self.logs += done.result.logs().len();
         self.db.commit(done.state);
     }

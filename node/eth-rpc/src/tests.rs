@@ -1,5 +1,6 @@
 //! Tests the JSON-RPC API on an in-memory chain: geth compatibility, batches and forwarding.
 
+mod accountant;
 mod addresses;
 mod blooms;
 mod budgets;
@@ -19,6 +20,7 @@ mod otterscan;
 mod overload;
 mod overrides;
 mod parity;
+mod proofs;
 mod relaying;
 mod sockets;
 

@@ -79,6 +79,7 @@ eth.max_tx_gas: number
 eth.announced_proposer: text
 eth.tx_lifetime: duration
 eth.client_filters: number
+eth.proof_blocks: number
 eth.strict_lookups: bool
 eth.address_index: text
 evm.eth_url: text
