@@ -62,8 +62,8 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
     pub proposer_admin: Option<String>,
 
-    /// Allow batched and sponsored transactions (type 0x76). Every other rule under `config.evolve` implies this.
-    #[arg(long, help_heading = HEADING)]
+    /// Allow batched and sponsored transactions (type 0x76). Go's ethclient and Foundry cannot read a block with one.
+    #[arg(long, visible_alias = "batch-transactions", help_heading = HEADING)]
     pub evolve: bool,
 
     /// Add the accounts in this JSON file: a genesis, its `alloc` object, or a state dump; may be repeated.

@@ -39,6 +39,7 @@ pub struct Machine<DB: Database, I = NoOpInspector> {
     revm: Revm<DB, I>,
     /// `None` if the block follows Ethereum's rules alone.
     extensions: Option<Arc<Extensions>>,
+    has_batches: bool,
     is_inspected: bool,
 }
 
@@ -53,10 +54,16 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Machine<DB, I> {
     /// Creates an EVM whose inspector observes transactions and system calls. A state override can replace the code
     /// of a system contract, so an inspector that enforces a budget needs both.
     pub fn inspected(chain: &Chain, db: DB, env: EvmEnv, inspector: I) -> Self {
-        let extensions = chain.extensions_at(env.block_env.number.saturating_to()).cloned();
+        let number = env.block_env.number.saturating_to();
+        let (extensions, has_batches) = (chain.extensions_at(number).cloned(), chain.has_batches_at(number));
         let precompiles = precompiles::all(chain, &env);
         let builder = EthEvmBuilder::new(db, chain.extended(env)).inspector(inspector);
-        Self { revm: builder.precompiles(precompiles).build().into_inner(), extensions, is_inspected: true }
+        Self {
+            revm: builder.precompiles(precompiles).build().into_inner(),
+            extensions,
+            has_batches,
+            is_inspected: true,
+        }
     }
 
     /// Returns the configuration, for changes between two transactions.
@@ -88,12 +95,11 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Evm for Machine<DB, I> {
     }
 
     fn transact_raw(&mut self, Runnable { env, batch }: Runnable) -> Result<ResultAndState, Self::Error> {
+        if batch.is_some() && !self.has_batches {
+            return Err(InvalidTransaction::Str("transaction type not supported".into()).into());
+        }
         let Some(extensions) = &self.extensions else {
-            return match batch {
-                Some(_) => Err(InvalidTransaction::Str("transaction type not supported".into()).into()),
-                None if self.is_inspected => self.revm.inspect_tx(env),
-                None => self.revm.transact(env),
-            };
+            return if self.is_inspected { self.revm.inspect_tx(env) } else { self.revm.transact(env) };
         };
         let number = self.revm.ctx.block.number.saturating_to();
         let mut handler = Extended::new(extensions, number, batch.as_deref());

@@ -81,6 +81,7 @@ pub trait Ledger: 'static {
     ///
     /// Returns an error for the first check that fails.
     fn check_new(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        admission::check_low_s(&tx.raw)?;
         self.check(head, tx)
     }
 
@@ -273,6 +274,7 @@ impl Ledger for StoreLedger {
         if is_unprotected && self.signatures != Signatures::Any {
             return Err(Refusal::Unprotected);
         }
+        admission::check_low_s(&tx.raw)?;
         self.check(head, tx)?;
         if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
             return Ok(());

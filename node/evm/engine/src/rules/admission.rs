@@ -25,6 +25,7 @@ const UNKNOWN_TYPES_FROM: u8 = 5;
 pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
     check_size(raw)?;
     if is_ev_tx(senders, raw) {
+        check_low_s(raw)?;
         let signed = SignedEvTx::decode(&raw.0)?;
         return read_ev_tx(senders, Tx(signed.encoded().0), signed);
     }
@@ -64,6 +65,18 @@ pub(crate) fn check(rules: Rules, chain: &Chain, head: &Header, tx: &PendingTx) 
         (Rules::Ethereum | Rules::Extended, None) => Err(Refusal::Type(tx.raw.0[0])),
         (Rules::EvReth, Some(sent)) => checks::check_without_code_limit(chain, head, sent),
         (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check(chain, head),
+    }
+}
+
+/// Refuses a high `s` in type `0x76`. Blocks allow it, so anyone could give a pending transaction a second hash.
+pub(crate) fn check_low_s(raw: &Tx) -> Result<(), Refusal> {
+    let Ok(signed) = SignedEvTx::decode(&raw.0) else { return Ok(()) };
+    if signed.signature.normalize_s().is_some() {
+        return Err(Refusal::bad_signature());
+    }
+    match signed.sponsor_signature.and_then(|signature| signature.normalize_s()) {
+        Some(_) => Err(Refusal::Sponsor),
+        None => Ok(()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
+mod batches;
 mod checks;
 mod extended;
 pub mod extensions;
@@ -28,7 +29,7 @@ use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
-use self::extensions::Extensions;
+use self::extensions::{Extensions, Scheduled};
 pub use self::import::ImportedAccounts;
 pub use self::reading::Reading;
 
@@ -80,6 +81,8 @@ pub struct Chain {
     fingerprint: B256,
     blobs: BlobScheduleBlobParams,
     extensions: Option<Arc<Extensions>>,
+    /// The value of `batchTransactions`. Earlier blocks have the opposite one.
+    batches: Option<Scheduled<bool>>,
 }
 
 impl Chain {
@@ -98,7 +101,8 @@ impl Chain {
     ///
     /// Returns an error if a field has an unsupported value, such as an unknown fork or extension.
     pub fn new(mut genesis: Genesis) -> Result<Self, GenesisError> {
-        let extensions = extended::read(&mut genesis)?;
+        let (extensions, batches) = extended::read(&mut genesis)?.unzip();
+        let (extensions, batches) = (extensions.map(Arc::new), batches.flatten());
         let refuse = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
         let config = &genesis.config;
         let begins = |time: Option<u64>| time.is_some_and(|time| time <= genesis.timestamp);
@@ -138,7 +142,7 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions })
+        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, batches })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.

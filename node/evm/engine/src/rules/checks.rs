@@ -44,7 +44,9 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
     let (number, batch) = (head.number + 1, tx.batch());
     let extensions = chain.extensions_at(number);
     if let Some(batch) = batch {
-        extensions.ok_or(Refusal::Type(ev_tx::TYPE))?;
+        if !chain.has_batches_at(number) {
+            return Err(Refusal::Type(ev_tx::TYPE));
+        }
         batch.signed().tx.check_calls()?;
     }
     check_chain_id(chain, tx.inner())?;

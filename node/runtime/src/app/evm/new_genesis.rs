@@ -126,6 +126,9 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
     if args.evolve || !evolve.is_empty() {
         evolve.insert("strictPrecompiles".to_owned(), json!(true));
+        if !args.evolve {
+            evolve.insert("batchTransactions".to_owned(), json!(false));
+        }
         file["config"]["evolve"] = evolve.into();
     }
     Ok(())
@@ -261,9 +264,10 @@ mod tests {
             "minBaseFee": 2 * GWEI, "gasPerByte": 100, "parameterAdmin": ONE, "baseFeeSink": ONE, "mintAdmin": ONE,
             "proposerControlAdmin": ONE,
             "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
-            "deployAllowlist": [ONE], "strictPrecompiles": true,
+            "deployAllowlist": [ONE], "strictPrecompiles": true, "batchTransactions": false,
         });
         assert_eq!(file["config"]["evolve"], evolve);
+        assert!(!created(&format!("{flags} --batch-transactions")).unwrap().contains("batchTransactions"));
         let first = chain(&flags).first_header(Default::default());
         assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));
     }

@@ -89,7 +89,7 @@ pub(crate) fn receipts(
 ) -> Result<(), &'static str> {
     require(records.len() == txs, "it has not one receipt per transaction")?;
     let (mut receipts, mut bloom, mut gas) = (Vec::with_capacity(txs), Bloom::ZERO, 0);
-    let has_batches = chain.extensions_at(header.number).is_some();
+    let has_batches = chain.has_batches_at(header.number);
     for record in records {
         require(record.cumulative_gas_used > gas, "a receipt uses no gas")?;
         gas = record.cumulative_gas_used;

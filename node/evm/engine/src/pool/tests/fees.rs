@@ -11,9 +11,11 @@ use baton_storage::memory::Disk;
 use super::rig::{FUNDED, GWEI, Rig, by_tip, signed, transfer};
 use crate::EvmHandle;
 use crate::dev::Key;
+use crate::fixtures::ev_tx::{self, with_high_s};
 use crate::fixtures::extensions::{MINIMUM, extended, owned_by};
 use crate::pool::{Ledger, Obstacle, Signatures, Status, StoreLedger};
 use crate::rules::admission;
+use crate::rules::ev_tx::SignedEvTx;
 use crate::rules::fees::{Change, PRECOMPILE, Parameters};
 use crate::rules::tx::Refusal;
 
@@ -116,4 +118,25 @@ async fn gas_above_the_cap_is_refused_from_clients_and_members() {
     let dropped = Receipt::Dropped(tx(50_001).hash(), refusal.to_string());
     assert_eq!(rig.forward(&[tx(50_001)]).await, Ok(vec![dropped]));
     assert_eq!((rig.send(&tx(50_001)).await, rig.send(&tx(50_000)).await), (Err(refusal), Ok(())));
+}
+
+#[test]
+fn a_new_batch_needs_its_type_and_low_signatures() {
+    let check = |is_on: bool, edit: fn(&mut SignedEvTx)| {
+        let EvmHandle { chain, senders, .. } =
+            EvmHandle::new(extended(serde_json::json!({ "batchTransactions": is_on })));
+        let mut signed = ev_tx::sign(ev_tx::transfer(chain.id(), 0, 1), &Key::of(0), Some(&Key::of(1)));
+        edit(&mut signed);
+        let (head, raw) = (chain.first_header(Default::default()), Tx(signed.encoded().0));
+        let ledger = StoreLedger::new(chain, senders, Arc::new(Disk::new().attach()));
+        let tx = ledger.decode(&[&raw]).remove(0).unwrap();
+        assert_eq!(ledger.check(&head, &tx).is_ok(), is_on, "another member has acknowledged it");
+        ledger.check_new(&head, &tx)
+    };
+    assert_eq!([check(true, |_| {}), check(false, |_| {})], [Ok(()), Err(Refusal::Type(0x76))]);
+    assert_eq!(check(true, |tx| tx.signature = with_high_s(tx.signature)), Err(Refusal::bad_signature()));
+    assert_eq!(
+        check(true, |tx| tx.sponsor_signature = tx.sponsor_signature.map(with_high_s)),
+        Err(Refusal::Sponsor)
+    );
 }

@@ -14,9 +14,9 @@ use crate::rules::fees::PRECOMPILE;
 use crate::rules::tx::Rules;
 
 /// Reads `config.evolve`, and applies its initial base fee to `genesis`.
-pub(super) fn read(genesis: &mut Genesis) -> Result<Option<Arc<Extensions>>, GenesisError> {
+pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, GenesisError> {
     let Some(value) = genesis.config.extra_fields.get("evolve") else { return Ok(None) };
-    let extensions = parse::from_value(value)?;
+    let (extensions, batches) = parse::from_value(value)?;
     if let Some(fee) = extensions.initial_base_fee.map(u128::from)
         && *genesis.base_fee_per_gas.get_or_insert(fee) != fee
     {
@@ -31,7 +31,7 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<Arc<Extensions>>, Gen
             format!("account {PRECOMPILE} is the precompile of parameterAdmin, and must have no storage");
         return Err(GenesisError::Refused { field: "alloc", rule });
     }
-    Ok(Some(Arc::new(extensions)))
+    Ok(Some((extensions, batches)))
 }
 
 impl Chain {

@@ -1,6 +1,6 @@
 //! The rules under `config.evolve`: ev-reth's extensions, and Baton's additions to them.
 //!
-//! Every rule applies from a block number on. [`Extensions::rules`] lists them for everything that compares
+//! Every rule applies from a block number on. `Chain::extension_rules` lists them for everything that compares
 //! schedules: the store, snapshots and the cluster's settings record.
 
 pub(super) mod parse;
@@ -31,7 +31,7 @@ pub fn active<T>(rule: &Option<Scheduled<T>>, number: u64) -> Option<&T> {
 /// The contents of `config.evolve`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Extensions {
-    /// The first block with type `0x76` and ev-reth's check of balances. No other rule begins earlier.
+    /// The first block with ev-reth's check of balances and, by default, type `0x76`. No other rule begins earlier.
     pub from: u64,
     /// The base fee of block 0, in wei.
     pub initial_base_fee: Option<u64>,
@@ -79,7 +79,7 @@ impl fmt::Display for Rule {
 }
 
 impl Extensions {
-    /// Returns every rule that affects execution.
+    /// Returns every rule of this struct that affects execution.
     #[must_use]
     pub fn rules(&self) -> Vec<Rule> {
         let address = |address: &Address| format!("{address:#x}");

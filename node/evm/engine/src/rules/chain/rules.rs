@@ -17,7 +17,11 @@ impl Chain {
     /// Returns the rules under `config.evolve`.
     #[must_use]
     pub fn extension_rules(&self) -> Vec<Rule> {
-        self.extensions().map(|extensions| extensions.rules()).unwrap_or_default()
+        self.extensions()
+            .into_iter()
+            .flat_map(|extensions| extensions.rules())
+            .chain(self.batch_rules())
+            .collect()
     }
 
     /// Describes an extension that applies to block `number` either here or under the `cluster`'s rules, but not both.

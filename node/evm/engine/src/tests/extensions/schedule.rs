@@ -88,3 +88,17 @@ fn members_compare_extensions_by_height() {
     assert_eq!((plain.fingerprint(), plain.schedule()), (late.fingerprint(), plain.rules_until(u64::MAX)));
     assert!(plain.schedule() != early.schedule() && early.schedule() != late.schedule());
 }
+
+#[test]
+fn batches_are_switched_on_and_off_at_a_height() {
+    for (before, is_on) in [(json!({ "batchTransactions": false }), true), (json!({}), false)] {
+        let from =
+            |height: u64| json!({ "batchTransactions": is_on, "batchTransactionsActivationHeight": height });
+        let mut rig = with_five_blocks(before);
+        assert_eq!(reopened(&rig, from(5)).err(), Some(OpenError::Rules(WrongRules::Extension(Height(4)))));
+        rig.engine = reopened(&rig, from(7)).unwrap();
+        let runs = [1, 2].map(|sender| rig.run(batch(sender, None, unsigned(0, &[pay(1)]))).is_ok());
+        assert_eq!(runs, [!is_on, is_on]);
+    }
+    assert_eq!(extended(json!({ "batchTransactions": true })).schedule(), extended(json!({})).schedule());
+}

@@ -21,15 +21,18 @@ const MAX_DEPLOYERS: usize = 1024;
 const UNSUPPORTED: [(&str, &str); 1] =
     [("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)")];
 
+/// The extensions, and the value of `batchTransactions`.
+pub(in crate::rules::chain) type Parsed = (Extensions, Option<Scheduled<bool>>);
+
 /// Reads the extensions from their parsed form.
-pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Extensions, GenesisError> {
+pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Parsed, GenesisError> {
     let raw = serde_json::value::to_raw_value(value);
     let raw = raw.map_err(|error| GenesisError::Malformed(error.to_string()))?;
     read(&Field::at(PATH, &raw))
 }
 
 /// Reads the extensions from the text of a file.
-pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisError> {
+pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, GenesisError> {
     let left = field.object()?.fields().map(|(key, field)| (key.to_owned(), field)).collect();
     let mut keys = Keys { left, known: Vec::new(), from: 0 };
     keys.from = keys.value("activationHeight", Field::number)?.unwrap_or(0);
@@ -57,7 +60,8 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, Gen
         ev_reth_05_batches: keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?,
         fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
     };
-    keys.finish().map(|()| extensions)
+    let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
+    keys.finish().map(|()| (extensions, batches))
 }
 
 fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
