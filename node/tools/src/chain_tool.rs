@@ -57,7 +57,7 @@ pub struct SetArgs {
     #[arg(long, value_name = "GAS", group = "change")]
     pub gas_limit: Option<u64>,
 
-    /// The minimum base fee, in wei or like `0.45gwei`.
+    /// The minimum base fee, in wei or like `4.5gwei`.
     #[arg(long, value_name = "FEE", group = "change")]
     pub min_base_fee: Option<String>,
 

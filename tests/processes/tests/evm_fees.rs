@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::io::Write;
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{Address, Bytes, TxKind, U256, keccak256};
+use alloy_eips::eip2930::AccessListItem;
+use alloy_primitives::{Address, B256, Bytes, TxKind, U256, keccak256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_messages::types::Tx;
 use serde_json::{Value, json};
@@ -84,6 +85,7 @@ async fn an_owner_changes_fees_under_load_and_they_cover_da() {
         format!("--eth-chain-id={CHAIN_ID}"),
         format!("--parameter-admin={}", admin.address()),
         format!("--fee-recipient={RECIPIENT}"),
+        "--gas-per-byte=100".to_owned(),
         "--min-base-fee=0.35gwei".to_owned(),
         "--initial-base-fee=0.35gwei".to_owned(),
     ];
@@ -161,4 +163,49 @@ async fn an_owner_changes_fees_under_load_and_they_cover_da() {
     let by_admin = 10_u128.pow(19) - balance(admin.address()).await;
     assert_eq!(balance(RECIPIENT).await, by_admin + all().map(|paid| paid.fee).sum::<u128>());
     full.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_recommended_fee_covers_da_with_ethereums_gas() {
+    const FEE: u128 = 4_500_000_000;
+    let (key, eth) = (Key::of(0), Eth::new(free_ports(1)));
+    let mut wish =
+        Wish::of(1, &[&CALM_FLAGS[..], &["--node.block_time=100ms", "--engine.kind=evm"]].concat());
+    wish.genesis_flags = vec![
+        format!("--eth-chain-id={CHAIN_ID}"),
+        format!("--fund={}=10", key.address()),
+        format!("--fee-recipient={RECIPIENT}"),
+        format!("--min-base-fee={FEE}"),
+    ];
+    let mut members = Members::new(wish).await;
+    members.set_flags(0, &[&format!("--eth.address={}", eth.server())]);
+    members.start_all().await;
+    members.reach_everywhere(2).await;
+    // In the last one, an access list fills the gas between the calldata's standard cost and its floor.
+    let shapes = [(0, 0, 0), (b'a', 388, 0), (b'a', 10_000, 0), (0, 100_000, 0), (0, 100_000, 314)];
+    for (nonce, (byte, size, keys)) in (0..).zip(shapes) {
+        let gas_limit = 21_000 + size as u64 * if byte == 0 { 10 } else { 40 };
+        let accessed = AccessListItem { address: RECIPIENT, storage_keys: vec![B256::ZERO; keys] };
+        let raw = key.raw(TxEip1559 {
+            chain_id: CHAIN_ID,
+            nonce,
+            gas_limit,
+            max_fee_per_gas: FEE + 1,
+            max_priority_fee_per_gas: 1,
+            to: TxKind::Call(RECIPIENT),
+            input: vec![byte; size].into(),
+            access_list: Vec::from_iter((keys > 0).then_some(accessed)).into(),
+            ..TxEip1559::default()
+        });
+        let receipt = eth.get("eth_sendRawTransactionSync", json!([raw])).await;
+        let [gas, price] = ["gasUsed", "effectiveGasPrice"].map(|name| quantity::<u128>(&receipt[name]));
+        assert!(gas == u128::from(gas_limit) && gas * price > da_cost(&raw), "{receipt}");
+    }
+
+    // A wallet's "send all" leaves nothing.
+    let balance =
+        async || quantity::<u128>(&eth.get("eth_getBalance", json!([key.address(), "latest"])).await);
+    let all = U256::from(balance().await - 21_000 * FEE);
+    eth.get("eth_sendRawTransactionSync", json!([key.transfer(CHAIN_ID, 5, RECIPIENT, all, FEE)])).await;
+    assert_eq!(balance().await, 0);
 }

@@ -10,11 +10,11 @@ const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
 /// Values for a new Ethereum genesis.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct EthereumArgs {
-    /// The minimum base fee, in wei or like `0.45gwei`. Without it, the base fee of an idle chain falls to 7 wei.
+    /// The minimum base fee, in wei or like `4.5gwei`. Without it, the base fee of an idle chain falls to 7 wei.
     #[arg(long, value_name = "FEE", help_heading = HEADING)]
     pub min_base_fee: Option<String>,
 
-    /// The least gas that a transaction pays for each byte of its data [default: 100 with `--min-base-fee`].
+    /// The least gas that a transaction pays for each byte of its data. It breaks tools that estimate gas locally.
     #[arg(long, value_name = "GAS", help_heading = HEADING)]
     pub gas_per_byte: Option<u64>,
 

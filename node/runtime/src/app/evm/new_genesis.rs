@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use baton_actors::signer::files::{read_public, utf8};
 use baton_evm_engine::rules::chain::ImportedAccounts;
 use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
-use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
+use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::types::Hash;
@@ -89,7 +89,7 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
     let fee = |flag, text: &Option<String>| text.as_deref().map(parse_fee).transpose().map_err(invalid(flag));
     let optional = |flag, text: &Option<String>| text.as_deref().map(|text| account(flag, text)).transpose();
     let min_base_fee = fee("--min-base-fee", &args.min_base_fee)?;
-    let gas_per_byte = args.gas_per_byte.or(min_base_fee.map(|_| DEFAULT_GAS_PER_BYTE));
+    let gas_per_byte = args.gas_per_byte;
     let (admin, sink) = (
         optional("--parameter-admin", &args.parameter_admin)?,
         optional("--base-fee-sink", &args.base_fee_sink)?,
@@ -257,7 +257,7 @@ mod tests {
         let flags = format!(
             "--fund {ONE} --min-base-fee 2gwei --parameter-admin {ONE} --gas-limit 9000000 --base-fee-sink {ONE} \
              --base-fee-max-change-denominator 50 --base-fee-elasticity-multiplier 4 --contract-size-limit 50000 \
-             --deploy-allowlist {ONE} --mint-admin {ONE} --proposer-admin {ONE}"
+             --gas-per-byte 100 --deploy-allowlist {ONE} --mint-admin {ONE} --proposer-admin {ONE}"
         );
         let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
         let evolve = json!({
