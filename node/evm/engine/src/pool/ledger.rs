@@ -85,6 +85,12 @@ pub trait Ledger: 'static {
         self.check(head, tx)
     }
 
+    /// Returns the reason why a pending transaction has become invalid, if it is known without waiting.
+    fn objection(&self, tx: &PendingTx) -> Option<Refusal> {
+        let _ = tx;
+        None
+    }
+
     /// Reads the last executed block and the given accounts.
     ///
     /// # Errors
@@ -281,6 +287,14 @@ impl Ledger for StoreLedger {
         }
         let base = self.chain.next_base_fee(head);
         self.unless_mined(tx, Refusal::FeeTooLow { sender: tx.sender, fee: tx.max_fee, base })
+    }
+
+    fn objection(&self, tx: &PendingTx) -> Option<Refusal> {
+        let reading = self.read_now(&BTreeSet::from([tx.sender])).ok()?;
+        match reading.accounts.get(&tx.sender)?.nonce {
+            next if next > tx.nonce => Some(Refusal::NonceTooLow { next, nonce: tx.nonce }),
+            _ => self.check(&reading.header, tx).err(),
+        }
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {

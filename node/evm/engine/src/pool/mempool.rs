@@ -446,7 +446,17 @@ impl Handler<DropTxs> for Mempool {
 
     fn handle(&mut self, DropTxs { hashes, reason }: DropTxs, _: &mut Context<Self>) {
         let fate = Fate::decode(reason);
-        self.update(|index| hashes.iter().for_each(|id| index.remove(id, Stage::Stored, Some(fate.clone()))));
+        // The engine's verdict carries no reason.
+        let explained = |id: &Hash| {
+            let tx = self.pool.index().entry(id).map(|entry| Arc::clone(&entry.tx));
+            let refusal =
+                tx.filter(|_| matches!(fate, Fate::Invalid(_))).and_then(|tx| self.ledger.objection(&tx));
+            refusal.map_or_else(|| fate.clone(), |refusal| Fate::Invalid(refusal.to_string()))
+        };
+        let fates: Vec<Fate> = hashes.iter().map(explained).collect();
+        self.update(|index| {
+            hashes.iter().zip(fates).for_each(|(id, fate)| index.remove(id, Stage::Stored, Some(fate)))
+        });
     }
 }
 

@@ -13,7 +13,7 @@ use crate::EvmHandle;
 use crate::dev::Key;
 use crate::fixtures::ev_tx::{self, with_high_s};
 use crate::fixtures::extensions::{MINIMUM, extended, owned_by};
-use crate::pool::{Ledger, Obstacle, Signatures, Status, StoreLedger};
+use crate::pool::{Fate, Ledger, Obstacle, Signatures, Status, StoreLedger};
 use crate::rules::admission;
 use crate::rules::ev_tx::SignedEvTx;
 use crate::rules::fees::{Change, PRECOMPILE, Parameters};
@@ -74,7 +74,11 @@ async fn after_a_change_pending_txs_wait_or_are_dropped() {
     rig.mine().await;
     rig.mine().await;
     assert_eq!(rig.status(&cheap), Status::Waiting(Obstacle::BaseFee(min_base_fee)));
-    assert!([&short, &large].iter().all(|tx| matches!(rig.status(tx), Status::Dropped(_))));
+    for (tx, reason) in
+        [(&short, Refusal::FloorGas { have: 31_000, want: 31_100 }), (&large, Refusal::BlockGas)]
+    {
+        assert_eq!(rig.status(tx), Status::Dropped(Fate::Invalid(reason.to_string())));
+    }
     rig.mine_with(vec![change(1, Change { min_base_fee: Some(0), ..Change::default() })]).await;
     for _ in 0..5 {
         rig.mine().await;
