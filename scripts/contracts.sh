@@ -27,8 +27,8 @@ if [ "${1:-}" = --write ]; then
 fi
 step "the wrapped coin's code matches its source" cmp code "$coin.hex"
 
-tar -xzOf "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)" package/src/libraries/Preinstalls.sol >Preinstalls.sol
-"$baton" devnet --engine evm --nodes 3 --sample --standard-contracts Preinstalls.sol --home net --base-port 28400 >devnet.log &
+package=$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)
+"$baton" devnet --engine evm --nodes 3 --sample --standard-contracts "$package" --home net --base-port 28400 >devnet.log &
 devnet=$!
 # The sample transfer shows that the chain produces blocks.
 for _ in $(seq 600); do if grep -q "1 ether" devnet.log; then break; fi; sleep 0.1; done

@@ -70,7 +70,7 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub import_accounts: Vec<PathBuf>,
 
-    /// Install Multicall3 and Permit2 from this text file, in which their code is recognised by its hash.
+    /// Install Multicall3 and Permit2 from this text file or npm package, in which their code is recognised by its hash.
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub standard_contracts: Option<PathBuf>,
 

@@ -120,6 +120,9 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
     show(&reading, settings);
     missing_fees(&reading.chain).for_each(|warning| note(&format!("warning: {warning}")));
+    if args.ethereum.standard_contracts.is_none() && !args.ethereum.no_standard_contracts {
+        note(&format!("for Multicall3 and Permit2, create the chain with {}", new_genesis::CONTRACTS_FLAG));
+    }
     Ok(())
 }
 

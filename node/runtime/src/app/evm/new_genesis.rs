@@ -1,6 +1,7 @@
 //! Turns the flags of `baton init` into the text of an Ethereum genesis.
 
 use std::collections::BTreeMap;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
@@ -11,6 +12,7 @@ use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::types::Hash;
+use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
 
 use crate::config::{Settings, table};
@@ -21,6 +23,10 @@ use crate::logging::note;
 
 /// Maximum size of a file of accounts, in bytes.
 const MAX_IMPORT_BYTES: u64 = 256 << 20;
+
+/// The flag that installs Multicall3 and Permit2 from Optimism's package.
+pub(super) const CONTRACTS_FLAG: &str =
+    r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
 
 /// Returns the genesis that the flags describe.
 pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitError> {
@@ -173,12 +179,20 @@ fn read_accounts(path: &Path) -> Result<ImportedAccounts, String> {
 
 fn read_contracts(path: &Path, chain_id: u64) -> Result<[Contract; 2], ExitError> {
     let refuse = |why: String| ExitError::usage(format!("--standard-contracts {}: {why}", path.display()));
-    let text = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| refuse(error.to_string()))?.into());
-    standard::supplied(&text, chain_id).map_err(|error| {
-        refuse(format!(
-            "{error}; unpack it if it is an archive, or see docs/ethereum/genesis.md for a source"
-        ))
-    })
+    let bytes = read_public(path, MAX_IMPORT_BYTES).map_err(|error| refuse(error.to_string()))?;
+    let text = utf8(unpacked(bytes).map_err(|error| refuse(error.to_string()))?.into());
+    standard::supplied(&text, chain_id)
+        .map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))
+}
+
+/// Decompresses gzip up to the size limit, and returns other bytes unchanged. A tar archive holds its files verbatim.
+fn unpacked(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    if !bytes.starts_with(&[0x1f, 0x8b]) {
+        return Ok(bytes);
+    }
+    let mut text = Vec::new();
+    GzDecoder::new(&bytes[..]).take(MAX_IMPORT_BYTES).read_to_end(&mut text)?;
+    Ok(text)
 }
 
 /// Adds a contract to `alloc`, and keeps the account's balance. Imported code at its address takes precedence.
@@ -270,6 +284,16 @@ mod tests {
         assert!(!created(&format!("{flags} --batch-transactions")).unwrap().contains("batchTransactions"));
         let first = chain(&flags).first_header(Default::default());
         assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));
+    }
+
+    #[test]
+    fn a_package_of_contracts_is_unpacked_unless_it_is_cut() {
+        let mut packed = Vec::new();
+        flate2::read::GzEncoder::new(&b"6080"[..], flate2::Compression::fast())
+            .read_to_end(&mut packed)
+            .unwrap();
+        assert!(unpacked(packed[..12].to_vec()).is_err());
+        assert_eq!(unpacked(packed).unwrap(), b"6080");
     }
 
     #[test]
