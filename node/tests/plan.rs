@@ -305,3 +305,26 @@ fn two_members_suffice_with_a_vote_record() {
         Site::planned(&format!("{HEAD}raft.record.url: {url}\nhosts:\n  a: 10.0.0.1\n  b: 10.0.0.2\n"));
     assert_eq!(site.setting("out/hosts/b/home", "raft.record.url"), url);
 }
+
+#[cfg(feature = "evm")]
+#[test]
+fn a_plan_takes_the_fees_and_admins_of_init() {
+    let (site, owner) = (Site::new(), format!("0x{}", "12".repeat(20)));
+    let plan = |more: &str| {
+        let keys =
+            format!("id: one, fund: [{owner}], fee_recipient: {owner}, parameter_admin: {owner}, {more}");
+        format!("{HEAD}{HOSTS}engine: evm\n").replace("id: one", &format!("{{ {keys} }}"))
+    };
+    site.refuses(&plan("min_base_fee: 4.5"), &["chain.min_base_fee", "is not a fee"]);
+    site.refuses(&plan("standard_contracts: none.tgz"), &["chain.standard_contracts", "none.tgz"]);
+    site.refuses(&plan(&format!("base_fee_sink: {owner}")), &["contradicts chain.fee_recipient"]);
+    site.plan(&plan("min_base_fee: 4500000000, gas_limit: 30000000")).unwrap();
+    let written = fs::read(site.path("out/hosts/b/home/config/eth-genesis.json")).unwrap();
+    let written: serde_json::Value = serde_json::from_slice(&written).unwrap();
+    let rules = serde_json::json!({
+        "minBaseFee": 4_500_000_000_u64, "feeRecipient": owner, "parameterAdmin": owner,
+        "strictPrecompiles": true, "batchTransactions": false,
+    });
+    assert_eq!((&written["config"]["evolve"], written["gasLimit"].as_str()), (&rules, Some("0x1c9c380")));
+    site.refuses(&plan("gas_limit: 30000000"), &["chain.min_base_fee", "was created with"]);
+}

@@ -16,6 +16,7 @@
 mod certificates;
 mod chain;
 mod file;
+mod genesis;
 mod hosts;
 mod nodes;
 mod operators;

@@ -18,7 +18,6 @@ use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
-use crate::init::ethereum::EthereumArgs;
 use crate::init::{InitArgs, provide_genesis, provide_key};
 use crate::keys::{Keyring, layout};
 use crate::logging::note;
@@ -81,8 +80,10 @@ pub(super) fn provide(
     let recorded = files::read_public(&root.join(FIXED), MAX_BYTES).map_err(lost)?;
     let mut recorded: Values = serde_json::from_slice(&recorded)
         .map_err(|error| ExitError::config(format!("{}: {error}", root.join(FIXED).display())))?;
-    // Chains of earlier versions, and those from a genesis file, got no admin from the plan.
-    recorded.entry("chain.proposer_admin".to_owned()).or_default();
+    // Chains of earlier versions, and those from a genesis file, got none of these from the plan.
+    for (key, _) in plan.chain.options() {
+        recorded.entry(key.to_owned()).or_default();
+    }
     if let Some((key, was, now)) = difference(&recorded, &fixed) {
         return Err(ExitError::config(format!(
             "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
@@ -183,21 +184,15 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
         fund_dev_accounts: false,
         eth_chain_id: chain.eth_chain_id,
         insecure_fast_kdf,
-        ethereum: EthereumArgs { proposer_admin: chain.proposer_admin.clone(), ..EthereumArgs::default() },
+        ethereum: chain.flags(),
         node: NodeArgs { home: Some(home.root().to_owned()), flags: Flags::default() },
     };
     if let Some((kind, app)) = chain_file(config).zip(app::find(&config.settings.value(table::ENGINE_KIND))) {
         if let Some(own) = &chain.eth_genesis {
             update(&kind.path(home, &config.settings), &read_checked(kind, own)?)?;
         }
-        app.init(home, &config.settings, &args).map_err(|error| {
-            ExitError::config(
-                error
-                    .message
-                    .replace("--fund", "chain.fund")
-                    .replace("--proposer-admin", "chain.proposer_admin"),
-            )
-        })?;
+        app.init(home, &config.settings, &args)
+            .map_err(|error| ExitError::config(chain.with_keys(error.message)))?;
     }
     if !keys::is_external(&config.settings) {
         let passphrase = Zeroizing::new(hex::encode(keys::system_random().random::<[u8; 32]>()));
@@ -244,7 +239,7 @@ fn fixed_values(plan: &Plan, member: &Config) -> Values {
     if chain.eth_genesis.is_none() {
         fixed.insert("chain.eth_chain_id", chain.eth_chain_id.map(|id| id.to_string()).unwrap_or_default());
         fixed.insert("chain.fund", chain.fund.join(","));
-        fixed.insert("chain.proposer_admin", chain.proposer_admin.clone().unwrap_or_default());
+        fixed.extend(chain.options().into_iter().map(|(key, value)| (key, value.unwrap_or_default())));
     }
     let used = values(&member.settings, profile::Role::Member);
     let keys = KEYS.iter().filter(|key| key.binding == Binding::Fixed);

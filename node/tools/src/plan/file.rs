@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value as Yaml};
 
+use super::genesis::Chain;
 use super::operators::Operators;
 use crate::config::cluster::{is_dialled, is_loopback, is_name};
 use crate::config::file::{File, read_yaml};
@@ -50,22 +51,6 @@ pub(super) struct Plan {
     pub(super) operators: Operators,
     /// The settings of all hosts.
     pub(super) settings: Settings,
-}
-
-/// The values from which the genesis files are created.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "keys and values, such as `id: my-chain`")]
-pub(super) struct Chain {
-    pub(super) id: String,
-    pub(super) eth_chain_id: Option<u64>,
-    /// Accounts with ether, as `ADDRESS=ETHER`.
-    #[serde(default)]
-    pub(super) fund: Vec<String>,
-    /// The account that may rotate the sequencer key.
-    pub(super) proposer_admin: Option<String>,
-    /// An Ethereum genesis in place of `eth_chain_id`, `fund` and `proposer_admin`.
-    pub(super) eth_genesis: Option<PathBuf>,
-    pub(super) forced_inclusion_epoch: Option<std::num::NonZeroU64>,
 }
 
 /// The load balancer in front of the members.
@@ -154,6 +139,7 @@ impl Plan {
         let missing = |key| refused(&file.source(key), key, "is missing");
         let mut chain: Chain = typed(file, "chain", chain.ok_or_else(|| missing("chain"))?)?;
         chain.eth_genesis = chain.eth_genesis.map(|genesis| path.with_file_name("").join(genesis));
+        chain.standard_contracts = chain.standard_contracts.map(|file| path.with_file_name("").join(file));
         let hosts: Mapping = typed(file, "hosts", hosts.ok_or_else(|| missing("hosts"))?)?;
         if hosts.len() > MAX_HOSTS {
             return Err(refused(
@@ -182,7 +168,7 @@ impl Plan {
 
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
         let refuse = |key: &str, rule: &str| Err(refused(&file.source(key), key, rule));
-        let Chain { id, eth_chain_id, fund, proposer_admin, eth_genesis, .. } = &self.chain;
+        let Chain { id, eth_chain_id, fund, eth_genesis, .. } = &self.chain;
         if id.is_empty() || id != crate::config::text::tidy(id) || crate::config::text::hidden(id).is_some() {
             return refuse("chain.id", "must be a name without invisible characters, like my-chain");
         }
@@ -190,9 +176,10 @@ impl Plan {
             ("chain.eth_genesis", eth_genesis.is_some()),
             ("chain.eth_chain_id", eth_chain_id.is_some()),
             ("chain.fund", !fund.is_empty()),
-            ("chain.proposer_admin", proposer_admin.is_some()),
         ];
-        let given: Vec<_> = ethereum.into_iter().filter_map(|(key, is_set)| is_set.then_some(key)).collect();
+        let options = self.chain.options().into_iter().map(|(key, value)| (key, value.is_some()));
+        let given: Vec<_> =
+            ethereum.into_iter().chain(options).filter_map(|(key, is_set)| is_set.then_some(key)).collect();
         let kind = self.settings.value(table::ENGINE_KIND);
         // An unknown engine comes first, because the rules below would blame the chain's keys for it.
         let engines = crate::engines::names();
@@ -208,6 +195,9 @@ impl Plan {
             [key, ..] if kind != "evm" => return refuse(key, &format!("needs the engine evm, not {kind}")),
             ["chain.eth_genesis", key, ..] => {
                 return refuse(key, "contradicts chain.eth_genesis: remove one");
+            }
+            _ if given.contains(&"chain.base_fee_sink") && given.contains(&"chain.fee_recipient") => {
+                return refuse("chain.base_fee_sink", "contradicts chain.fee_recipient: remove one");
             }
             _ if kind == "evm" && fund.is_empty() && eth_genesis.is_none() => {
                 return refuse(
