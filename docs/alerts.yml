@@ -187,6 +187,13 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: at this rate the disk is full within two weeks; add space, or remove old blocks with node.keep_blocks"
+      - alert: BatonDiskFillsFast
+        expr: evnode_disk_days_left < 2
+        for: 30m
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/failures.md#a-disk-fills-up"
+          summary: "{{ $labels.instance }}: at this rate production stops within two days; add space, or lower the gas limit"
       - alert: BatonStoreFailed
         expr: evnode_node_store_trouble == 1 or increase(evnode_raft_reopened_total[10m]) > 0
         labels: { severity: page }

@@ -8,6 +8,8 @@
 //! 1.5 times `min_free` (P9, hazard S2). Below half of `min_free`, the reserve file is removed so that the
 //! store can still finish its writes.
 
+mod growth;
+
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,6 +27,9 @@ use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
+
+use self::growth::Growth;
+pub use self::growth::GrowthMetrics;
 
 /// Time after which an unfinished probe is reported as a hanging file system.
 const HANGS_AFTER: Duration = Duration::from_secs(5);
@@ -117,13 +122,14 @@ struct Probe;
 struct Prober {
     config: Config,
     metrics: Metrics,
+    growth: Growth,
     room: Room,
     quiet: LogThrottle,
 }
 
 impl Prober {
     fn new(config: Config, metrics: Metrics) -> Self {
-        Self { config, metrics, room: Room::Enough, quiet: LogThrottle::default() }
+        Self { config, metrics, growth: Growth::default(), room: Room::Enough, quiet: LogThrottle::default() }
     }
 
     /// Measures the free space and manages the reserve file. Returns the level and the number of free bytes,
@@ -140,6 +146,7 @@ impl Prober {
             }
         };
         self.metrics.free.set(i64::try_from(free).unwrap_or(i64::MAX));
+        self.growth.record(Instant::now(), free, self.config.min_free);
         self.room = room(free, self.config.min_free, self.room);
         if let (Room::Low | Room::Critical, Some(FreeSpaceHook(relieve))) = (self.room, &self.config.relief) {
             match relieve() {
@@ -246,9 +253,18 @@ impl DiskWatch {
         listeners: Vec<Recipient<DiskHealthChanged>>,
         metrics: Metrics,
     ) -> Addr<Self> {
-        let prober_config = config.clone();
-        let prober =
-            Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| Prober::new(prober_config, metrics));
+        Self::start_with_growth(config, listeners, metrics, GrowthMetrics::default())
+    }
+
+    /// Like [`DiskWatch::start`], and also reports how fast the disk fills up.
+    pub fn start_with_growth(
+        config: Config,
+        listeners: Vec<Recipient<DiskHealthChanged>>,
+        metrics: Metrics,
+        growth: GrowthMetrics,
+    ) -> Addr<Self> {
+        let prober = Prober { growth: Growth::new(growth), ..Prober::new(config.clone(), metrics) };
+        let prober = Prober::start_in_arbiter(&Arbiter::new().handle(), move |_| prober);
         Self::over(config, prober.recipient(), listeners).start()
     }
 

@@ -60,6 +60,7 @@ pub(super) struct Resources {
     kv_metrics: kv_http::Metrics,
     rpc_metrics: rpc::Metrics,
     disk_metrics: disk::Metrics,
+    disk_growth: disk::GrowthMetrics,
 }
 
 /// The opened resources that are handed to the actors.
@@ -132,6 +133,8 @@ impl Resources {
         kv_metrics.register(registry.registry());
         rpc_metrics.register(registry.registry());
         disk_metrics.register(registry.registry());
+        let disk_growth = disk::GrowthMetrics::default();
+        disk_growth.register(registry.registry());
         if let Some(register) = app.as_mut().and_then(|app| app.register.take()) {
             register(registry.registry());
         }
@@ -151,6 +154,7 @@ impl Resources {
             kv_metrics,
             rpc_metrics,
             disk_metrics,
+            disk_growth,
         };
         Ok((outside, ForActors { execution, network, network_config, snapshots }))
     }
@@ -239,7 +243,7 @@ impl Resources {
             reserve: RESERVE_BYTES,
             interval: Duration::from_secs(1),
         };
-        DiskWatch::start(watch, disk, self.disk_metrics);
+        DiskWatch::start_with_growth(watch, disk, self.disk_metrics, self.disk_growth);
         Reports::begin(&config.raft.node_id, &condition, engine_metrics)
     }
 }
