@@ -24,6 +24,9 @@ impl RpcError {
     /// The code of the errors that `RpcError::unavailable` creates.
     pub(crate) const UNAVAILABLE: i64 = -32002;
 
+    /// The code of the errors that `RpcError::pruned` creates.
+    pub(crate) const PRUNED: i64 = 4444;
+
     /// Creates an error without data.
     pub fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None }
@@ -83,7 +86,7 @@ impl RpcError {
     /// Creates the error for pruned history (EIP-4444). `first` is the oldest available block.
     #[must_use]
     pub fn pruned(first: u64) -> Self {
-        Self::new(4444, format!("pruned history unavailable: this node keeps blocks from {first} on"))
+        Self::new(Self::PRUNED, format!("pruned history unavailable: this node keeps blocks from {first} on"))
     }
 
     /// Creates the error for an unknown method.

@@ -1,5 +1,6 @@
 //! Forwards requests to cluster members from a full node, which has no transaction queue.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl std::fmt::Debug for Forward {
 }
 
 /// A member's response.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) result: Result<Value, RpcError>,
     /// Whether the response to another attempt was lost or is outstanding. If so, another member may already
@@ -65,6 +66,7 @@ pub(super) struct Answer {
 
 #[derive(Deserialize)]
 struct Reply {
+    id: Option<usize>,
     #[serde(default, deserialize_with = "present")]
     result: Option<Value>,
     #[serde(default)]
@@ -76,15 +78,29 @@ fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<V
     Value::deserialize(deserializer).map(Some)
 }
 
-/// Parses a response body. A body with neither a result nor an error counts as a lost response.
-fn read(body: &[u8]) -> Result<Result<Value, RpcError>, NoAnswer> {
-    match serde_json::from_slice(body) {
-        Ok(Reply { error: Some(error), .. }) => Ok(Err(error)),
-        Ok(Reply { result: Some(result), error: None }) => Ok(Ok(result)),
-        Ok(Reply { result: None, error: None }) | Err(_) => {
-            Err(NoAnswer::Lost("the reply is not JSON-RPC".to_owned()))
+/// Encodes the requests with these indexes, which become their ids. Several form a batch.
+fn write(method: &str, params: &[Value], ids: &[usize]) -> Vec<u8> {
+    let request = |id: &usize| json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params[*id] });
+    let body: Value = if let [id] = ids { request(id) } else { ids.iter().map(request).collect() };
+    body.to_string().into_bytes()
+}
+
+/// Parses a response body into one result per id. A body that lacks one counts as a lost response.
+fn read(body: &[u8], ids: &[usize]) -> Result<Vec<Result<Value, RpcError>>, NoAnswer> {
+    let result = |reply: Reply| reply.error.map(Err).or(reply.result.map(Ok));
+    let results = match serde_json::from_slice::<Vec<Reply>>(body) {
+        Ok(replies) => {
+            let mut by_id: BTreeMap<_, _> = replies.into_iter().map(|reply| (reply.id, reply)).collect();
+            ids.iter().map(|id| by_id.remove(&Some(*id)).and_then(result)).collect()
         }
-    }
+        // A member can refuse a whole batch with one error.
+        Err(_) => serde_json::from_slice(body)
+            .ok()
+            .and_then(result)
+            .filter(|only| ids.len() == 1 || only.is_err())
+            .map(|only| vec![only; ids.len()]),
+    };
+    results.ok_or_else(|| NoAnswer::Lost("the reply is not JSON-RPC".to_owned()))
 }
 
 impl Forward {
@@ -113,46 +129,57 @@ impl Forward {
     ///
     /// Returns an error if no member is configured or available.
     pub(super) async fn send_request(&self, method: &str, params: Value) -> Result<Answer, RpcError> {
-        if self.is_empty() {
-            return Err(RpcError::server(
+        self.send_batch(method, &[params]).await.pop().expect("one answer for each")
+    }
+
+    /// Like `send_request`, for several calls of a method in one round trip. The next member gets only those that are
+    /// still open.
+    pub(super) async fn send_batch(&self, method: &str, params: &[Value]) -> Vec<Result<Answer, RpcError>> {
+        if self.is_empty() || params.is_empty() {
+            let refusal = RpcError::server(
                 "this node follows the chain and has no queue for transactions: eth.forward must name members, or \
                  send it to a member",
-            ));
+            );
+            return vec![Err(refusal); params.len()];
         }
-        let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let request = request.to_string().into_bytes();
-        let first = self.preferred.load(Ordering::Relaxed);
-        let (mut repeated, mut refused) = (false, None);
+        let no_reply = RpcError::unavailable("no reply from any member of the cluster, try again");
+        let mut answers: Vec<Result<Answer, RpcError>> = vec![Err(no_reply); params.len()];
+        let (first, mut is_lost) = (self.preferred.load(Ordering::Relaxed), false);
         let mut untried = (first..first + self.members.len()).map(|index| index % self.members.len());
         let mut attempts = FuturesUnordered::new();
         loop {
             attempts.extend(untried.next().map(|index| {
-                let posted = self.members[index].post(request.clone());
-                async move { (index, posted.await) }
+                let ids: Vec<usize> = (0..params.len()).filter(|id| answers[*id].is_err()).collect();
+                let posted = self.members[index].post(write(method, params, &ids));
+                async move { (index, ids, posted.await) }
             }));
-            let (index, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
+            let (index, ids, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
                 Ok(Some(attempt)) => attempt,
                 Ok(None) => break,
                 Err(_) => continue,
             };
             let member = &self.members[index];
-            match response.and_then(|body| read(&body)) {
-                Ok(Err(error)) if error.code == RpcError::UNAVAILABLE => refused = Some(error),
-                Ok(result) => {
-                    self.mark_reachable(index);
-                    return Ok(Answer { result, repeated: repeated || !attempts.is_empty() });
-                }
-                Err(error) => {
-                    tracing::debug!(member = member.name(), %error, "no reply from a member: trying the next one");
-                    repeated |= matches!(error, NoAnswer::Lost(_));
-                }
+            let results = response.and_then(|body| read(&body, &ids)).unwrap_or_else(|error| {
+tracing::debug!(member = member.name(), %error, "no reply from a member: trying the next one");
+is_lost |= matches!(error, NoAnswer::Lost(_));
+Vec::new()
+});
+            for (id, result) in ids.into_iter().zip(results) {
+                answers[id] = match result {
+                    _ if answers[id].is_ok() => continue,
+                    Err(error) if error.code == RpcError::UNAVAILABLE => Err(error),
+                    result => Ok(Answer { result, repeated: is_lost || !attempts.is_empty() }),
+                };
+            }
+            if answers.iter().all(Result::is_ok) {
+                self.mark_reachable(index);
+                return answers;
             }
         }
         if !self.all_down.swap(true, Ordering::Relaxed) {
             tracing::warn!(members = ?self, "no reply from any member in eth.forward: refusing transactions");
         }
-        Err(refused
-            .unwrap_or_else(|| RpcError::unavailable("no reply from any member of the cluster, try again")))
+        answers
     }
 
     fn mark_reachable(&self, index: usize) {
@@ -184,6 +211,7 @@ mod tests {
 
         fn post(&self, request: Vec<u8>) -> Posted<'_> {
             let request: Value = serde_json::from_slice(&request).unwrap();
+            let request = request.get(0).unwrap_or(&request);
             assert_eq!((&request["method"], &request["params"]), (&json!("m"), &json!([7])));
             let mut script = self.0.lock().unwrap();
             script.requests += 1;
@@ -246,6 +274,20 @@ mod tests {
         assert_eq!(answer, Answer { result: Err(RpcError::server("already known")), repeated: true });
         scripts[1].lock().unwrap().answer = Ok(json!("no JSON-RPC"));
         assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
+    }
+
+    #[tokio::test]
+    async fn the_next_member_gets_the_open_part_of_a_batch() {
+        let partly = json!([{ "id": 1, "error": RpcError::stopping() }, { "id": 0, "result": "a" }]);
+        let incomplete = json!([{ "id": 0, "result": "c" }]);
+        let (forward, scripts) = forward(vec![Ok(incomplete), Ok(partly), Ok(json!({ "result": "b" }))]);
+        let results = async || {
+            let answers = forward.send_batch("m", &[json!([7]), json!([7])]).await;
+            answers.into_iter().map(|answer| answer.unwrap().result).collect::<Vec<_>>()
+        };
+        assert_eq!(results().await, [Ok(json!("a")), Ok(json!("b"))]);
+        scripts[2].lock().unwrap().answer = Ok(json!({ "id": null, "error": RpcError::no_memory() }));
+        assert_eq!(results().await, vec![Err(RpcError::no_memory()); 2]);
     }
 
     /// A member that responds with its delay in seconds, after that delay.

@@ -76,6 +76,7 @@ mod turns;
 mod txpool;
 mod unfunded;
 mod unsigned;
+mod upstream;
 mod view;
 mod watch;
 mod wire;

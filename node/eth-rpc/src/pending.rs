@@ -76,10 +76,11 @@ pub async fn follow_member(api: Api) {
         // Most transactions are mined meanwhile, and need no request.
         tokio::time::sleep(CHECK_INTERVAL).await;
         left.retain(|hash| pool.get(hash).is_some());
-        for hash in left.split_off(left.len().saturating_sub(MAX_CHECKED_TXS)) {
-            let Ok(answer) = members.send_request("baton_getTransactionStatus", json!([hash])).await else {
-                break;
-            };
+        let checked = left.split_off(left.len().saturating_sub(MAX_CHECKED_TXS));
+        let params: Vec<_> = checked.iter().map(|hash| json!([hash])).collect();
+        let answers = members.send_batch("baton_getTransactionStatus", &params).await;
+        for (hash, answer) in checked.into_iter().zip(answers) {
+            let Ok(answer) = answer else { continue };
             // Another member may hold a transaction that this member does not know, so only a drop counts.
             if let Some(TransactionStatus::Dropped { reason, .. }) =
                 answer.result.ok().and_then(|status| serde_json::from_value(status).ok())

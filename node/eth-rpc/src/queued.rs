@@ -86,7 +86,12 @@ impl Server {
     /// Handles `eth_getTransactionByHash`.
     pub(super) async fn transaction(&self, hash: B256) -> Answer {
         match self {
-            Self::Embedded(api) => api.run(Cost::Read, move |api| to_raw(&api.transaction(&hash)?)).await,
+            Self::Embedded(api) => {
+                match api.run(Cost::Read, move |api| to_raw(&api.transaction(&hash)?)).await? {
+                    found if found.get() == "null" => to_raw(&api.transaction_at_member(hash).await?),
+                    found => Ok(found),
+                }
+            }
             Self::External(gateway) => {
                 // Read the pool first. Otherwise a transaction that is executed meanwhile is in neither.
                 let pending = self.pool().get(&hash);
@@ -108,7 +113,10 @@ impl Server {
     pub(super) async fn raw_transaction(&self, hash: B256) -> Result<Option<Bytes>, RpcError> {
         match (self, self.pool().get(&hash)) {
             (_, Some(pending)) => Ok(Some(Bytes(pending.raw.0.clone()))),
-            (Self::Embedded(api), None) => api.run(Cost::Read, move |api| api.raw(&hash)).await,
+            (Self::Embedded(api), None) => match api.run(Cost::Read, move |api| api.raw(&hash)).await? {
+                None => api.look_up_at_member("eth_getRawTransactionByHash", hash).await,
+                found => Ok(found),
+            },
             (Self::External(gateway), None) => {
                 gateway.read(Cost::Read, "eth_getRawTransactionByHash", [hash]).await
             }

@@ -7,17 +7,15 @@ use std::time::Duration;
 use alloy_primitives::{B256, Bytes};
 use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::rules::admission;
-use baton_evm_engine::rules::tx::{Duplicate, Refusal};
+use baton_evm_engine::rules::tx::Refusal;
 use baton_messages::types::Tx;
-use serde_json::json;
 
 use super::capacity::Cost;
 use super::error::RpcError;
-use super::forward::Forward;
 use super::freshness::Pass;
 use super::gateway::Gateway;
 use super::table::{Answer, to_raw};
-use super::{Api, Server, Submission, unfunded};
+use super::{Server, Submission, unfunded};
 
 /// Default and maximum timeout of `eth_sendRawTransactionSync`.
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
@@ -40,7 +38,7 @@ impl Server {
         self.send_all(vec![Ok(raw)]).await.pop().expect("one answer for each")
     }
 
-    /// Submits several transactions in order. On a member, they share one disk write. An error in `raw` is
+    /// Submits several transactions in order. They share one disk write. An error in `raw` is
     /// returned in its place.
     pub(super) async fn send_all(&self, raw: Vec<Result<Bytes, RpcError>>) -> Vec<Result<B256, RpcError>> {
         let (senders, count) = (self.senders().clone(), raw.len());
@@ -80,11 +78,7 @@ impl Server {
         match self {
             Self::Embedded(api) => {
                 if let Submission::Forward(members) = &*api.submission {
-                    let mut answers = Vec::with_capacity(txs.len());
-                    for tx in txs {
-                        answers.push(async { api.forward(members, tx?).await }.await);
-                    }
-                    return answers;
+                    return api.forward(members, txs).await;
                 }
             }
             Self::External(gateway) => {
@@ -184,34 +178,5 @@ impl Server {
                 format!("The transaction was added to the transaction pool but wasn't processed in {wait:?}");
             Err(RpcError { data: Some(hash.to_string().into()), ..RpcError::new(4, message) })
         })
-    }
-}
-
-impl Api {
-    /// Forwards a transaction to a member for validation and queuing. The member's errors are returned
-    /// unchanged.
-    async fn forward(&self, members: &Forward, tx: PendingTx) -> Result<B256, RpcError> {
-        let _slot = self.capacity.enter(Cost::Forward).await?;
-        let (hash, raw) = (tx.hash, Bytes(tx.raw.0.clone()));
-        let answer = members.send_request("eth_sendRawTransaction", json!([raw])).await?;
-        match answer.result {
-            Ok(_) => {}
-            // The member already knows the transaction, so an earlier attempt succeeded and only its response
-            // was lost.
-            Err(error)
-                if answer.repeated && Duplicate::decode(&error.message) == Some(Duplicate::Pending) => {}
-            // The response to an earlier attempt was lost, and that attempt may have put the transaction into
-            // a block. The retry then fails only because the nonce is already used. Look the transaction up,
-            // and report success if a member has it.
-            Err(error) if answer.repeated => {
-                let found = members.send_request("eth_getTransactionByHash", json!([hash])).await;
-                if !found.is_ok_and(|found| found.result.is_ok_and(|tx| tx.is_object())) {
-                    return Err(error);
-                }
-            }
-            Err(error) => return Err(error),
-        }
-        self.shared.pool.show(tx).await;
-        Ok(hash)
     }
 }

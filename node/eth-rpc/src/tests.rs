@@ -11,6 +11,7 @@ mod fee_rules;
 mod fees;
 mod freshness;
 mod front;
+mod full_nodes;
 mod fuzz;
 mod history;
 mod limits;

@@ -59,7 +59,7 @@ pub fn funded() -> impl Iterator<Item = Address> {
 
 /// Runs the scenario of every difference.
 pub async fn check_all(pair: &Pair) {
-    let member = &pair.cluster.eth[0];
+    let member = &pair.entries[0];
     for difference in Difference::ALL {
         match difference {
             Difference::DelegatedAccountsAreNotLimited => delegated_accounts(pair, member).await,

@@ -1,4 +1,5 @@
-//! Sends the same random user behaviour to geth and to a cluster of three, and compares the outcomes.
+//! Sends the same random user behaviour to geth and to a cluster of three, directly or through two full nodes, and
+//! compares the outcomes.
 //!
 //! A seed runs in rounds. While neither chain makes blocks, users send transactions and install filters; each
 //! reply and the sender's pending view must be equal. Then both chains mine all that they can, and the mined
@@ -21,7 +22,7 @@ use serde_json::{Value, json};
 use sim::process::{Eth, EthError, Geth};
 
 use self::intended::Difference;
-use self::pair::{Pair, View, converge};
+use self::pair::{Pair, Through, View, converge};
 use self::users::{Role, Step, Users};
 use self::watchers::{Feed, Interest, Watcher, without_position};
 
@@ -66,7 +67,7 @@ impl<'a> Run<'a> {
             run.views.push(pair.geth_view(user.address).await);
         }
         let mut announcements = vec![];
-        for node in pair.cluster.eth.iter().chain([&pair.geth]) {
+        for node in pair.entries.iter().chain([&pair.geth]) {
             announcements.push(Feed::install(node, &Interest::PendingTxs, seed.is_multiple_of(2)).await);
         }
         for round in 0..ROUNDS {
@@ -111,7 +112,7 @@ impl<'a> Run<'a> {
     /// Sends a step to both sides, and compares their replies and then the sender's pending view.
     async fn send(&mut self, Step { name, user, txs }: Step) {
         let (address, member) =
-            (self.users.all[user].address, &self.pair.cluster.eth[self.users.all[user].member]);
+            (self.users.all[user].address, &self.pair.entries[self.users.all[user].member]);
         let context = format!("seed {}: {name} of user {user} with {:?}", self.seed, self.views[user]);
         let theirs = self.pair.geth.send_all(&txs).await;
         if let [Err(error)] = &theirs[..]
@@ -133,6 +134,16 @@ impl<'a> Run<'a> {
         let (ours, theirs) = tokio::join!(View::of(member, address), self.pair.geth_view(address));
         assert_eq!(ours, theirs, "{context}");
         self.views[user] = theirs;
+
+        // A load balancer can take the user's next request to another node.
+        let other = &self.pair.entries[usize::from(self.users.all[user].member != 1)];
+        let is_pending = |hash| self.views[user].pool.values().any(|tx| tx.hash == hash);
+        if let Some(raw) = txs.iter().rfind(|raw| is_pending(keccak256(raw))) {
+            let find = async |node: &Eth| node.get("eth_getTransactionByHash", json!([keccak256(raw)])).await;
+            assert_eq!(find(other).await, find(&self.pair.geth).await, "{context}");
+            let again = other.ask("eth_sendRawTransaction", json!([raw])).await;
+            assert_eq!(verdict(&again), Err((-32000, "already known")), "{context}");
+        }
     }
 
     /// Mines on both sides, and compares the transactions, their order and their receipts.
@@ -152,7 +163,7 @@ impl<'a> Run<'a> {
         let order = |txs: &[B256]| txs.iter().filter(is_ordered).copied().collect::<Vec<_>>();
         assert_eq!(order(&ours), order(&theirs), "seed {seed}: the order of transactions");
 
-        let member = &self.pair.cluster.eth[self.users.rng.random_range(0..3)];
+        let member = &self.pair.entries[self.users.rng.random_range(0..3)];
         let (our_receipts, their_receipts) =
             tokio::join!(receipts(member, &ours), receipts(&self.pair.geth, &ours));
         for (ours, theirs) in our_receipts.iter().zip(&their_receipts) {
@@ -165,7 +176,7 @@ impl<'a> Run<'a> {
     /// Compares a user's nonces, balance, code and pending transactions after a round.
     async fn compare_account(&mut self, user: usize) {
         let (address, member) =
-            (self.users.all[user].address, &self.pair.cluster.eth[self.users.all[user].member]);
+            (self.users.all[user].address, &self.pair.entries[self.users.all[user].member]);
         let (theirs, mut difference) = (self.pair.geth_view(address).await, None);
         converge(&format!("seed {}: the account of user {user}", self.seed), async || {
             let ours = View::of(member, address).await;
@@ -210,18 +221,23 @@ impl<'a> Run<'a> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_users_get_the_same_outcomes_as_from_geth() {
+    compare("random_users_get_the_same_outcomes_as_from_geth", Through::Members).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_full_nodes_give_the_same_outcomes_as_geth() {
+    compare("two_full_nodes_give_the_same_outcomes_as_geth", Through::FullNodes).await;
+}
+
+async fn compare(test: &str, through: Through) {
     let Some(program) = Geth::program() else {
-        return sim::skip(
-            "random_users_get_the_same_outcomes_as_from_geth",
-            "geth",
-            "BATON_GETH does not name geth",
-        );
+        return sim::skip(test, "geth", "BATON_GETH does not name geth");
     };
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let first = number("BATON_SEED").unwrap_or(0);
     let seeds = first..first + number("BATON_GETH_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let funded = seeds.clone().flat_map(|seed| Users::new(seed).funded()).chain(intended::funded());
-    let (pair, mut counts) = (Pair::start(&program, funded).await, Counts::new());
+    let (pair, mut counts) = (Pair::start(&program, through, funded).await, Counts::new());
     for seed in seeds {
         Run::seed(&pair, &mut counts, seed).await;
     }

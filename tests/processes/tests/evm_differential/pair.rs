@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use serde_json::{Value, json};
-use sim::process::{CALM_FLAGS, Eth, EthCluster, Geth, PATIENCE, Wish, quantity};
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Follower, Geth, PATIENCE, Wish, quantity};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
@@ -96,14 +96,24 @@ pub async fn mined_after(node: &Eth, after: u64) -> Vec<B256> {
     mined
 }
 
+/// The nodes that users talk to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Through {
+    Members,
+    FullNodes,
+}
+
 pub struct Pair {
     pub cluster: EthCluster,
     pub geth: Eth,
+    /// The three nodes that users choose from. Of two full nodes, the first appears twice.
+    pub entries: Vec<Eth>,
+    full_nodes: Vec<Follower>,
     _process: (Geth, TempDir),
 }
 
 impl Pair {
-    pub async fn start(program: &Path, funded: impl IntoIterator<Item = Address>) -> Self {
+    pub async fn start(program: &Path, through: Through, funded: impl IntoIterator<Item = Address>) -> Self {
         let mut genesis = EthCluster::genesis(funded);
         genesis["baseFeePerGas"] = json!(format!("{BASE_FEE:#x}"));
         let (home, min_tip) = (tempfile::tempdir().expect("a temporary directory"), MIN_TIP.to_string());
@@ -121,12 +131,38 @@ impl Pair {
             let pool = ["--eth.order=tip", "--eth.min_tip", &min_tip, "--eth.sender_txs=0"];
             let clients = ["--eth.client_rate=0", "--eth.client_concurrency=0", "--eth.client_filters=0"];
             let cluster = EthCluster::start(wish, &genesis, &[&pool[..], &clients].concat()).await;
-            cluster.pause().await;
-            cluster
+            let (mut entries, mut full_nodes) = (cluster.eth.clone(), vec![]);
+            if through == Through::FullNodes {
+                let peer = cluster.members.peer_address(cluster.leader().await.0).await;
+                for entry in &mut entries[..2] {
+                    let ((own, eth), member) =
+                        (cluster.full_node_flags(), format!("http://{}", entry.server()));
+                    let flags = [&own.each_ref().map(String::as_str)[..], &pool, &clients].concat();
+                    let place = [("--p2p.peers", &*peer), ("--eth.forward", &member)];
+                    let mut node = Follower::of(&cluster.members.home(0).genesis(), &place, &flags).await;
+                    node.start();
+                    node.execute(1).await;
+                    full_nodes.push(node);
+                    *entry = eth;
+                }
+                entries[2] = entries[0].clone();
+            }
+            (cluster, entries, full_nodes)
         };
-        let (geth, cluster) = tokio::join!(geth, cluster);
+        let (geth, (cluster, entries, full_nodes)) = tokio::join!(geth, cluster);
         let port = geth.eth_url().rsplit(':').next().and_then(|port| port.parse().ok());
-        Self { cluster, geth: Eth::new(port.expect("the URL has a port")), _process: (geth, home) }
+        let eth = Eth::new(port.expect("the URL has a port"));
+        let pair = Self { cluster, geth: eth, entries, full_nodes, _process: (geth, home) };
+        pair.pause().await;
+        pair
+    }
+
+    /// Stops block production, and waits until every node has executed the last block.
+    async fn pause(&self) {
+        self.cluster.pause().await;
+        for node in &self.full_nodes {
+            node.execute(self.cluster.eth[0].height().await).await;
+        }
     }
 
     /// Returns geth's view of an account, once its pool has caught up. geth updates the pool in the background.
@@ -173,7 +209,7 @@ impl Pair {
         // A replacement that has not reached the leader could lose against the transaction that it replaces.
         for (account, member) in senders {
             let pool = async |node| View::of(node, *account).await.pool;
-            let both = async || tokio::join!(pool(leader), pool(&self.cluster.eth[*member]));
+            let both = async || tokio::join!(pool(leader), pool(&self.entries[*member]));
             converge("the leader's copy of a member's transactions", both).await;
         }
         let before = leader.height().await;
@@ -189,7 +225,7 @@ impl Pair {
         })
         .await;
         self.cluster.members.reach(leader.height().await + 1).await;
-        self.cluster.pause().await;
+        self.pause().await;
         mined_after(leader, before).await
     }
 }

@@ -42,7 +42,7 @@ const ROLES: [Role; 9] = {
 pub struct User {
     pub role: Role,
     pub address: Address,
-    /// The member that receives all of this user's transactions.
+    /// The index of the node that receives all of this user's transactions.
     pub member: usize,
     key: Key,
     sent: Vec<Bytes>,

@@ -164,7 +164,7 @@ impl Watcher {
             // No event has a third topic.
             _ => Interest::Logs(json!({ "topics": [first, [], null] })),
         };
-        let (member, by_socket) = (&pair.cluster.eth[rng.random_range(0..3)], rng.random_bool(0.5));
+        let (member, by_socket) = (&pair.entries[rng.random_range(0..3)], rng.random_bool(0.5));
         let geth = Feed::install(&pair.geth, &interest, by_socket).await;
         Self { baton: Feed::install(member, &interest, by_socket).await, geth, interest }
     }
