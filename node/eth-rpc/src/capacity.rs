@@ -6,6 +6,7 @@ use std::sync::Arc;
 use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
 
 use super::Config;
 use super::backlog::{Backlog, Waiting};
@@ -121,6 +122,7 @@ struct Resources {
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
+    stalled: Notify,
 }
 
 /// A handle to the server's resources. Whatever is taken through it is charged to one client.
@@ -151,6 +153,7 @@ impl Capacity {
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
+            stalled: Notify::new(),
         };
         Self { resources: Arc::new(resources), client: Client::LOCAL }
     }
@@ -292,6 +295,11 @@ impl Capacity {
         self.resources.subscriptions.add(self.client(), admits).ok_or_else(|| {
             RpcError::limit(format!("too many subscriptions: at most {SUBSCRIPTIONS_PER_CLIENT} per client"))
         })
+    }
+
+    /// Returns the signal that repeats while this node does not follow the chain.
+    pub(super) fn stalled(&self) -> &Notify {
+        &self.resources.stalled
     }
 
     /// Returns an empty reservation for a request.

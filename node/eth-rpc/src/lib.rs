@@ -65,6 +65,7 @@ mod shapes;
 mod simulate;
 mod slots;
 mod socket;
+mod stalls;
 mod submit;
 mod subscriptions;
 mod syncing;

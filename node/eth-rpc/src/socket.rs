@@ -201,11 +201,20 @@ impl Subscriptions {
         let head = format!(
             r#"{{"jsonrpc":"2.0","method":"eth_subscription","params":{{"subscription":"{id}","result":"#
         );
+        // This subscription reports on the node itself, so it stays true during a stall.
+        let is_about_node = Params::parse(params)?.next::<String>()? == "syncing";
         let sender = self.sender.clone();
         let task = self.tasks.spawn(async move {
             let _held = (reservation, counted);
+let mut stalled = std::pin::pin!(capacity.stalled().notified());
             loop {
-                feed.forward(&capacity, &head, &sender).await?;
+                tokio::select! {
+                    biased;
+                    () = &mut stalled, if !is_about_node => {
+                        return Err(RpcError::unavailable("this node does not follow the chain: use another one"));
+                    }
+                    forwarded = feed.forward(&capacity, &head, &sender) => forwarded?,
+                }
             }
         });
         self.by_id.insert(id.clone(), task);

@@ -22,6 +22,7 @@ mod overrides;
 mod parity;
 mod relaying;
 mod sockets;
+mod stalls;
 
 use std::sync::Arc;
 

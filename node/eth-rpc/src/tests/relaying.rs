@@ -47,7 +47,7 @@ impl<M: Message + 'static> Handler<M> for Scripted<M> {
     }
 }
 
-fn scripted<M: Message<Result: Send> + Send + 'static>() -> (Recipient<M>, Calls<M>) {
+pub(super) fn scripted<M: Message<Result: Send> + Send + 'static>() -> (Recipient<M>, Calls<M>) {
     let (sender, calls) = mpsc::channel(16);
     (Scripted(sender).start().recipient(), calls)
 }

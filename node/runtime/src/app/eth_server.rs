@@ -49,6 +49,7 @@ pub(super) fn client_backlog(settings: &Settings) -> usize {
 /// checks.
 pub(super) fn router(server: Server, intake: &Intake) -> Router {
     tokio::spawn(server.track_elections(intake.status.clone()));
+    tokio::spawn(server.track_stalls(intake.status.clone()));
     server.sharing_filters(intake.app_calls.clone()).router().merge(intake.probes.clone())
 }
 
