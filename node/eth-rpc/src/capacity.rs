@@ -1,7 +1,7 @@
 //! The server's threads, memory and connections, and one client's access to them.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
@@ -15,6 +15,7 @@ use super::error::RpcError;
 use super::grouping::Grouping;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
+use super::metrics::Metrics;
 use super::turns::{Turn, Turns};
 
 const MIB: usize = 1 << 20;
@@ -123,6 +124,7 @@ struct Resources {
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
     stalled: Notify,
+    metrics: OnceLock<Metrics>,
 }
 
 /// A handle to the server's resources. Whatever is taken through it is charged to one client.
@@ -154,6 +156,7 @@ impl Capacity {
             sockets: Arc::default(),
             subscriptions: Arc::default(),
             stalled: Notify::new(),
+            metrics: OnceLock::new(),
         };
         Self { resources: Arc::new(resources), client: Client::LOCAL }
     }
@@ -295,6 +298,10 @@ impl Capacity {
         self.resources.subscriptions.add(self.client(), admits).ok_or_else(|| {
             RpcError::limit(format!("too many subscriptions: at most {SUBSCRIPTIONS_PER_CLIENT} per client"))
         })
+    }
+
+    pub(super) fn metrics(&self) -> &OnceLock<Metrics> {
+        &self.resources.metrics
     }
 
     /// Returns the signal that repeats while this node does not follow the chain.

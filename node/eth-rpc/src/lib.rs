@@ -43,6 +43,7 @@ mod logs;
 mod memory;
 mod message;
 mod methods;
+mod metrics;
 mod namespaces;
 mod next_block;
 mod oracle;
@@ -96,6 +97,7 @@ use self::clients::ClientLimits;
 use self::error::RpcError;
 use self::forward::Forward;
 use self::gateway::Gateway;
+pub use self::metrics::Metrics;
 
 /// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]

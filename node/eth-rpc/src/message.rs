@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 
 use super::error::RpcError;
 use super::memory::{Buffer, Reservation};
+use super::metrics::Unanswered;
 
 /// The memory that a request is charged in addition to its text, for its task.
 pub(super) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
@@ -134,11 +135,12 @@ pub(super) struct Outgoing {
     is_batch: bool,
     /// Maximum size of one result.
     result_bytes: usize,
+    pub(super) unanswered: Option<Unanswered>,
 }
 
 impl Outgoing {
     pub(super) const fn new(buffer: Buffer, is_batch: bool, result_bytes: usize) -> Self {
-        Self { buffer, is_batch, result_bytes }
+        Self { buffer, is_batch, result_bytes, unanswered: None }
     }
 
     /// Returns the size of the responses so far.
@@ -154,6 +156,9 @@ impl Outgoing {
     ) {
         let (start, limit) = (self.len(), self.result_bytes);
         let written = self.append(id.unwrap_or(RawValue::NULL), "result", |out| write(out, limit));
+        if let Some(unanswered) = &mut self.unanswered {
+            unanswered.answered(written.as_ref().err());
+        }
         let Some(id) = id else { return self.buffer.truncate(start) };
         let Err(error) = written else { return };
         let Err(refusal) = self.append(id, "error", |out| out.push_json(&error, limit)) else { return };

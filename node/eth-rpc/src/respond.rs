@@ -17,6 +17,7 @@ use super::front::FilterMethod;
 use super::gateway::{self, Gateway};
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
+use super::metrics::OTHER_METHOD;
 use super::params::Params;
 use super::socket::Subscriptions;
 use super::table::{Answer, Handler, Local, Shared};
@@ -67,6 +68,13 @@ impl Server {
         pass: &mut Pass,
     ) -> Option<Bytes> {
         let Incoming { requests, is_batch, refusal } = incoming;
+        let label =
+            |request: &Request| methods::find(&request.method).map_or(OTHER_METHOD, |method| method.name);
+        let unanswered = self
+            .capacity()
+            .metrics()
+            .get()
+            .map(|metrics| metrics.begin(requests.iter().map(label).collect()));
         let in_progress = refusal.map_or_else(|| self.capacity().begin_request(), Err);
         self.pool().loaded().await;
         let check = |request: Request| {
@@ -93,6 +101,7 @@ impl Server {
             api.learn_backlog().await;
         }
         let mut out = Outgoing::new(self.capacity().answer_buffer(), is_batch, self.result_bytes());
+        out.unanswered = unanswered;
         while let Some((request, cost)) = left.pop_front() {
             let (id, params) = (request.id.as_deref(), request.params.as_deref());
             let cost = match cost {

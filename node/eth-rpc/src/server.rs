@@ -26,7 +26,7 @@ use super::clients::Client;
 use super::error::RpcError;
 use super::forward::Forward;
 use super::message::REQUEST_OVERHEAD_BYTES;
-use super::{Config, Submission, hosts, socket};
+use super::{Config, Metrics, Submission, hosts, socket};
 
 /// HTTP header that marks a request as forwarded by a full node.
 pub const FORWARDED: &str = "baton-forwarded";
@@ -35,6 +35,13 @@ pub const FORWARDED: &str = "baton-forwarded";
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Server {
+    /// Sets the metrics in which requests are counted. Only the first call has an effect.
+    #[must_use]
+    pub fn with_metrics(self, metrics: Metrics) -> Self {
+        self.capacity().metrics().get_or_init(|| metrics).export();
+        self
+    }
+
     /// Returns the server's routes.
     ///
     /// The listener must add each request's peer as a `ConnectInfo<SocketAddr>`. Requests without one count as
@@ -44,6 +51,7 @@ impl Server {
         Router::new()
             .route("/", get(upgrade).post(post).options(preflight))
             .layer(middleware::from_fn_with_state(names, hosts::check))
+            .layer(middleware::map_response_with_state(self.capacity().clone(), count))
             .with_state(self)
     }
 
@@ -172,6 +180,13 @@ impl Server {
             Err((StatusCode::REQUEST_TIMEOUT, format!("the request did not arrive within {BODY_TIMEOUT:?}")))
         })
     }
+}
+
+async fn count(State(capacity): State<Capacity>, response: Response) -> Response {
+    if let Some(metrics) = capacity.metrics().get() {
+        metrics.responded(response.status());
+    }
+    response
 }
 
 async fn preflight(State(server): State<Server>, headers: HeaderMap) -> Response {

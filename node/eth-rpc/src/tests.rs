@@ -15,6 +15,7 @@ mod full_nodes;
 mod fuzz;
 mod history;
 mod limits;
+mod metrics;
 mod next_block;
 mod otterscan;
 mod overload;

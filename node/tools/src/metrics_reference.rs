@@ -69,6 +69,8 @@ fn add_full_node(registrar: &mut Registrar<'_>) {
 fn add_ethereum(registrar: &mut Registrar<'_>) {
     #[cfg(feature = "evm")]
     baton_evm_engine::pool::Metrics::default().add_to(registrar);
+    #[cfg(feature = "evm")]
+    baton_eth_rpc::Metrics::default().add_to(registrar);
     #[cfg(not(feature = "evm"))]
     let _ = registrar;
 }

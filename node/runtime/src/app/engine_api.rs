@@ -131,6 +131,7 @@ fn serve(
     config: &remote::Config,
     rpc: rpc::Config,
     backlog: usize,
+    metrics: rpc::Metrics,
     shared: RemoteHandle,
     queued: Vec<Tx>,
 ) -> Serve {
@@ -139,7 +140,8 @@ fn serve(
         let client = client.expect("the engine has made such a client");
         let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
-        super::eth_server::router(Server::External(gateway).with_client_backlog(backlog), intake)
+        let server = Server::External(gateway).with_client_backlog(backlog).with_metrics(metrics);
+        super::eth_server::router(server, intake)
     })
 }
 
@@ -214,10 +216,12 @@ impl App for EngineApi {
         let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));
         let rpc = super::eth_server::config(settings)?;
         let backlog = super::eth_server::client_backlog(settings);
-        let server =
-            server.map(|address| (address, serve(&config, rpc, backlog, shared.clone(), queued.clone())));
+        let metrics = rpc::Metrics::default();
+        let server = server.map(|address| {
+            (address, serve(&config, rpc, backlog, metrics.clone(), shared.clone(), queued.clone()))
+        });
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
-        let opened = pool::add(Opened::engine(engine), pool, ledger);
+        let opened = pool::add(Opened::engine(engine), pool, ledger, metrics);
         Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }
 

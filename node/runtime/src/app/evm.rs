@@ -154,7 +154,8 @@ impl App for EvmApp {
             })
         };
         let backlog = super::eth_server::client_backlog(settings);
-        let serve = |store: Arc<dyn Backend>| -> Serve {
+        let metrics = rpc::Metrics::default();
+        let serve = |store: Arc<dyn Backend>, metrics| -> Serve {
             Box::new(move |intake| {
                 // A node with a queue submits transactions to that queue. A full node has no queue, so it
                 // forwards them to the members.
@@ -169,10 +170,11 @@ impl App for EvmApp {
                 tokio::spawn(api.track_sync(intake.status.clone()));
                 tokio::spawn(api.maintain_address_index());
                 tokio::spawn(api.maintain_bloom_index());
-                super::eth_server::router(rpc::Server::Embedded(api).with_client_backlog(backlog), intake)
+                let server = rpc::Server::Embedded(api).with_client_backlog(backlog).with_metrics(metrics);
+                super::eth_server::router(server, intake)
             })
         };
-        let server = server.map(|address| (address, serve(Arc::clone(store))));
+        let server = server.map(|address| (address, serve(Arc::clone(store), metrics.clone())));
         let (admit, explorer) = (Some(admit), Some(explorer));
         Ok(pool::add(
             Opened {
@@ -186,6 +188,7 @@ impl App for EvmApp {
             },
             pool,
             pool_ledger,
+            metrics,
         ))
     }
 

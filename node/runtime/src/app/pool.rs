@@ -4,7 +4,7 @@ use baton_evm_engine::pool::{self, Ledger, Order};
 use baton_web::pool::PoolGauges;
 pub use baton_wiring::mempool::actor;
 
-use super::Opened;
+use super::{Opened, Register};
 use crate::config::{Settings, table};
 
 /// Creates an empty pool with the configured rules.
@@ -29,8 +29,13 @@ pub(super) fn threads(settings: &Settings) -> usize {
     configured.filter(|threads| (1..cores).contains(threads)).unwrap_or(cores)
 }
 
-/// Adds the pool's actor and metrics to an app.
-pub(super) fn add(app: Opened, pool: pool::Pool, ledger: impl Ledger + Send) -> Opened {
+/// Adds the pool's actor and metrics to an app, and the metrics of its server.
+pub(super) fn add(
+    app: Opened,
+    pool: pool::Pool,
+    ledger: impl Ledger + Send,
+    server: baton_eth_rpc::Metrics,
+) -> Opened {
     let metrics = pool::Metrics::default();
     let pool = Some(actor(pool, ledger, metrics.clone()));
     let pool_gauges = Some(PoolGauges {
@@ -39,5 +44,9 @@ pub(super) fn add(app: Opened, pool: pool::Pool, ledger: impl Ledger + Send) -> 
         oldest_ready_seconds: metrics.oldest_ready.clone(),
         stuck_senders: metrics.stuck_senders.clone(),
     });
-    Opened { pool, pool_gauges, register: Some(Box::new(move |registry| metrics.register(registry))), ..app }
+    let register: Register = Box::new(move |registry| {
+        metrics.register(registry);
+        server.register(registry);
+    });
+    Opened { pool, pool_gauges, register: Some(register), ..app }
 }
