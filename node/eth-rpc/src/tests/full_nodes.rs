@@ -19,7 +19,7 @@ async fn a_forwarded_batch_shares_one_write() {
         exchange(&server, 1, json!(batch.map(|raw| request("eth_sendRawTransaction", json!([raw]))))).await;
     assert!(codes(&replies).iter().map(|code| *code == 0).eq([true, false, true, false, true]), "{replies}");
     assert_eq!(replies[4]["result"], json!(keccak256(transfer(2))));
-    assert_eq!(FakeQueue::visit(&queue, |queue| queue.posts.len()).await, 1);
+    assert_eq!(FakeQueue::take_writes(&queue).await.len(), 1);
     assert_eq!(full.shared.pool.len(), 3);
 }
 
