@@ -89,8 +89,11 @@ impl Api {
         if let Some(tx) = &mut found
             && U64::deserialize(&tx["blockNumber"]).is_ok_and(|number| number.to::<u64>() > self.head())
         {
-            for name in ["blockHash", "blockNumber", "blockTimestamp", "transactionIndex"] {
+            for name in ["blockHash", "blockNumber", "transactionIndex"] {
                 tx[name] = Value::Null;
+            }
+            if let Some(fields) = tx.as_object_mut() {
+                fields.remove("blockTimestamp");
             }
             if let Some(cap) = tx.get("maxFeePerGas").cloned() {
                 tx["gasPrice"] = cap;
