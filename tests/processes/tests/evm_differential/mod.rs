@@ -139,7 +139,12 @@ impl<'a> Run<'a> {
         let other = &self.pair.entries[usize::from(self.users.all[user].member != 1)];
         let is_pending = |hash| self.views[user].pool.values().any(|tx| tx.hash == hash);
         if let Some(raw) = txs.iter().rfind(|raw| is_pending(keccak256(raw))) {
-            let find = async |node: &Eth| node.get("eth_getTransactionByHash", json!([keccak256(raw)])).await;
+            let find = async |node: &Eth| {
+                let mut tx = node.get("eth_getTransactionByHash", json!([keccak256(raw)])).await;
+                // Baton omits this field where geth has null.
+                tx.as_object_mut().expect("the node knows it").entry("blockTimestamp").or_insert(Value::Null);
+                tx
+            };
             assert_eq!(find(other).await, find(&self.pair.geth).await, "{context}");
             let again = other.ask("eth_sendRawTransaction", json!([raw])).await;
             assert_eq!(verdict(&again), Err((-32000, "already known")), "{context}");
