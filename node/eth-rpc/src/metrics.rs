@@ -35,7 +35,7 @@ fn histogram() -> Histogram {
 
 impl Metrics {
     /// Exports one series of each metric, so that an idle server shows zeros.
-    pub(super) fn export(&self) {
+    pub fn export(&self) {
         drop(self.requests.get_or_create(&[("method", OTHER_METHOD), ("outcome", "error")]));
         drop(self.duration.get_or_create(&[("method", OTHER_METHOD)]));
         drop(self.http_refusals.get_or_create(&[("status", StatusCode::SERVICE_UNAVAILABLE.as_u16())]));
