@@ -38,7 +38,7 @@ impl Server {
     /// Sets the metrics in which requests are counted. Only the first call has an effect.
     #[must_use]
     pub fn with_metrics(self, metrics: Metrics) -> Self {
-        self.capacity().metrics().get_or_init(|| metrics).export();
+        self.capacity().metrics().get_or_init(|| metrics);
         self
     }
 
