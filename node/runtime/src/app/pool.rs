@@ -44,6 +44,7 @@ pub(super) fn add(
         oldest_ready_seconds: metrics.oldest_ready.clone(),
         stuck_senders: metrics.stuck_senders.clone(),
     });
+    server.export();
     let register: Register = Box::new(move |registry| {
         metrics.register(registry);
         server.register(registry);
