@@ -1,11 +1,12 @@
 //! The server's threads, memory and connections, and one client's access to them.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
 
 use super::Config;
 use super::backlog::{Backlog, Waiting};
@@ -14,6 +15,7 @@ use super::error::RpcError;
 use super::grouping::Grouping;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
+use super::metrics::Metrics;
 use super::turns::{Turn, Turns};
 
 const MIB: usize = 1 << 20;
@@ -121,6 +123,8 @@ struct Resources {
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
+    stalled: Notify,
+    metrics: OnceLock<Metrics>,
 }
 
 /// A handle to the server's resources. Whatever is taken through it is charged to one client.
@@ -151,6 +155,8 @@ impl Capacity {
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
+            stalled: Notify::new(),
+            metrics: OnceLock::new(),
         };
         Self { resources: Arc::new(resources), client: Client::LOCAL }
     }
@@ -292,6 +298,15 @@ impl Capacity {
         self.resources.subscriptions.add(self.client(), admits).ok_or_else(|| {
             RpcError::limit(format!("too many subscriptions: at most {SUBSCRIPTIONS_PER_CLIENT} per client"))
         })
+    }
+
+    pub(super) fn metrics(&self) -> &OnceLock<Metrics> {
+        &self.resources.metrics
+    }
+
+    /// Returns the signal that repeats while this node does not follow the chain.
+    pub(super) fn stalled(&self) -> &Notify {
+        &self.resources.stalled
     }
 
     /// Returns an empty reservation for a request.

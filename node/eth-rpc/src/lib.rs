@@ -43,6 +43,7 @@ mod logs;
 mod memory;
 mod message;
 mod methods;
+mod metrics;
 mod minting;
 mod namespaces;
 mod next_block;
@@ -66,6 +67,7 @@ mod shapes;
 mod simulate;
 mod slots;
 mod socket;
+mod stalls;
 mod submit;
 mod subscriptions;
 mod syncing;
@@ -77,6 +79,7 @@ mod turns;
 mod txpool;
 mod unfunded;
 mod unsigned;
+mod upstream;
 mod view;
 mod watch;
 mod wire;
@@ -96,6 +99,7 @@ use self::clients::ClientLimits;
 use self::error::RpcError;
 use self::forward::Forward;
 use self::gateway::Gateway;
+pub use self::metrics::Metrics;
 
 /// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]

@@ -12,9 +12,11 @@ mod fee_rules;
 mod fees;
 mod freshness;
 mod front;
+mod full_nodes;
 mod fuzz;
 mod history;
 mod limits;
+mod metrics;
 mod next_block;
 mod otterscan;
 mod overload;
@@ -23,6 +25,7 @@ mod parity;
 mod proofs;
 mod relaying;
 mod sockets;
+mod stalls;
 
 use std::sync::Arc;
 

@@ -70,6 +70,8 @@ fn add_full_node(registrar: &mut Registrar<'_>) {
 fn add_ethereum(registrar: &mut Registrar<'_>) {
     #[cfg(feature = "evm")]
     baton_evm_engine::pool::Metrics::default().add_to(registrar);
+    #[cfg(feature = "evm")]
+    baton_eth_rpc::Metrics::default().add_to(registrar);
     #[cfg(not(feature = "evm"))]
     let _ = registrar;
 }
@@ -80,6 +82,7 @@ fn add_shared(registrar: &mut Registrar<'_>) {
     kv_http::Metrics::default().add_to(registrar);
     rpc::Metrics::default().add_to(registrar);
     disk::Metrics::default().add_to(registrar);
+    disk::GrowthMetrics::default().add_to(registrar);
     for listener in ["kv_http", "metrics_http", "app_http"] {
         rpc::serve::Metrics::default().add_to(&mut registrar.prefixed(listener));
     }

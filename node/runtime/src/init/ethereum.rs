@@ -10,11 +10,11 @@ const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
 /// Values for a new Ethereum genesis.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct EthereumArgs {
-    /// The minimum base fee, in wei or like `0.45gwei`. Without it, the base fee of an idle chain falls to 7 wei.
+    /// The minimum base fee, in wei or like `4.5gwei`. Without it, the base fee of an idle chain falls to 7 wei.
     #[arg(long, value_name = "FEE", help_heading = HEADING)]
     pub min_base_fee: Option<String>,
 
-    /// The least gas that a transaction pays for each byte of its data [default: 100 with `--min-base-fee`].
+    /// The least gas that a transaction pays for each byte of its data. It breaks tools that estimate gas locally.
     #[arg(long, value_name = "GAS", help_heading = HEADING)]
     pub gas_per_byte: Option<u64>,
 
@@ -62,15 +62,15 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
     pub proposer_admin: Option<String>,
 
-    /// Allow batched and sponsored transactions (type 0x76). Every other rule under `config.evolve` implies this.
-    #[arg(long, help_heading = HEADING)]
+    /// Allow batched and sponsored transactions (type 0x76). Go's ethclient and Foundry cannot read a block with one.
+    #[arg(long, visible_alias = "batch-transactions", help_heading = HEADING)]
     pub evolve: bool,
 
     /// Add the accounts in this JSON file: a genesis, its `alloc` object, or a state dump; may be repeated.
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub import_accounts: Vec<PathBuf>,
 
-    /// Install Multicall3 and Permit2 from this text file, in which their code is recognised by its hash.
+    /// Install Multicall3 and Permit2 from this text file or npm package, in which their code is recognised by its hash.
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub standard_contracts: Option<PathBuf>,
 

@@ -81,7 +81,14 @@ pub trait Ledger: 'static {
     ///
     /// Returns an error for the first check that fails.
     fn check_new(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
+        admission::check_low_s(&tx.raw)?;
         self.check(head, tx)
+    }
+
+    /// Returns the reason why a pending transaction has become invalid, if it is known without waiting.
+    fn objection(&self, tx: &PendingTx) -> Option<Refusal> {
+        let _ = tx;
+        None
     }
 
     /// Reads the last executed block and the given accounts.
@@ -273,12 +280,21 @@ impl Ledger for StoreLedger {
         if is_unprotected && self.signatures != Signatures::Any {
             return Err(Refusal::Unprotected);
         }
+        admission::check_low_s(&tx.raw)?;
         self.check(head, tx)?;
         if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
             return Ok(());
         }
         let base = self.chain.next_base_fee(head);
         self.unless_mined(tx, Refusal::FeeTooLow { sender: tx.sender, fee: tx.max_fee, base })
+    }
+
+    fn objection(&self, tx: &PendingTx) -> Option<Refusal> {
+        let reading = self.read_now(&BTreeSet::from([tx.sender])).ok()?;
+        match reading.accounts.get(&tx.sender)?.nonce {
+            next if next > tx.nonce => Some(Refusal::NonceTooLow { next, nonce: tx.nonce }),
+            _ => self.check(&reading.header, tx).err(),
+        }
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {
