@@ -56,3 +56,9 @@ find_signers() {
     if [ -z "${BATON_SOFTHSM:-}" ] && path=$(step "SoftHSM" "$install" softhsm); then export BATON_SOFTHSM=$path; fi
     if [ -z "${BATON_KMS_CLIENTS:-}" ] && path=$(step "KMS clients" "$install" clients); then export BATON_KMS_CLIENTS=$path; fi
 }
+
+# Builds the outside judge of a year of operation, if Go and its module are available.
+find_porcupine() {
+    local path
+    if [ -z "${BATON_PORCUPINE:-}" ] && path=$(step "Porcupine" "$root/scripts/porcupine.sh"); then export BATON_PORCUPINE=$path; fi
+}

@@ -2,7 +2,7 @@
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
 # app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease signers production upgrade
-# packages tarball deb image compose chart.
+# year packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -58,6 +58,7 @@ real_signers() {
 }
 night signers real_signers
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
+night year scripts/year.sh pairs
 # The four steps after this one test its output.
 night packages scripts/packages.sh
 for kind in tarball deb image compose; do night "$kind" "tests/packages/$kind.sh"; done

@@ -61,6 +61,7 @@ if "$with_peers"; then
     if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
     if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
     find_signers
+    find_porcupine
 fi
 step "run tests" scripts/run-tests.sh "$work" "$tier" "$@" || status=$?
 cat "$work"/*.log >"$log"
@@ -80,6 +81,7 @@ has_capability() {
         geth) [ -x "${BATON_GETH:-}" ] ;;
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;
         python-engine) [ -x "${BATON_PYTHON_ENGINE:-}" ] ;;
+        porcupine) [ -x "${BATON_PORCUPINE:-}" ] ;;
         ev-client) [ -x "${BATON_EV_CLIENT:-}" ] ;;
         your-app) [ -n "${BATON_YOUR_APP:-}" ] ;;
         ev-stress) [ -x "${BATON_EV_STRESS:-}" ] ;;

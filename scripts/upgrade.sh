@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade of three nodes under load: from an older commit ($1) to the working tree, back, and forward
 # again (docs/internals/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is cached by commit.
+# With --build-only after the commit, only prints the path of that binary.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -20,7 +21,8 @@ if [ ! -x "$old" ]; then
         "$place/scripts/cargo.sh" build "${flags[@]}" --workspace --bins
     mkdir -p "$(dirname "$old")"
     cp "$place/target/ci/baton" "$old"
-fi
+fi >&2
+if [ "${2:-}" = --build-only ]; then exec echo "$old"; fi
 version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMMAND_VERSION: u8 = \([0-9]*\);/\1/p')
 step "this version" scripts/cargo.sh ci build --bins
 BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh ci test \

@@ -71,7 +71,13 @@ impl Eth {
     /// Creates a client of the node at this port of 127.0.0.1.
     #[must_use]
     pub fn new(port: u16) -> Self {
-        Self::between(Ipv4Addr::LOCALHOST, SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
+        Self::at(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
+    }
+
+    /// Creates a client of the node at this loopback address.
+    #[must_use]
+    pub fn at(server: SocketAddr) -> Self {
+        Self::between(Ipv4Addr::LOCALHOST, server)
     }
 
     /// Returns a client of the same node that connects from `127.0.0.host`.

@@ -100,11 +100,15 @@ impl RecordStore {
         self.spawn("etcd", &flags);
     }
 
-    async fn start_etcd(&mut self) {
+    async fn serve_etcd(&mut self) {
         let tls =
             "--cert-file=@/server.pem --key-file=@/server.key --client-cert-auth --trusted-ca-file=@/ca.pem";
         self.spawn_etcd(&format!("https://{}", self.address), tls);
         self.until_ready("endpoint health").await;
+    }
+
+    async fn start_etcd(&mut self) {
+        self.serve_etcd().await;
         for line in [
             "user add root --no-password",
             "role add root",
@@ -260,6 +264,23 @@ impl RecordStore {
             StoreKind::Etcd => self.admin(&format!("del {KEY}")).await,
             StoreKind::Kubernetes => self.admin("delete lease baton-record --wait=false").await,
         };
+    }
+
+    /// Copies etcd's data, as a snapshot of its volume does.
+    pub async fn back_up(&self) {
+        self.signal(Signal::STOP);
+        let copied = Command::new("cp").args(self.words("-aT @/etcd @/etcd-backup")).status().await;
+        self.signal(Signal::CONT);
+        assert!(copied.is_ok_and(|status| status.success()), "etcd's data cannot be copied");
+    }
+
+    /// Kills a store of the kind `Etcd`, and starts it on the data of [`Self::back_up`].
+    pub async fn restore(&mut self) {
+        assert_eq!(self.kind, StoreKind::Etcd);
+        self.servers.pop().expect("it was started").kill().await;
+        fs::remove_dir_all(self.file("etcd")).expect("etcd has data");
+        fs::rename(self.file("etcd-backup"), self.file("etcd")).expect("there is a backup");
+        self.serve_etcd().await;
     }
 
     /// Sends a signal to the server that clients call.

@@ -1,0 +1,182 @@
+//! The load: each account has one client that sends transfers, and one that reads its nonce.
+//!
+//! Like a load balancer, a client uses any member that reports ready. It repeats a transfer until that is
+//! acknowledged, and never afterwards. A lost transfer therefore stops its account for good.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{Address, Bytes, TxKind, U256};
+use baton_evm_engine::dev::Key;
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
+use rand::{RngExt, SeedableRng};
+use serde_json::{Value, json};
+use sim::process::{Eth, quantity};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::hosts::{Host, Network};
+
+pub const CHAIN_ID: u64 = 726_001;
+pub const ACCOUNTS: usize = 2;
+/// The account that sends only forced transactions.
+pub const FORCER: usize = ACCOUNTS;
+
+/// A number of transactions for each account.
+pub type Nonces = [u64; ACCOUNTS];
+
+pub fn key(account: usize) -> Key {
+    Key::of(account as u64)
+}
+
+pub fn transfer(account: usize, nonce: u64) -> Bytes {
+    key(account).raw(TxEip1559 {
+        chain_id: CHAIN_ID,
+        nonce,
+        gas_limit: 100_000,
+        max_fee_per_gas: 10_000_000_000,
+        max_priority_fee_per_gas: 1_000_000,
+        to: TxKind::Call(Address::repeat_byte(1)),
+        value: U256::ONE,
+        ..TxEip1559::default()
+    })
+}
+
+pub async fn nonce(eth: &Eth, account: usize, tag: &str) -> Option<u64> {
+    eth.ask("eth_getTransactionCount", json!([key(account).address(), tag])).await.ok().as_ref().map(quantity)
+}
+
+pub struct Clients {
+    shared: Arc<Shared>,
+    tasks: JoinSet<()>,
+}
+
+struct Shared {
+    network: Network,
+    began: Instant,
+    state: Mutex<State>,
+}
+
+struct State {
+    rng: StdRng,
+    members: BTreeMap<Host, Eth>,
+    acknowledged: Nonces,
+    /// The time of the first attempt at each account's unacknowledged transfer.
+    sending_since: [Option<u64>; ACCOUNTS],
+    /// The operations, in the format of `tests/porcupine`.
+    history: Vec<Value>,
+}
+
+impl Clients {
+    pub fn new(seed: u64, network: Network) -> Self {
+        let state = Mutex::new(State {
+            rng: StdRng::seed_from_u64(seed),
+            members: BTreeMap::new(),
+            acknowledged: Nonces::default(),
+            sending_since: [None; ACCOUNTS],
+            history: vec![],
+        });
+        Self { shared: Arc::new(Shared { network, began: Instant::now(), state }), tasks: JoinSet::new() }
+    }
+
+    pub fn route_to(&self, host: Host) {
+        self.shared.state().members.insert(host, self.shared.network.eth(host));
+    }
+
+    pub fn acknowledged(&self) -> Nonces {
+        self.shared.state().acknowledged
+    }
+
+    pub fn start(&mut self) {
+        for account in 0..ACCOUNTS {
+            self.tasks.spawn(Arc::clone(&self.shared).send(account));
+            self.tasks.spawn(Arc::clone(&self.shared).read(account));
+        }
+    }
+
+    /// Stops the clients. An unacknowledged transfer ends after all reads, so none has to show it.
+    pub async fn stop(&mut self) {
+        assert!(self.tasks.try_join_next().is_none(), "a client has panicked");
+        self.tasks.shutdown().await;
+        (0..ACCOUNTS).for_each(|account| self.shared.end_transfer(account, None));
+    }
+
+    /// Starts the stopped clients after a permitted loss, of which `kept` transactions are left.
+    pub fn start_after_loss(&mut self, kept: Nonces) {
+        for (account, nonce) in kept.into_iter().enumerate() {
+            self.shared.record(account, "loss", nonce, self.shared.now(), None);
+        }
+        self.shared.state().acknowledged = kept;
+        self.start();
+    }
+
+    pub async fn finish(&mut self) -> Vec<Value> {
+        self.stop().await;
+        std::mem::take(&mut self.shared.state().history)
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no client has panicked")
+    }
+
+    fn now(&self) -> u64 {
+        self.began.elapsed().as_nanos() as u64
+    }
+
+    fn record(&self, account: usize, kind: &str, nonce: u64, call: u64, host: Option<Host>) {
+        let (client, host) = (2 * account + usize::from(kind == "send"), host.map(|host| host.to_string()));
+        self.state().history.push(json!({
+            "client": client, "account": account, "kind": kind, "nonce": nonce,
+            "call": call, "return": self.now(), "host": host,
+        }));
+    }
+
+    fn end_transfer(&self, account: usize, host: Option<Host>) {
+        let Some(call) = self.state().sending_since[account].take() else { return };
+        let nonce = self.state().acknowledged[account];
+        self.record(account, "send", nonce, call, host);
+    }
+
+    async fn next_member(&self) -> (Host, Eth) {
+        loop {
+            let (pause_ms, host, eth) = {
+                let State { rng, members, .. } = &mut *self.state();
+                let (host, eth) = members.iter().choose(rng).expect("a member has started");
+                (rng.random_range(0..600), *host, eth.clone())
+            };
+            sleep(Duration::from_millis(pause_ms)).await;
+            if self.network.is(host, "ready").await {
+                return (host, eth);
+            }
+        }
+    }
+
+    async fn send(self: Arc<Self>, account: usize) {
+        loop {
+            let (host, eth) = self.next_member().await;
+            let nonce = self.state().acknowledged[account];
+            self.state().sending_since[account].get_or_insert(self.now());
+            let refusal = eth.ask("eth_sendRawTransaction", json!([transfer(account, nonce)])).await.err();
+            // These refusals report that an earlier attempt has succeeded.
+            if refusal.is_none_or(|refusal| ["already known", "nonce too low"].contains(&refusal.kind())) {
+                self.end_transfer(account, Some(host));
+                self.state().acknowledged[account] += 1;
+            }
+        }
+    }
+
+    async fn read(self: Arc<Self>, account: usize) {
+        for tag in ["latest", "pending"].into_iter().cycle() {
+            let (host, eth) = self.next_member().await;
+            let call = self.now();
+            if let Some(nonce) = nonce(&eth, account, tag).await {
+                self.record(account, tag, nonce, call, Some(host));
+            }
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! The machines: their addresses, processes and state.
+
+use std::fmt::{self, Display};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde_json::Value;
+use sim::process::{Child, Eth, PATIENCE, free_ports};
+use tokio::time::sleep;
+
+use crate::year::Year;
+
+pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    Member,
+    Witness,
+    Full,
+}
+
+/// A machine. It displays as its name, which is also the path of its home.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Host {
+    pub number: u8,
+    pub role: Role,
+}
+
+impl Host {
+    pub const FULL: Self = Self { number: 200, role: Role::Full };
+}
+
+impl Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == Self::FULL { write!(f, "full") } else { write!(f, "node{}", self.number) }
+    }
+}
+
+pub fn names(hosts: &[Host]) -> String {
+    hosts.iter().map(Host::to_string).collect::<Vec<_>>().join(" ")
+}
+
+#[derive(Clone, Copy)]
+pub enum Port {
+    Raft,
+    Rpc,
+    Control,
+    P2p,
+    Eth,
+    Da,
+}
+
+/// A range of loopback addresses. It follows from the ports, so that concurrent years never meet.
+#[derive(Clone)]
+pub struct Network {
+    first_port: u16,
+    http: reqwest::Client,
+}
+
+impl Network {
+    pub fn new() -> Self {
+        let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).timeout(PATIENCE);
+        Self { first_port: free_ports(Port::Da as u16 + 1), http: http.build().expect("an HTTP client") }
+    }
+
+    pub fn address(&self, host: Host, port: Port) -> SocketAddr {
+        let [high, low] = self.first_port.to_be_bytes();
+        (Ipv4Addr::new(127, high, low, host.number), self.first_port + port as u16).into()
+    }
+
+    pub fn eth(&self, host: Host) -> Eth {
+        Eth::at(self.address(host, Port::Eth))
+    }
+
+    /// Returns a JSON-RPC client of the DA server.
+    pub fn da(&self) -> Eth {
+        Eth::at(self.address(Host::FULL, Port::Da))
+    }
+
+    async fn get(&self, host: Host, path: &str) -> Option<reqwest::Response> {
+        self.http.get(format!("http://{}/{path}", self.address(host, Port::Rpc))).send().await.ok()
+    }
+
+    /// Returns whether a health check passes: `live`, `ready` or `leader`.
+    pub async fn is(&self, host: Host, check: &str) -> bool {
+        self.get(host, &format!("health/{check}")).await.is_some_and(|reply| reply.status().is_success())
+    }
+
+    /// Returns `/status`, or null.
+    pub async fn status(&self, host: Host) -> Value {
+        let Some(reply) = self.get(host, "status").await else { return Value::Null };
+        reply.json().await.unwrap_or_default()
+    }
+}
+
+pub struct Process {
+    child: Child,
+    /// The node was started by mistake, so it may refuse to run.
+    may_exit: bool,
+}
+
+impl Year {
+    pub fn start(&self, hosts: &[Host]) {
+        hosts.iter().for_each(|&host| self.spawn(host, false));
+    }
+
+    pub fn start_by_mistake(&self, hosts: &[Host]) {
+        hosts.iter().for_each(|&host| self.spawn(host, true));
+    }
+
+    fn spawn(&self, host: Host, may_exit: bool) {
+        let line = format!("baton start --home {host} {}", self.start_flags(host));
+        let process = Process { child: self.sh.spawn(&host.to_string(), &line), may_exit };
+        assert!(self.processes.borrow_mut().insert(host, process).is_none(), "{host} runs already");
+        if host.role == Role::Member {
+            self.clients.route_to(host);
+        }
+    }
+
+    /// Stops a node as systemd does.
+    pub async fn stop(&self, host: Host) {
+        self.sh.note(&format!("# stop {host}"));
+        let process = self.processes.borrow_mut().remove(&host).expect("the node runs");
+        assert_eq!(process.child.terminate().await, Some(0), "{host} stops: {}", self.log_tail(host));
+    }
+
+    pub fn signal(&self, hosts: &[Host], signal: Signal) {
+        let processes = self.processes.borrow();
+        hosts.iter().filter_map(|host| processes.get(host)).for_each(|process| process.child.signal(signal));
+    }
+
+    /// Kills the nodes at once. Ignores those that do not run.
+    pub async fn kill(&self, hosts: &[Host]) {
+        self.sh.note(&format!("# kill {}", names(hosts)));
+        self.running();
+        self.signal(hosts, Signal::KILL);
+        for host in hosts {
+            let Some(mut process) = self.processes.borrow_mut().remove(host) else { continue };
+            process.child.ended(PATIENCE).await.expect("nothing survives SIGKILL");
+        }
+    }
+
+    /// Kills the nodes, and deletes their homes.
+    pub async fn destroy(&self, hosts: &[Host]) {
+        self.kill(hosts).await;
+        self.sh.run(&format!("rm -rf {}", names(hosts))).await;
+    }
+
+    /// Returns the running nodes. Panics if one has exited without cause.
+    pub fn running(&self) -> Vec<Host> {
+        let mut processes = self.processes.borrow_mut();
+        processes.retain(|host, process| {
+            let Some(status) = process.child.has_ended() else { return true };
+            let is_refusal = process.may_exit && matches!(status.code(), Some(70 | 78));
+            assert!(is_refusal, "P8: {host} ended with {status}:\n{}", self.log_tail(*host));
+            self.sh.note(&format!("# {host} ended with {status}"));
+            false
+        });
+        processes.keys().copied().collect()
+    }
+
+    fn log_tail(&self, host: Host) -> String {
+        let log = self.sh.read(&format!("{host}.log"));
+        let lines: Vec<_> = log.lines().collect();
+        lines[lines.len().saturating_sub(5)..].join("\n")
+    }
+
+    /// Waits for a value. After [`PATIENCE`], panics with the state of all nodes.
+    pub async fn wait_for<T>(&self, what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            self.running();
+            if let Some(value) = probe().await {
+                return value;
+            }
+            assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}{}", self.describe().await);
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
+        self.wait_for(what, async || holds().await.then_some(())).await;
+    }
+
+    pub async fn describe(&self) -> String {
+        let mut text = String::new();
+        for host in self.running() {
+            let status = self.network.status(host).await;
+            self.sh.write(&format!("{host}.status.json"), &status.to_string());
+            let (tip, included) = (&status["tip"]["height"], &status["da"]["included"]);
+            text += &format!("\n  {host}: tip {tip}, included {included}, reasons {}", status["reasons"]);
+        }
+        text
+    }
+
+    pub async fn height(&self, host: Host) -> u64 {
+        let height = async || self.network.status(host).await["tip"]["height"].as_u64();
+        self.wait_for(&format!("the height of {host}"), height).await
+    }
+
+    pub async fn leader(&self) -> Host {
+        let find = async || {
+            for host in self.members() {
+                if self.network.is(host, "leader").await {
+                    return Some(host);
+                }
+            }
+            None
+        };
+        self.wait_for("a leader", find).await
+    }
+
+    /// Waits for a new block, and returns its height.
+    pub async fn advance(&self) -> u64 {
+        let leader = self.leader().await;
+        let goal = self.height(leader).await + 1;
+        self.until("a new block", async || self.height(leader).await >= goal).await;
+        goal
+    }
+
+    /// Waits until a new block is final on the full node.
+    pub async fn finalize(&self) {
+        let height = self.advance().await;
+        self.until_final(height).await;
+    }
+
+    pub async fn until_final(&self, height: u64) {
+        let is_final = async || {
+            self.compare_headers().await;
+            self.network.status(Host::FULL).await["da"]["included"].as_u64() >= Some(height)
+        };
+        self.until(&format!("block {height} to become final"), is_final).await;
+    }
+}

@@ -1,0 +1,73 @@
+//! Rotates the sequencer key: `keys.md`.
+
+use super::backup;
+use crate::hosts::Port;
+use crate::install::{CHAIN, PASSPHRASE, flags};
+use crate::year::Year;
+
+#[derive(Clone)]
+pub struct Rotation {
+    pub old: String,
+    pub new: String,
+    /// The flags of `baton keys add` for the new key.
+    pub source: String,
+    /// A directory with the old key.
+    pub offline_copy: String,
+}
+
+pub async fn rotate_to_vault(year: &mut Year) {
+    year.is_key_in_vault = true;
+    rotate(year).await;
+}
+
+pub async fn rotate(year: &mut Year) {
+    let (members, first) = (year.members(), year.any_member());
+    let status = year.insist(&format!("baton keys status {}", year.at(first))).await.stdout;
+    let old = status.split_whitespace().nth(1).expect("the proposer's address").to_owned();
+
+    let source = if year.is_key_in_vault {
+        let name = format!("key-{}", year.step);
+        year.vault.as_ref().expect("Vault runs").create_key(&name);
+        flags(&year.vault_settings(&name))
+    } else {
+        let new = year
+            .sh
+            .run(&format!("baton keys add --home {first} --generate --insecure-fast-kdf {PASSPHRASE}"))
+            .await;
+        year.sh.run(&format!("cp -a {first}/config/keys/{new} key-{}", year.step)).await;
+        format!("--signer-from key-{} {PASSPHRASE}", year.step)
+    };
+    let mut new = String::new();
+    for host in &members {
+        new = year.change(&format!("baton keys add --home {host} {source}")).await.stdout;
+    }
+    let url = year.network.address(first, Port::Eth);
+    let rotate =
+        format!("baton keys rotate {new} --key-file admin.key --rpc-url http://{url} {}", year.at(first));
+    if year.skips("the restarts, and then the rotation") {
+        year.sh.refused(&rotate).await;
+        year.sh.refused(&format!("baton keys retire {old} --home {first}")).await;
+    }
+    for &host in &members {
+        year.restart(host).await;
+    }
+    backup::refresh(year).await;
+    let check = format!("baton keys rotate {new} --check {}", year.at(first));
+    year.until("the members to hold the new key", async || year.sh.attempt(&check).await.code == Some(0))
+        .await;
+    year.change(&rotate).await;
+
+    for &host in &members {
+        let status = format!("baton keys status {}", year.at(host));
+        let is_unneeded = async || year.insist(&status).await.stdout.contains(&format!("{old}: not needed"));
+        year.until("the old key to be not needed", is_unneeded).await;
+        year.change_once(&format!("baton keys retire {old} --home {host}"), &["has no key"]).await;
+        year.restart(host).await;
+    }
+    let offline_copy = format!("keys-before-{}", year.step);
+    year.sh.run(&format!("cp -a {CHAIN} {offline_copy}")).await;
+    year.change(&format!("baton keys add --home cluster/chain {source}")).await;
+    year.change_once(&format!("baton keys retire {old} --home cluster/chain"), &["has no key"]).await;
+    year.plan().await;
+    year.rotations.push(Rotation { old, new, source, offline_copy });
+}

@@ -1,0 +1,29 @@
+//! Upgrades from the last release: `upgrade.md`, and `deploy.md`, section 8.
+
+use sim::process::baton;
+
+use super::backup;
+use crate::year::{Year, install_program};
+
+/// The settings that the upgrade notes tell an operator without a plan to add.
+const SET_TO_WAIT: &[(&str, &str)] = &[("node", "confirm_tip"), ("da", "forced_omission")];
+
+pub async fn from_last_release(year: &mut Year) {
+    // The new release must restore the old one's backup.
+    let member = year.any_member();
+    backup::create(year, member, &format!("--with-key --home {member}")).await;
+    install_program(&year.sh, &baton()).await;
+    year.plan().await;
+    year.roll(&year.hosts()).await;
+    for host in year.hosts() {
+        let advice =
+            year.insist(&format!("baton config check --home {host} {}", year.start_flags(host))).await.text;
+        for (section, key) in SET_TO_WAIT.iter().filter(|(_, key)| advice.contains(key)) {
+            assert!(year.is_single(), "the plan lacks a recommended setting: {advice}");
+            year.sh
+                .run(&format!(r"sed -i 's/^{section}:/&\n  {key}: wait/' {host}/config/evnode.yaml"))
+                .await;
+            year.restart(host).await;
+        }
+    }
+}
