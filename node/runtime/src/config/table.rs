@@ -123,7 +123,7 @@ settings! {
     NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "try").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block."),
         recommended("wait", Nodes::Members, "an old or emptied disk cannot replace a final block while DA is away");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
-        .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Audited. **Can fork the chain.**");
+        .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
