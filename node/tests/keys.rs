@@ -162,7 +162,7 @@ fn init_tests_the_signer_and_start_does_not_need_it() {
     site.kms.set_fault(Fault::Fail);
     assert_eq!(site.keys("a"), [site.kms_address()]);
     site.refused("doctor --home a", 78, "FAIL  signer");
-    let _node = site.spawn("start --home a --node.block_time=100ms");
+    let _node = site.spawn("start --home a --node.confirm_tip=try --node.block_time=100ms");
     site.until("keys status --home a", &site.kms_address());
     site.kms.set_fault(Fault::None);
     site.until("keys status --home a", "signed up to");
@@ -213,7 +213,7 @@ fn settings_can_move_a_key_but_not_replace_it() {
     import(&Home::new(site.path("a")), hex::encode(*key.to_pair()).as_bytes(), &passphrase, how).unwrap();
     site.ok(&format!("init --home a --new-chain {FILE} {DATA_KEY}"));
     fs::remove_file(site.path("passphrase")).unwrap();
-    let _node = site.spawn(&format!("start --home a --node.block_time=100ms {aws}"));
+    let _node = site.spawn(&format!("start --home a --node.confirm_tip=try --node.block_time=100ms {aws}"));
     site.until("keys status --home a", "signed up to");
     assert!(fs::read_to_string(site.path("log")).unwrap().contains("signer.json holds a private key"));
 }
@@ -333,7 +333,7 @@ fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {
     let (retire, encrypted) =
         (format!("keys retire {old} --home a"), fs::read_to_string(site.path(key_file)).unwrap());
     site.ok(&format!("keys add --home a {aws}"));
-    let mut node = site.spawn("start --home a");
+    let mut node = site.spawn("start --home a --node.confirm_tip=try");
     site.until(&format!("keys rotate {new} --home a --key-file admin"), &new);
     site.refused(&retire, 64, "DA has not included");
     site.ok("stop --force --home a");
