@@ -328,7 +328,9 @@ impl Lookout {
     fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
             let only_if = |applies| if applies { doubt.clone() } else { TipDoubted::default() };
-            self.links.intake.do_send(only_if(lasts));
+            // Any other member may merely have been down, and forwards its queue once it has a leader.
+            let is_alone_or_new = self.reader.is_sole_voter() || self.reader.tip().height == Height(0);
+            self.links.intake.do_send(only_if(lasts && is_alone_or_new));
             if let Some(reads) = &self.links.reads {
                 reads.do_send(only_if(lasts || self.setup.waits_for_da));
             }

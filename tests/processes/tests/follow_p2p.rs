@@ -64,7 +64,7 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let shape =
         |name, default: u32| number(name).map_or(default, |number| u32::try_from(number).expect("small"));
     let (txs, tx_bytes) = (shape("BATON_TXS", SHAPE.0), shape("BATON_TX_BYTES", SHAPE.1));
-    let mut site = Site::new(&["--evnode.node.block_time", "100ms"]).await;
+    let mut site = Site::new(&["--evnode.node.block_time", "100ms", "--node.confirm_tip", "try"]).await;
     site.generate(behind, txs, tx_bytes).await;
     // Stop DA, so that the peer is the only source of blocks.
     site.take_da().kill().await;
