@@ -36,7 +36,7 @@ async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
 async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     let (mut members, load) = under_load(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
     // The fourth node has the same genesis and key, and forms its own cluster.
-    let alone = ["--raft.join", "", "--evnode.da.address", "http://127.0.0.1:9"];
+    let alone = ["--raft.join", "", "--evnode.da.address", "http://127.0.0.1:9", "--node.confirm_tip", "try"];
     members.set_flags(3, &alone);
     members.found_alone(3).await;
     members.start(3, &[]);

@@ -14,9 +14,6 @@ use crate::install::{ELECTION_TIMEOUT, FORCED_NAMESPACE};
 use crate::script::{Feature, Shape};
 use crate::year::Year;
 
-/// The value that `baton init` gives a chain with fees. Each step adds one.
-const GAS_PER_BYTE: u64 = 100;
-
 impl Year {
     /// Waits until every node is ready, and the cluster has its full redundancy.
     pub async fn until_healthy(&self) {
@@ -139,7 +136,7 @@ impl Year {
         }
         if self.script.has(Feature::Fees) {
             self.check_fees(self.step - 1).await;
-            let (url, gas) = (self.network.address(self.leader().await, Port::Eth), GAS_PER_BYTE + self.step);
+            let (url, gas) = (self.network.address(self.leader().await, Port::Eth), self.step);
             self.insist(&format!(
                 "baton chain set --gas-per-byte {gas} --key-file admin.key --rpc-url http://{url}"
             ))
@@ -149,7 +146,7 @@ impl Year {
 
     async fn check_fees(&self, changes: u64) {
         let parameters = self.network.eth(Host::FULL).get("baton_getChainParameters", json!([])).await;
-        assert_eq!(quantity::<u64>(&parameters["gasPerByte"]), GAS_PER_BYTE + changes);
+        assert_eq!(quantity::<u64>(&parameters["gasPerByte"]), changes);
     }
 
     /// Checks at the end of the year that the features have had their effect.
