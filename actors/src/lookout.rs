@@ -197,21 +197,20 @@ impl Lookout {
         }
         let from = *self.inquiry.cursor.get_or_insert_with(|| sources.last_posted());
         let watch_every = sources.da_block_time.clamp(MAX_PAUSE, CONFIRMED_FOR / 4);
-        ctx.spawn(sources.search_da(from, self.world.now()).into_actor(self).map(
-            move |mut search, this, ctx| {
-                let header = search.header.take();
-                // An unconfirmed node reads that block again, because its chain and its key may change.
-                search.next.0 += u64::from(header.is_some() && this.confirmed_at.is_some());
-                this.suspect(header, ctx);
-                let has_more = search.finding != Finding::Clear && search.next > from;
-                if this.inquiry.cursor == Some(from) {
-                    this.note_da(search);
-                    this.review();
-                }
-                let pause = if this.confirmed_at.is_some() { watch_every } else { this.pause() };
-                ctx.run_later(if has_more { MIN_PAUSE } else { pause }, Self::poll_da);
-            },
-        ));
+        let search = sources.search_da(from, self.world.now(), self.confirmed_at.is_none());
+        ctx.spawn(search.into_actor(self).map(move |mut search, this, ctx| {
+            let header = search.header.take();
+            // An unconfirmed node reads that block again, because its chain and its key may change.
+            search.next.0 += u64::from(header.is_some() && this.confirmed_at.is_some());
+            this.suspect(header, ctx);
+            let has_more = search.finding != Finding::Clear && search.next > from;
+            if this.inquiry.cursor == Some(from) {
+                this.note_da(search);
+                this.review();
+            }
+            let pause = if this.confirmed_at.is_some() { watch_every } else { this.pause() };
+            ctx.run_later(if has_more { MIN_PAUSE } else { pause }, Self::poll_da);
+        }));
     }
 
     fn note_da(&mut self, search: Search) {

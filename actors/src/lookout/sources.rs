@@ -19,6 +19,8 @@ use super::verdict::{Finding, PATIENCE};
 /// Number of DA blocks in one search, and the number of concurrent requests.
 const STEP: u64 = 256;
 const IN_FLIGHT: usize = 8;
+/// Number of unread DA blocks that justify one more connection, if no start waits for the search.
+const BLOCKS_PER_CONNECTION: usize = 32;
 const REPLY_WITHIN: Duration = Duration::from_secs(70);
 
 /// The places outside the cluster that may know later blocks.
@@ -75,9 +77,9 @@ impl Sources {
     }
 
     /// Reads some DA blocks from `from` on. The finding is `Pending` if more are left.
-    pub(super) async fn search_da(self, from: DaHeight, now: Timestamp) -> Search {
+    pub(super) async fn search_da(self, from: DaHeight, now: Timestamp, is_urgent: bool) -> Search {
         let mut search = Search { next: from, ..Search::default() };
-        if let Err(reason) = self.read_da(&mut search, now).await
+        if let Err(reason) = self.read_da(&mut search, now, is_urgent).await
             && search.header.is_none()
         {
             search.finding = Finding::Unknown(reason);
@@ -85,7 +87,7 @@ impl Sources {
         search
     }
 
-    async fn read_da(&self, search: &mut Search, now: Timestamp) -> Result<(), String> {
+    async fn read_da(&self, search: &mut Search, now: Timestamp, is_urgent: bool) -> Result<(), String> {
         let head = self.head.send(GetDaHead).timeout(REPLY_WITHIN).await;
         let head = head.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         let (newest, known) = (head.height.0, self.last_posted().0);
@@ -106,7 +108,9 @@ impl Sources {
             (height, self.blobs.send(get).timeout(REPLY_WITHIN).await)
         };
         let heights = search.next.0..=newest.min(search.next.0.saturating_add(STEP));
-        let mut blocks = pin!(futures::stream::iter(heights).map(get).buffered(IN_FLIGHT));
+        let in_flight =
+            if is_urgent { IN_FLIGHT } else { (heights.clone().count() / BLOCKS_PER_CONNECTION).max(1) };
+        let mut blocks = pin!(futures::stream::iter(heights).map(get).buffered(in_flight));
         while let Some((height, blobs)) = blocks.next().await {
             let blobs = match blobs.map_err(|error| error.to_string())? {
                 Ok(blobs) => blobs,
