@@ -72,9 +72,10 @@ pub struct Setup {
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
     pub doubt: Recipient<TipDoubted>,
-    /// Refuses transactions during a lasting doubt. A single node or a new cluster has a leader even then.
+    /// Refuses transactions during a lasting doubt, or during any if the node waits for DA. A single node or a new
+    /// cluster has a leader even then.
     pub intake: Recipient<TipDoubted>,
-    /// Holds consistent reads likewise. On a node that waits for DA, it does so during any doubt.
+    /// Holds consistent reads likewise.
     pub reads: Option<Recipient<TipDoubted>>,
     pub integrity_stop: Recipient<IntegrityStop>,
     /// `None` on a witness, which only members confirm. It stays a candidate, because its log may be the newest.
@@ -327,11 +328,12 @@ impl Lookout {
     fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
             let only_if = |applies| if applies { doubt.clone() } else { TipDoubted::default() };
+            let holds_clients = lasts || self.setup.waits_for_da;
             // Any other member may merely have been down, and forwards its queue once it has a leader.
             let is_alone_or_new = self.reader.is_sole_voter() || self.reader.tip().height == Height(0);
-            self.links.intake.do_send(only_if(lasts && is_alone_or_new));
+            self.links.intake.do_send(only_if(holds_clients && is_alone_or_new));
             if let Some(reads) = &self.links.reads {
-                reads.do_send(only_if(lasts || self.setup.waits_for_da));
+                reads.do_send(only_if(holds_clients));
             }
             self.links.doubt.do_send(doubt);
         }

@@ -194,6 +194,8 @@ fn an_old_disk_serves_no_client_and_a_code_for_an_outage_overrules_no_evidence()
         forge(&cluster, &machine, 1_000);
         machine.ledger.heal();
         restart_all(&mut cluster);
+        let is_accepted = cluster.ask(0, async |node| node.submit("early=1").await.is_ok());
+        assert_ne!(is_accepted, Some(true), "before the verdict");
         assert_refuses(&mut cluster, 0, "has another code");
         let served = cluster.ask(0, async |node| {
             (node.submit("a=1").await.is_ok(), node.ports().reads.wait(Stage::Executed).await.is_ok())
