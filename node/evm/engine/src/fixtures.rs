@@ -5,3 +5,5 @@
 pub mod ev_tx;
 pub mod extensions;
 pub mod queue;
+#[cfg(test)]
+pub(crate) mod voter;

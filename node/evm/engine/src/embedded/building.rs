@@ -90,8 +90,15 @@ impl Evm {
         })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         let (parent, time) = (parent.hash, seconds(head, request.time));
-        self.candidate =
-            Some(Candidate { parent, time, txs, progress: Progress::Executed(Box::new(ran), listed) });
+        // revm caches what a discarded transaction has read. On a precompile's account, which can have storage without
+        // code or nonce, that changes later reads. Other nodes never run the transaction.
+        let is_reproducible = !ran.has_discarded || chain.extensions().is_none();
+        self.candidate = is_reproducible.then(|| Candidate {
+            parent,
+            time,
+            txs,
+            progress: Progress::Executed(Box::new(ran), listed),
+        });
         if let Some(limit) = self.pace.built(late_after)
             && let Some(link) = self.shared.pool.limit_candidates.get()
         {

@@ -53,6 +53,8 @@ pub struct ExecutionOutput {
     pub codes: BTreeMap<B256, Bytes>,
     /// See `OpenBlock::changes`.
     pub(crate) change_count: usize,
+    /// Whether a transaction ran, but its result was discarded.
+    pub(crate) has_discarded: bool,
     gas_used: u64,
     requests: Requests,
     env: EvmEnv,
@@ -201,6 +203,7 @@ pub(crate) fn run_with(
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
     let number = env.block_env.number.saturating_to();
     let can_rotate = chain.extensions().is_some_and(|all| active(&all.proposer_control, number).is_some());
+    let mut has_discarded = false;
     let execute = |tx: &Sent, written: &mut Written, may_rotate: MayRotate<'_>| {
         let mut outcome = Ok(0);
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
@@ -226,6 +229,7 @@ pub(crate) fn run_with(
             }
             if outcome.is_ok() { CommitChanges::Yes } else { CommitChanges::No }
         });
+        has_discarded |= outcome.is_err();
         match executed {
             Ok(_) => Ok(outcome),
             Err(error) => match failure.take() {
@@ -260,7 +264,18 @@ pub(crate) fn run_with(
     })?;
     let context = if extra_data.is_empty() { context } else { Context { extra_data, ..context } };
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
-    Ok(ExecutionOutput { skipped, receipts, changes, codes, change_count, gas_used, requests, env, context })
+    Ok(ExecutionOutput {
+        skipped,
+        receipts,
+        changes,
+        codes,
+        change_count,
+        has_discarded,
+        gas_used,
+        requests,
+        env,
+        context,
+    })
 }
 
 /// Converts an execution error into the reason for skipping a transaction.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use actix::{Actor, Addr, Context, Handler};
+use actix::{Actor, Addr};
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Bytes as Raw, Signature, TxKind, U256};
-use baton_messages::cluster::{MemberKeys, SurveyKeys};
+use baton_messages::cluster::SurveyKeys;
 use baton_messages::engine::FilterStatus::{self, At, Hold, Later, Remove};
 use baton_messages::engine::FilterTxs;
 use baton_messages::sequencer::{HoldTxs, NextBatch, PostTxs, Receipt};
@@ -17,6 +17,7 @@ use super::tests::{Node, listed, unsigned, with_blob, without_sender};
 use crate::dev::Key;
 use crate::fixtures::ev_tx::{as_sent_by_wallets, sign, transfer};
 use crate::fixtures::queue::{FakeQueue, start_on};
+use crate::fixtures::voter::Voter;
 use crate::pool::{Mempool, Metrics, Obstacle, Status};
 use crate::remote::client::Client;
 use crate::remote::ledger::ClientLedger;
@@ -239,26 +240,6 @@ async fn the_statuses_of_forced_transactions_are_stable() {
     assert_eq!(node.engine.filter_txs(request).await.unwrap(), statuses);
     assert_eq!(node.choose(&txs, txs.len()).await.unwrap(), statuses);
     assert_eq!(node.choose(&txs[..6], 0).await.unwrap(), [Remove; 6], "a queued one is not owed");
-}
-
-/// A cluster of one voter with one key.
-struct Voter;
-
-impl Actor for Voter {
-    type Context = Context<Self>;
-}
-
-impl Handler<SurveyKeys> for Voter {
-    type Result = Vec<MemberKeys>;
-
-    fn handle(&mut self, _: SurveyKeys, _: &mut Context<Self>) -> Self::Result {
-        vec![MemberKeys {
-            member: "n0".to_owned(),
-            is_voter: true,
-            keys: Ok(vec![Default::default()]),
-            known: vec![],
-        }]
-    }
 }
 
 #[test]

@@ -166,3 +166,27 @@ fn a_snapshot_with_a_false_record_of_a_rotation_fails() {
             .contains("another proposer")
     );
 }
+
+#[test]
+fn a_declined_rotation_leaves_no_trace_in_the_leaders_state() {
+    actix::System::new().block_on(async {
+        let chain = controlled(json!({ "proposerControlActivationHeight": 2 }));
+        let [mut leader, mut follower] = [(); 2].map(|()| Rig::of(Arc::clone(&chain)));
+        for rig in [&mut leader, &mut follower] {
+            assert!(rig.send(1, call(PRECOMPILE, 1, [])) && rig.send(ADMIN, set(7)));
+        }
+        leader.shared.pool.check_rotations(actix::Actor::start(crate::fixtures::voter::Voter).recipient());
+        // The creation stores the result of `nextProposer()`.
+        let read = proposer::next_proposer();
+        let code =
+            [&[0x63][..], &read, &alloy_primitives::hex!("5f52" "60205f6004601c61f1015afa" "5f515f55")]
+                .concat();
+        let txs = [
+            single(ADMIN, 1, set(8)),
+            single(1, 1, call(PRECOMPILE, 1, read)),
+            single(1, 2, Call { input: code.into(), ..create(0) }),
+        ];
+        assert_eq!(leader.judge(&[], &txs)[1][0], FilterStatus::Later);
+        assert_eq!(leader.execute(txs[1..].into()), follower.execute(txs[1..].into()));
+    });
+}
