@@ -328,3 +328,16 @@ fn a_plan_takes_the_fees_and_admins_of_init() {
     assert_eq!((&written["config"]["evolve"], written["gasLimit"].as_str()), (&rules, Some("0x1c9c380")));
     site.refuses(&plan("gas_limit: 30000000"), &["chain.min_base_fee", "was created with"]);
 }
+
+#[test]
+fn an_existing_chain_gets_no_later_recommendation() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    for expected in ["wait", "try"] {
+        site.plan(&plan).unwrap();
+        let values = ["node.confirm_tip", "rpc.reads"].map(|key| site.setting("out/hosts/a/home", key));
+        assert_eq!(values, [expected, "consistent"]);
+        // The chain of an earlier release lacks this file.
+        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
+    }
+}

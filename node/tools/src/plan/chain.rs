@@ -13,6 +13,7 @@ use super::file::{Plan, Role};
 use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::{Change, names_in, update};
+use crate::config::recommended::RECOMMENDED;
 use crate::config::template::partial_template;
 use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
 use crate::exit::ExitError;
@@ -31,6 +32,11 @@ const UNFINISHED: &str = "chain.unfinished";
 const PASSPHRASE: &str = "passphrase";
 /// The file with the values that can never change.
 const FIXED: &str = "fixed.json";
+/// The file that names the settings with a recommended value at the chain's creation, one per line.
+const ADVICE: &str = "recommended.txt";
+/// The recommendations that a chain without that file never had.
+const LATER_ADVICE: [&str; 3] =
+    [table::NODE_CONFIRM_TIP.name, table::DA_FORCED_OMISSION.name, table::ETH_MAX_TX_GAS.name];
 
 /// Maximum size of the small files, in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -99,6 +105,17 @@ pub(super) fn provide(
     let signer = partial_template(&member.settings, |one| one.key.section() == "signer");
     update(&home.config(), format!("{GENERATED}{signer}").as_bytes())?;
     Ok(ChainFiles { change, genesis, engine_file, key })
+}
+
+/// Returns the settings that get their recommended values. A later release adds none to an existing chain.
+pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
+    let (root, all) = (out.join(DIRECTORY), RECOMMENDED.iter().map(|one| one.key));
+    if !root.join(ADVICE).exists() {
+        return Ok(all.filter(|key| !root.exists() || !LATER_ADVICE.contains(key)).collect());
+    }
+    let names = files::read_public(&root.join(ADVICE), MAX_BYTES).map_err(ExitError::config)?;
+    let names = String::from_utf8_lossy(&names);
+    Ok(all.filter(|key| names.lines().any(|name| name == *key)).collect())
 }
 
 /// Reads the chain's keys, including those that were added for a rotation.
@@ -201,6 +218,8 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.
     std::fs::remove_dir_all(home.data()).map_err(ExitError::other)?;
+    let advice: String = RECOMMENDED.iter().flat_map(|one| [one.key, "\n"]).collect();
+    update(&home.root().join(ADVICE), advice.as_bytes())?;
     let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
     update(&home.root().join(FIXED), &fixed).map(drop)
 }

@@ -58,7 +58,8 @@ pub(super) fn configure<'a>(
     out: &Path,
     peer_ids: &PeerIds<'_>,
 ) -> Result<Vec<Node<'a>>, ExitError> {
-    let all = plan.hosts.iter().map(|host| Draft::of(plan, host)).collect::<Result<Vec<_>, _>>()?;
+    let advice = super::chain::advice(out)?;
+    let all = plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
     check_addresses(&all)?;
     let configure = |own: &Draft<'a>| {
         let mut draft = Draft { host: own.host, settings: own.settings.clone() };
@@ -105,7 +106,7 @@ fn dial(host: &Host, bound: &str) -> Option<String> {
 
 impl<'a> Draft<'a> {
     /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
-    fn of(plan: &Plan, host: &'a Host) -> Result<Self, ConfigError> {
+    fn of(plan: &Plan, host: &'a Host, advice: &[&str]) -> Result<Self, ConfigError> {
         let mut draft = Self { host, settings: Settings::defaults() };
         let applies = |name: &str| match name.split('.').next() {
             Some("raft" | "control") => draft.is_voter(),
@@ -141,7 +142,9 @@ impl<'a> Draft<'a> {
             draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
             draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
         }
-        for one in recommended::unset(&draft.settings).collect::<Vec<_>>() {
+        for one in
+            recommended::unset(&draft.settings).filter(|one| advice.contains(&one.key)).collect::<Vec<_>>()
+        {
             draft.set(one.key, one.value)?;
         }
         Ok(draft)
