@@ -130,8 +130,9 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
 /// interrupted command can then be repeated.
 fn refuse_unused_flags(other: &Path, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
     let is_described = || {
-        new_genesis::text(settings, args)
-            .is_ok_and(|text| std::fs::read_to_string(other).is_ok_and(|old| old == text))
+        new_genesis::text(settings, args).is_ok_and(|text| {
+            std::fs::read_to_string(other).is_ok_and(|old| new_genesis::describes(&text, &old))
+        })
     };
     if !args.ethereum.is_given() || is_described() {
         return Ok(());

@@ -8,7 +8,7 @@ use alloy_primitives::Address;
 use baton_actors::signer::files::{read_public, utf8};
 use baton_evm_engine::rules::chain::{Dumps, ImportedAccounts};
 use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
-use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
+use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::types::Hash;
@@ -138,6 +138,18 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         file["config"]["evolve"] = evolve.into();
     }
     Ok(())
+}
+
+/// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
+pub(super) fn describes(text: &str, existing: &str) -> bool {
+    let mut earlier: Value = serde_json::from_str(text).unwrap_or_default();
+    if let Some(Value::Object(evolve)) = earlier.pointer_mut("/config/evolve") {
+        evolve.remove("batchTransactions");
+        if evolve.contains_key("minBaseFee") {
+            evolve.entry("gasPerByte").or_insert(json!(DEFAULT_GAS_PER_BYTE));
+        }
+    }
+    text == existing || serde_json::from_str(existing).is_ok_and(|existing: Value| existing == earlier)
 }
 
 /// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
@@ -360,5 +372,14 @@ mod tests {
             let error = created(&flags).unwrap_err();
             assert!(error.contains(reason), "{flags}: {error}");
         }
+    }
+
+    #[test]
+    fn flags_describe_the_genesis_that_an_earlier_release_made_of_them() {
+        let file = |evolve: Value| json!({ "config": { "evolve": evolve } }).to_string();
+        let text = file(json!({ "minBaseFee": 7, "batchTransactions": false }));
+        assert!(describes(&text, &text));
+        assert!(describes(&text, &file(json!({ "minBaseFee": 7, "gasPerByte": 100 }))));
+        assert!(!describes(&text, &file(json!({ "minBaseFee": 8, "gasPerByte": 100 }))));
     }
 }
