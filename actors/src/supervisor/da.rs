@@ -36,6 +36,9 @@ const DA_HEIGHT_TOLERANCE: u64 = 10;
 /// Number of stall limits after which every member gets another turn, because its account may have been funded.
 const TURNS_EVERY: u32 = 30;
 
+/// Number of stall limits after an outage in which the submitter may wait for its last submission, which is no refusal.
+const AFTER_OUTAGE: u32 = 5;
+
 /// The members that have led since a block last reached DA. Every member keeps this list, so leadership does not
 /// circle.
 #[derive(Debug, Default)]
@@ -45,8 +48,8 @@ pub(super) struct Turns {
     led: BTreeSet<MemberId>,
     /// This node's DA height at the last poll.
     head: Option<DaHeight>,
-    /// Whether DA was unreachable in this stall. The submitter then waits for its last submission, which is no refusal.
-    was_away: bool,
+    /// The last time at which DA was unreachable in this stall.
+    away_at: Option<Moment>,
 }
 
 impl Turns {
@@ -60,8 +63,11 @@ impl Turns {
     /// Returns whether DA has advanced since the last poll, although it has taken no block for `limit`.
     fn is_refused(&mut self, head: Option<DaHeight>, now: Moment, limit: Duration) -> bool {
         let last = std::mem::replace(&mut self.head, head);
-        self.was_away |= head.is_none();
-        !self.was_away && last.is_some() && head > last && now.saturating_sub(self.since) >= limit
+        self.away_at = head.map_or(Some(now), |_| self.away_at);
+        self.away_at.is_none_or(|at| now.saturating_sub(at) >= limit * AFTER_OUTAGE)
+            && last.is_some()
+            && head > last
+            && now.saturating_sub(self.since) >= limit
     }
 }
 
@@ -220,6 +226,15 @@ mod tests {
         watch.answered();
         assert!(!watch.look(at(15_000), true), "not all the time");
         assert!(watch.look(at(15_001), true));
+    }
+
+    #[test]
+    fn one_missed_head_only_delays_the_next_turn() {
+        let (mut turns, limit) = (Turns::default(), at(1_000));
+        assert!(!turns.is_refused(None, at(1_000), limit));
+        let first =
+            (2..30).find(|second| turns.is_refused(Some(DaHeight(*second)), at(second * 1_000), limit));
+        assert_eq!(first, Some(6));
     }
 
     #[test]
