@@ -35,7 +35,7 @@ impl Api {
         check_blob_fee(&request)?;
         let mut sandbox = self.sandbox(id, Work::Call)?.overridden(state, overrides)?;
         let tx = self.callable(&mut sandbox.env, request)?;
-        let done = sandbox.run(&tx)?.map_err(|error| {
+        let done = sandbox.run_new(&tx)?.map_err(|error| {
             let error = refused(error, &tx, &sandbox.env);
             RpcError { message: format!("err: {} (supplied gas {})", error.message, tx.gas_limit), ..error }
         })?;

@@ -88,7 +88,7 @@ fn allow_for_later_block(
 /// start. To start, a transaction must cover both its intrinsic gas and the minimum cost of its calldata
 /// (EIP-7623).
 fn attempt(sandbox: &mut Sandbox<'_>, tx: &TxEnv, gas: u64) -> Result<Option<ExecutionResult>, RpcError> {
-    match sandbox.run(&TxEnv { gas_limit: gas, ..tx.clone() })? {
+    match sandbox.run_new(&TxEnv { gas_limit: gas, ..tx.clone() })? {
         Ok(done) => Ok(Some(done.result)),
         Err(EVMError::Transaction(
             InvalidTransaction::CallGasCostMoreThanGasLimit { .. }

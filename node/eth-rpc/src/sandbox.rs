@@ -14,9 +14,10 @@ use baton_evm_engine::execution::machine::{Machine, mint};
 use baton_evm_engine::rules::proposer;
 use baton_evm_engine::rules::runnable::Runnable;
 use revm::context::result::{EVMError, ResultAndState};
+use revm::context::{Transaction, TxEnv};
 use revm::database::{AccountState, CacheDB};
 use revm::inspector::NoOpInspector;
-use revm::{DatabaseCommit, Inspector};
+use revm::{DatabaseCommit, DatabaseRef, Inspector};
 
 use super::budget::{Budget, Metered};
 use super::error::RpcError;
@@ -100,6 +101,14 @@ impl<'a> Sandbox<'a> {
     /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &(impl Clone + Into<Runnable>)) -> Result<Outcome, RpcError> {
         self.transact(tx.clone().into(), NoOpInspector)
+    }
+
+    /// Like `run`, for a transaction that is yet to be sent. The pool wants funds for its maximum fee, also where
+    /// extensions let a block accept less.
+    pub(super) fn run_new(&mut self, tx: &TxEnv) -> Result<Outcome, RpcError> {
+        let outcome = self.run(tx)?;
+        let balance = self.db.basic_ref(tx.caller)?.unwrap_or_default().balance;
+        Ok(outcome.and_then(|done| Ok(tx.ensure_enough_balance(balance).map(|()| done)?)))
     }
 
     /// Like `run`, with an inspector attached. An invalid transaction is an error.

@@ -122,3 +122,16 @@ async fn earned_fees_equal_the_recipients_gain() {
     assert!(balance > 0);
     assert_eq!([earned(1), earned(2)], [Some(balance), None]);
 }
+
+#[tokio::test]
+async fn a_call_needs_funds_for_its_maximum_fee_like_the_pool() {
+    let (api, cap) = (node().reads(), 9_000_000_000_u64);
+    let tx = json!({ "from": PAYEE, "to": SINK, "gas": "0x5208", "maxFeePerGas": format!("{cap:#x}") });
+    for method in ["eth_call", "eth_estimateGas"] {
+        for lacks in [0, 1] {
+            let state = json!({ PAYEE.to_string(): { "balance": format!("{:#x}", 21_000 * cap - lacks) } });
+            let answer = api.answer(method, json!([tx, "latest", state])).await;
+            assert_eq!(answer.is_ok(), lacks == 0, "{method}: {answer:?}");
+        }
+    }
+}
