@@ -67,10 +67,14 @@ impl Server {
     /// Handles `baton_getTransactionStatus`.
     pub(super) async fn transaction_status(&self, hash: B256) -> Result<TransactionStatus, RpcError> {
         match self {
-            Self::Embedded(api) => match api.members() {
-                Some(members) => api.request(members, "baton_getTransactionStatus", json!([hash])).await,
-                None => api.run(Cost::Read, move |api| api.transaction_status(&hash)).await,
-            },
+            Self::Embedded(api) => {
+                match (api.run(Cost::Read, move |api| api.transaction_status(&hash)).await, api.members()) {
+                    (own @ Ok(TransactionStatus::Mined { .. }), _) | (own, None) => own,
+                    (_, Some(members)) => {
+                        api.request(members, "baton_getTransactionStatus", json!([hash])).await
+                    }
+                }
+            }
             Self::External(gateway) => {
                 let pooled = self.pool().status(&hash);
                 let found: Option<Place> =

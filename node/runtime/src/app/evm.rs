@@ -121,11 +121,16 @@ impl App for EvmApp {
             },
             ..super::eth_server::config(settings)?
         };
-        let members = settings.value(table::ETH_FORWARD).into_iter().map(|url| {
-            let member: Box<dyn Member> = Box::new(member::Upstream::new(&url)?);
-            Ok(member)
-        });
-        let members: Vec<_> = members.collect::<Result<_, ExitError>>()?;
+        let members = || {
+            settings
+                .value(table::ETH_FORWARD)
+                .into_iter()
+                .map(|url| {
+                    let member: Box<dyn Member> = Box::new(member::Upstream::new(&url)?);
+                    Ok(member)
+                })
+                .collect::<Result<Vec<_>, ExitError>>()
+        };
         let agreement = format!("evm {} {}", chain.fingerprint(), chain.schedule());
         let admit: Admit = {
             let (shared, ledger, store) = (shared.clone(), ledger(), Arc::clone(store));
@@ -145,25 +150,32 @@ impl App for EvmApp {
         let fees = Some((settings.value(table::ETH_COIN_SYMBOL), fees));
         let server = server_address(settings);
         let proof_blocks = settings.value(table::ETH_PROOF_BLOCKS);
+        // A full node has no queue, so it forwards transactions to the members.
+        let submission = |has_queue, members| match has_queue {
+            true => Submission::Queue,
+            false => Submission::Forward(Forward::new(members)),
+        };
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             let network = Network::of(chain.id(), settings);
+            let members = members()?;
             Box::new(move |intake| {
                 let reader = intake.reader.clone();
-                let api = Api::new(rpc, shared, store, reader.clone(), Submission::Queue);
+                let api = Api::new(
+                    rpc,
+                    shared,
+                    store,
+                    reader.clone(),
+                    submission(intake.which_wait.is_some(), members),
+                );
                 Arc::new(Accounts::new(api, reader, network))
             })
         };
         let backlog = super::eth_server::client_backlog(settings);
-        let metrics = rpc::Metrics::default();
+        let (metrics, members) = (rpc::Metrics::default(), members()?);
         let serve = |store: Arc<dyn Backend>, metrics| -> Serve {
             Box::new(move |intake| {
-                // A node with a queue submits transactions to that queue. A full node has no queue, so it
-                // forwards them to the members.
-                let submission = match intake.which_wait {
-                    Some(_) => Submission::Queue,
-                    None => Submission::Forward(Forward::new(members)),
-                };
+                let submission = submission(intake.which_wait.is_some(), members);
                 let rpc = rpc::Config { reads: intake.reads.clone(), ..rpc };
                 let api = Api::new(rpc, shared, store, intake.reader.clone(), submission)
                     .with_proof_blocks(proof_blocks);

@@ -55,6 +55,6 @@ async fn an_account_lists_mints_and_its_share_of_a_batch() {
         amounts.extend(table["rows"].as_array().expect("rows").iter().map(|row| row[4]["text"].clone()));
         next = table["more"]["link"].as_str().map(str::to_owned);
     }
-    assert_eq!((amounts.len(), &amounts[0]), (31, &json!("1 ether")));
+    assert_eq!(amounts, ["1 ether"; 31]);
     node.terminate().await;
 }

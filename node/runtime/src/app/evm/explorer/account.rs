@@ -108,8 +108,6 @@ impl Accounts {
     /// Searches for the transactions of `address`, newest first.
     async fn search(&self, address: Address, mut next: Cursor) -> Result<Searched, RpcError> {
         let (until, oldest) = (Instant::now() + SEARCH_TIME_LIMIT, self.oldest());
-        let involves =
-            |tx: &Transaction| tx.from == address || tx.calls().iter().any(|call| call.to == Some(address));
         let (mut rows, mut busy) = (vec![], None::<RangeInclusive<u64>>);
         let mut is_indexed = true;
         while next.below > oldest {
@@ -128,7 +126,7 @@ impl Accounts {
             }
             let txs: Vec<&Transaction> = match found {
                 Some((_, indices)) => indices.iter().filter_map(|index| txs.get(*index as usize)).collect(),
-                None => txs.iter().filter(|tx| involves(tx)).collect(),
+                None => txs.iter().filter(|tx| tx.involves(address)).collect(),
             };
             let left = txs.len().saturating_sub(next.shown);
             let taken = left.min(ROWS - rows.len());

@@ -50,6 +50,11 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
+    /// Returns whether an account is the sender or a direct recipient.
+    pub(super) fn involves(&self, address: Address) -> bool {
+        self.from == address || self.calls().iter().any(|call| call.to == Some(address))
+    }
+
     /// Returns the transaction's calls. There is at least one.
     pub(super) fn calls(&self) -> &[Call] {
         if self.batch.is_empty() { std::slice::from_ref(&self.call) } else { &self.batch }
@@ -113,4 +118,12 @@ pub(super) enum Status {
     Waiting { reason: String },
     Dropped { reason: String },
     Unknown,
+}
+
+/// An entry of `ots_getInternalOperations`.
+#[derive(Debug, Deserialize)]
+pub(super) struct Movement {
+    pub(super) from: Address,
+    pub(super) to: Address,
+    pub(super) value: U256,
 }

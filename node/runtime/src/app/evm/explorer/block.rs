@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::Accounts;
 use super::abi::function;
-use super::answers::{FullBlock, Transaction};
-use super::cells::{account, brief, field, price, tx_link};
+use super::answers::{FullBlock, Movement, Transaction};
+use super::cells::{account, brief, field, price, tx_link, unreadable};
 use crate::explorer::{Cell, Part, State, TXS, Table};
 
 impl Accounts {
@@ -75,6 +75,27 @@ impl Accounts {
         let paid = tx.calls().iter().filter(|call| payee.is_none() || call.to == payee);
         let value = paid.fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
         let (from, to) = (brief(account(tx.from)), to.map(account).map(brief).unwrap_or_default());
-        Ok([brief(tx_link(tx.hash)), from, to, Cell::text(self.network.coin.format(value)), what])
+        let is_created = |owner: &Address| *owner == tx.from.create(tx.nonce.to());
+        let amount = match owner.filter(|owner| !tx.involves(*owner) && !is_created(owner)) {
+            Some(owner) => {
+                self.internal_gain(tx.hash, owner).await.unwrap_or_else(|error| unreadable(&error))
+            }
+            None => Cell::text(self.network.coin.format(value)),
+        };
+        Ok([brief(tx_link(tx.hash)), from, to, amount, what])
+    }
+
+    /// Returns the net amount that a transaction's internal transfers pay to `owner`.
+    async fn internal_gain(&self, hash: B256, owner: Address) -> Result<Cell, RpcError> {
+        let moves: Vec<Movement> = self.query("ots_getInternalOperations", json!([hash])).await?;
+        let sum = |side: fn(&Movement) -> Address| {
+            moves
+                .iter()
+                .filter(|one| side(one) == owner)
+                .fold(U256::ZERO, |sum, one| sum.saturating_add(one.value))
+        };
+        let (got, gave) = (sum(|one| one.to), sum(|one| one.from));
+        let sign = if gave > got { "-" } else { "" };
+        Ok(Cell::text(format!("{sign}{}", self.network.coin.format(got.abs_diff(gave)))))
     }
 }
