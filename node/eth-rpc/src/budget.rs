@@ -62,11 +62,13 @@ impl Work {
                 "use a cheaper tracer (callTracer, if necessary with onlyTopCall), set limit, disableStack or \
                  disableStorage"
             }
-            Self::ParityTrace => "trace one transaction at a time, omit vmTrace",
+            Self::ParityTrace => {
+                "page trace_filter with after and count, use ots_getInternalOperations, omit vmTrace"
+            }
             Self::Proof => "request a more recent block",
             Self::Search => "request a smaller page",
             Self::BlockTrace => {
-                "trace each transaction with debug_traceTransaction, use a cheaper tracer such as callTracer"
+                "trace each transaction with debug_traceTransaction, use a cheaper tracer or ots_getInternalOperations"
             }
         }
     }
