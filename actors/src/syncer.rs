@@ -194,7 +194,7 @@ pub enum Error {
     },
     /// The parent of the next header is not the tip.
     #[error(
-        "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store"
+        "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store and node.trusted_block"
     )]
     OtherParent {
         /// The height of the next header.

@@ -4,6 +4,9 @@
 //! then posts without errors. But every full node stalls, because full nodes read only their configured
 //! namespaces. So only `baton da move` may change the namespaces.
 
+#[doc(hidden)]
+pub mod signpost;
+
 use std::path::Path;
 
 use baton_messages::types::Height;

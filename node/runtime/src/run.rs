@@ -4,6 +4,7 @@
 //! command or an integrity error. Only this module ends the process; the actors never do.
 
 mod admin_data;
+mod branch;
 mod catch_up;
 mod cluster_settings;
 mod compared;
@@ -189,6 +190,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     lookout.metrics.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
+    if let Some(da) = &da {
+        actix_rt::spawn(namespaces::signpost::post(config.files.clone(), store.clone(), da.clone()));
+    }
     let spending = da.map(|da| spending::start(&mut outside, da, executed.clone()));
     let admin_metrics = admin::Metrics::default();
     let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;

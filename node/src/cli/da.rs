@@ -8,9 +8,10 @@ use crate::admin::protocol::{Answer, Command};
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
+use crate::config::table;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
-use crate::namespaces::configured;
+use crate::namespaces::{configured, signpost};
 
 /// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
@@ -81,7 +82,10 @@ pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
         ));
         return Err(ExitError::usage("nothing was changed: run the command again with --yes"));
     }
-    let moved = block_on(store.use_namespaces(&to));
+    let is_member = place.settings.value(table::NODE_AGGREGATOR);
+    let former = before.filter(|before| is_member && before.header != to.header);
+    let planned = former.map_or(Ok(()), |former| signpost::plan(&place.files, &store, &former.header));
+    let moved = planned.and_then(|()| Ok(block_on(store.use_namespaces(&to))?));
     store.close();
     moved?;
     print(&format!("the chain continues in {}\n", describe_namespaces(&to)))

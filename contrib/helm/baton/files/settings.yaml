@@ -11,6 +11,7 @@ node.max_clock_drift: duration
 node.catchup_timeout: duration
 node.confirm_tip: text
 node.trust_tip: text
+node.trusted_block: text
 node.archive: bool
 node.keep_blocks: number
 node.readiness_window_seconds: number

@@ -32,6 +32,7 @@ impl Role {
 pub(super) const VOTERS: &[Role] = &[Role::Member, Role::Witness];
 pub(super) const PRODUCERS: &[Role] = &[Role::Member];
 pub(super) const EXECUTORS: &[Role] = &[Role::Member, Role::Full];
+pub(super) const BLOCK_HOLDERS: &[Role] = &[Role::Member, Role::Witness, Role::Full];
 pub(super) const READERS: &[Role] = &[Role::Member, Role::Full, Role::Light];
 
 /// The effect of a value that differs from the chain's.

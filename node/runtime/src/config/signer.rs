@@ -238,6 +238,7 @@ pub(crate) fn max_unsigned(settings: &Settings, has_external_key: bool) -> usize
 /// Validates the signer's settings, and returns warnings for those of other signer types.
 pub(super) fn check(settings: &Settings, home: &Path) -> Result<Vec<Warning>, ConfigError> {
     settings.trusted_proposer()?;
+    settings.trusted_block()?;
     for key in [table::SIGNER_ROTATED_ADDRESS, table::ETH_ANNOUNCED_PROPOSER] {
         if let Some(address) = settings.non_empty(key) {
             parse_address(&address).map_err(|rule| settings.setting(key).bad_value(rule))?;
@@ -262,6 +263,17 @@ impl Settings {
         let key = table::SNAPSHOT_TRUSTED_PROPOSER;
         let address = self.non_empty(key).map(|text| parse_address(&text));
         address.transpose().map_err(|rule| self.setting(key).bad_value(rule))
+    }
+
+    /// Returns the height and the hash in `node.trusted_block`, if it is set.
+    pub(crate) fn trusted_block(&self) -> Result<Option<(Height, Hash)>, ConfigError> {
+        let key = table::NODE_TRUSTED_BLOCK;
+        let parse = |text: String| {
+            let (height, hash) = text.split_once(':')?;
+            Some((Height(height.trim().parse().ok()?), parse_address(hash).ok()?))
+        };
+        let refusal = || self.setting(key).bad_value("must be a height, a colon and 64 hexadecimal digits");
+        self.non_empty(key).map(|text| parse(text).ok_or_else(refusal)).transpose()
     }
 }
 

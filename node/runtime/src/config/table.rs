@@ -11,7 +11,7 @@ use crate::config::key::{Key, TypedKey};
 use crate::config::recommended::{ETHEREUM, Nodes, Recommendation};
 use crate::config::scope::Binding::{Fixed, Retention, Shared};
 use crate::config::scope::HashLine::{Always, UnlessDefault};
-use crate::config::scope::{EXECUTORS, PRODUCERS, READERS, SharedKey, VOTERS};
+use crate::config::scope::{BLOCK_HOLDERS, EXECUTORS, PRODUCERS, READERS, SharedKey, VOTERS};
 use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
@@ -124,11 +124,13 @@ settings! {
         recommended("wait", Nodes::Members, "an old or emptied disk cannot replace a final block while DA is away");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
+    NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
+        .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork.");
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
         .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay."),
-        scope(Retention, EXECUTORS);
+        scope(Retention, BLOCK_HOLDERS);
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
         .doc("A full node is not ready if its last block is older than this; 0: no limit.");
     NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)

@@ -18,6 +18,7 @@ use baton_storage::{FollowError, Store};
 use tokio::sync::Notify;
 use tracing::info;
 
+use super::branch::Branch;
 use super::newcomer::Newcomer;
 use super::ports::Servers;
 use super::resources::{Resources, Running};
@@ -44,7 +45,8 @@ use crate::{admin, failpoints, p2p};
 /// function returns `true`, and the node must restart to produce blocks.
 pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     let Start { mut config, genesis, .. } = start;
-    let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
+    let (limits, mut signals) =
+        (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let mode = if config.node.aggregator { "catch-up" } else { config.node.mode() };
     let da = match config.da.address.is_empty() {
@@ -56,6 +58,16 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
         namespaces::check(&store, role, namespaces::configured(&config.settings)).await?;
     }
+    let da: Option<Rc<dyn DaLayer>> = match (da, config.settings.trusted_block()?) {
+        (Some(da), Some(trusted)) => {
+            let namespace = Namespace::of(&config.settings.value(table::DA_NAMESPACE));
+            tokio::select! {
+                branch = Branch::find(da, namespace, store.reader(), trusted) => Some(Rc::new(branch?)),
+                () = signals.next() => return Ok(false),
+            }
+        }
+        (da, _) => da.map(|da| Rc::new(da) as _),
+    };
     let identity = store.identity();
     info!(chain = %identity.chain_id, storage = %identity.storage, boot = identity.boot,
         tip = store.reader().tip().height.0, mode, "opened the store to follow the chain");
@@ -80,7 +92,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
             world: world.clone(),
             store: store.clone(),
             execution: for_actors.execution,
-            da: da.map(|da| Rc::new(da) as Rc<dyn DaLayer>),
+            da,
             p2p: for_actors.network,
             peers: None,
             snapshots: for_actors.snapshots,

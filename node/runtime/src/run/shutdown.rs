@@ -63,6 +63,13 @@ impl Signals {
         Ok(Self { terminate, interrupt })
     }
 
+    pub(super) async fn next(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => info!("received SIGTERM: stopping"),
+            _ = self.interrupt.recv() => info!("received SIGINT: stopping"),
+        }
+    }
+
     /// Waits for a signal, a stop command, an integrity error, or the refusal of a new node.
     pub(super) async fn wait_for_stop(
         mut self,
@@ -74,16 +81,9 @@ impl Signals {
             biased;
             error = refused => Err(error),
             Ok(reason) = alarmed => Err(ExitError::integrity(reason)),
-            _ = self.terminate.recv() => {
-                info!("received SIGTERM: stopping");
-                Ok(())
-            }
+            () = self.next() => Ok(()),
             () = stop_requested.notified() => {
                 info!("received a stop command: stopping");
-                Ok(())
-            }
-            _ = self.interrupt.recv() => {
-                info!("received SIGINT: stopping");
                 Ok(())
             }
         }

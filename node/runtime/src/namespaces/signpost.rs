@@ -1,0 +1,90 @@
+//! Shows in a chain's former namespace that the chain has continued elsewhere.
+//!
+//! A disk from before `baton da move` reads only that namespace, and would take its own tip for the end of the chain
+//! (ADR 55). So each moved member copies a later header there.
+
+use std::error::Error;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_actors::da::DaLayer;
+use baton_actors::log_throttle::LogThrottle;
+use baton_actors::signer::files::{Overwrite, read_public, write_private};
+use baton_messages::chain::DaHeaderEnvelope;
+use baton_messages::command::Lane;
+use baton_messages::da::{Blob, Namespace};
+use baton_messages::types::Height;
+use baton_storage::Store;
+use tracing::{info, warn};
+
+use crate::exit::ExitError;
+use crate::home::Home;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// The copies that are due: a former namespace, and the height of a header for it.
+type Due = Vec<(String, u64)>;
+
+fn path(home: &Home) -> PathBuf {
+    home.data().join("moved.json")
+}
+
+fn read(home: &Home) -> Result<Due, Box<dyn Error>> {
+    match path(home).exists() {
+        true => Ok(serde_json::from_slice(&read_public(&path(home), MAX_FILE_BYTES)?)?),
+        false => Ok(vec![]),
+    }
+}
+
+fn write(home: &Home, due: &Due) -> Result<(), Box<dyn Error>> {
+    Ok(write_private(&path(home), &serde_json::to_vec(due)?, Overwrite::Replace)?)
+}
+
+/// Records that a stopped member's chain leaves the namespace `former`.
+///
+/// # Errors
+///
+/// Returns an error if the record cannot be read or written.
+pub fn plan(home: &Home, store: &Store, former: &str) -> Result<(), ExitError> {
+    let end = store.log().highest_block().unwrap_or_default().max(store.reader().tip().height);
+    let planned = read(home).and_then(|mut due| {
+        due.push((former.to_owned(), end.next().0));
+        write(home, &due)
+    });
+    planned.map_err(|error| ExitError::other(format!("{}: {error}", path(home).display())))
+}
+
+/// Makes the planned copies, each as soon as its header is on DA.
+pub(crate) async fn post(home: Home, store: Store, da: Rc<impl DaLayer>) {
+    let mut throttle = LogThrottle::default();
+    while let Err(error) = post_all(&home, &store, &*da).await {
+        if throttle.should_log(&error.to_string()) {
+            warn!(%error, "failed to post a header to the chain's former namespace: retrying");
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn post_all(home: &Home, store: &Store, da: &impl DaLayer) -> Result<(), Box<dyn Error>> {
+    let (mut due, reader) = (read(home)?, store.reader());
+    while let Some((former, height)) = due.pop() {
+        while reader.da_progress().headers.0 < height {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let (place, hash) = (reader.da_height(Lane::Header, Height(height))?, reader.hash(Height(height))?);
+        let (place, namespaces) = place.zip(store.namespaces()?).ok_or("its place on DA is unknown")?;
+        let is_header = |blob: &Blob| {
+            let signed = DaHeaderEnvelope::decode(&blob.data).map(|envelope| envelope.signed);
+            signed.is_ok_and(|signed| Some(signed.header.hash()) == hash && signed.verify_signer().is_ok())
+        };
+        let blobs = da.get_all(place, &[Namespace::of(&namespaces.header)]).await?;
+        let blob = blobs.into_iter().find(is_header).ok_or("the DA node lacks it")?;
+        da.submit(&[Blob { namespace: Namespace::of(&former), ..blob }]).await?;
+        write(home, &due)?;
+        info!(height, namespace = former, "posted a header to the chain's former namespace");
+    }
+    Ok(())
+}

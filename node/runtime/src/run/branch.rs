@@ -1,0 +1,156 @@
+//! Hides the other branches of a fork on DA from a node that has `node.trusted_block`.
+//!
+//! Signatures cannot tell branches of one key apart, but parent hashes can. The node reads DA backwards to collect the
+//! trusted block's ancestors, which takes 32 bytes for each block that it lacks.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+
+use async_trait::async_trait;
+use baton_actors::da::{DaLayer, Proof};
+use baton_messages::chain::{DaHeaderEnvelope, Header};
+use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::types::{DaHeight, Hash, Height};
+use baton_storage::Reader;
+use futures::StreamExt;
+use tracing::info;
+
+use crate::exit::ExitError;
+
+/// Number of DA heights that are read concurrently, and the number between two lines in the log.
+const IN_FLIGHT: usize = 8;
+const LOG_EVERY: u64 = 10_000;
+
+/// A DA layer on which, up to the trusted block, only that block's ancestors exist.
+pub(super) struct Branch<L> {
+    layer: L,
+    /// The namespace of headers.
+    namespace: Namespace,
+    reader: Reader,
+    top: Height,
+    /// The hashes from `top` downwards. Lower ones are in the store.
+    hashes: Vec<Hash>,
+}
+
+impl<L: DaLayer> Branch<L> {
+    /// Links the trusted block to the stored chain. Fails if DA is away or lacks a link, or if the store has another
+    /// branch.
+    pub(super) async fn find(
+        layer: L,
+        namespace: Namespace,
+        reader: Reader,
+        (top, hash): (Height, Hash),
+    ) -> Result<Self, ExitError> {
+        let floor = reader.tip().height.max(reader.initial_height());
+        let count = usize::try_from(top.0.saturating_sub(floor.0)).unwrap_or(usize::MAX);
+        let mut hashes = vec![hash];
+        // A header that was posted again lies above its child, so a further pass finds it.
+        while hashes.len() <= count {
+            let known = hashes.len();
+            let first = reader.genesis().da_start_height;
+            add_parents(&layer, namespace, first, &mut hashes, count).await.map_err(|error| {
+                ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
+            })?;
+            if hashes.len() == known {
+                let (height, hash) = (top.0 - (known as u64 - 1), hashes[known - 1]);
+                return Err(ExitError::config(format!(
+                    "node.trusted_block needs the header {height}:{hash}, which the DA node lacks"
+                )));
+            }
+        }
+        if reader.hash(floor.min(top))?.is_some_and(|stored| stored != hashes[count]) {
+            return Err(ExitError::config(
+                "this node has another branch than node.trusted_block: correct the setting, or start from a backup \
+                 below the fork or an empty store",
+            ));
+        }
+        Ok(Self { layer, namespace, reader, top, hashes })
+    }
+
+    fn is_foreign(&self, header: &Header) -> bool {
+        let Some(depth) = self.top.0.checked_sub(header.height.0) else { return false };
+        let ancestor = usize::try_from(depth).ok().and_then(|depth| self.hashes.get(depth).copied());
+        let ancestor = ancestor.or_else(|| self.reader.hash(header.height).ok().flatten());
+        ancestor.is_some_and(|ancestor| ancestor != header.hash())
+    }
+}
+
+fn header_in(blob: &Blob) -> Option<Header> {
+    DaHeaderEnvelope::decode(&blob.data).ok().map(|envelope| envelope.signed.header)
+}
+
+/// Reads DA from its head down to `first`, and appends the last hash's parent until the first has `count` ancestors.
+async fn add_parents(
+    layer: &impl DaLayer,
+    namespace: Namespace,
+    first: DaHeight,
+    hashes: &mut Vec<Hash>,
+    count: usize,
+) -> Result<(), DaError> {
+    let head = layer.head().await?.height.0;
+    let read = async |height| (height, layer.get_all(DaHeight(height), &[namespace]).await);
+    let mut blocks = pin!(futures::stream::iter((first.0.max(1)..=head).rev()).map(read).buffered(IN_FLIGHT));
+    while hashes.len() <= count
+        && let Some((height, blobs)) = blocks.next().await
+        && !matches!(blobs, Err(DaError::Pruned(_)))
+    {
+        if (head - height).is_multiple_of(LOG_EVERY) {
+            info!(
+                da_height = height,
+                left = count - (hashes.len() - 1),
+                "looking for the trusted block's ancestors"
+            );
+        }
+        let link = |header: Header| Some((header.hash(), Hash(header.last_header_hash[..].try_into().ok()?)));
+        let parents: BTreeMap<_, _> = blobs?.iter().filter_map(header_in).filter_map(link).collect();
+        while let Some(parent) = hashes.last().and_then(|child| parents.get(child)) {
+            hashes.push(*parent);
+        }
+    }
+    Ok(())
+}
+
+#[async_trait(?Send)]
+impl<L: DaLayer> DaLayer for Branch<L> {
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        let mut blobs = self.layer.get_all(height, namespaces).await?;
+        blobs.retain(|blob| {
+            blob.namespace != self.namespace || header_in(blob).is_none_or(|header| !self.is_foreign(&header))
+        });
+        Ok(blobs)
+    }
+
+    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        self.layer.submit(blobs).await
+    }
+
+    async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
+        self.layer.get(at, namespace, blob).await
+    }
+
+    async fn proof(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
+        self.layer.proof(at, namespace, blob).await
+    }
+
+    async fn included(
+        &self,
+        at: DaHeight,
+        namespace: Namespace,
+        proof: &Proof,
+        blob: Hash,
+    ) -> Result<bool, DaError> {
+        self.layer.included(at, namespace, proof, blob).await
+    }
+
+    async fn head(&self) -> Result<DaHead, DaError> {
+        self.layer.head().await
+    }
+
+    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
+        self.layer.header(height).await
+    }
+
+    async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
+        self.layer.announced(namespace).await
+    }
+}
