@@ -193,7 +193,9 @@ impl Year {
             init += &format!(" --fund {address}=1000");
         }
         if self.script.has(Feature::Fees) {
-            init += &format!(" --min-base-fee 0.45gwei --fee-recipient {admin} --parameter-admin {admin}");
+            init += &format!(
+                " --min-base-fee 0.45gwei --gas-per-byte 0 --fee-recipient {admin} --parameter-admin {admin}"
+            );
         }
         self.sh.run("mkdir -p cluster/chain").await;
         self.sh.write("cluster/chain/passphrase", "a passphrase for tests\n");
