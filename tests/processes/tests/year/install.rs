@@ -133,7 +133,8 @@ impl Year {
         if self.is_single() {
             return;
         }
-        let mut plan = yaml(&[self.shared_settings(), self.member_settings()].concat());
+        let mut plan =
+            yaml(&[self.shared_settings(), self.member_settings(), self.added_settings.clone()].concat());
         for flag in self.etcd.as_ref().map(|etcd| etcd.flags()).unwrap_or_default().chunks(2) {
             plan[flag[0].trim_start_matches('-')] = json!(flag[1]);
         }

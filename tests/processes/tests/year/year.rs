@@ -41,6 +41,8 @@ pub struct Year {
     pub is_key_in_vault: bool,
     /// The number of the current step, from 1.
     pub step: u64,
+    /// The settings that the operator has added to the plan.
+    pub added_settings: Vec<String>,
     _da: Child,
 }
 
@@ -124,6 +126,7 @@ impl Year {
             rotations: vec![],
             is_key_in_vault: script.has(Feature::Vault),
             step: 0,
+            added_settings: vec![],
             _da: da,
         };
         year.until("the DA server", async || year.network.da().connect().await.is_ok()).await;

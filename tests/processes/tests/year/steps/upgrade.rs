@@ -5,7 +5,7 @@ use sim::process::baton;
 use super::backup;
 use crate::year::{Year, install_program};
 
-/// The settings that the upgrade notes tell an operator without a plan to add.
+/// The settings that the upgrade notes tell an operator to add afterwards.
 const SET_TO_WAIT: &[(&str, &str)] = &[("node", "confirm_tip"), ("da", "forced_omission")];
 
 pub async fn from_last_release(year: &mut Year) {
@@ -15,6 +15,11 @@ pub async fn from_last_release(year: &mut Year) {
     install_program(&year.sh, &baton()).await;
     year.plan().await;
     year.roll(&year.hosts()).await;
+    if !year.is_single() {
+        year.added_settings.extend(SET_TO_WAIT.iter().map(|(section, key)| format!("{section}.{key}=wait")));
+        year.plan().await;
+        year.roll(&year.hosts()).await;
+    }
     for host in year.hosts() {
         let advice =
             year.insist(&format!("baton config check --home {host} {}", year.start_flags(host))).await.text;
