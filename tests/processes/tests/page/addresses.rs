@@ -1,5 +1,6 @@
 //! Tests an account's sheet on a node with the index by address.
 
+use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, U256, hex};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::execution::machine::mint;
@@ -56,5 +57,35 @@ async fn an_account_lists_mints_and_its_share_of_a_batch() {
         next = table["more"]["link"].as_str().map(str::to_owned);
     }
     assert_eq!(amounts, ["1 ether"; 31]);
+    node.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transfer_that_is_forced_twice_shows_as_paid_once() {
+    let (key, eth) = (Key::of(0), Eth::new(free_ports(1)));
+    let (fund, address) = (format!("--fund={}=9", key.address()), format!("--eth.address={}", eth.server()));
+    let flags = [
+        "--engine.kind=evm",
+        "--node.block_time=100ms",
+        "--da.block_time=100ms",
+        "--da.forced_inclusion_namespace=forced",
+        &address,
+    ];
+    let site = Site::made_with(&flags, &[&fund, "--eth-chain-id=7", "--forced-inclusion-epoch=2"]).await;
+    let node = site.started().await;
+    let tx =
+        TxEip1559 { chain_id: 7, max_fee_per_gas: 10_000_000_000, gas_limit: 21_000, ..TxEip1559::default() };
+    let raw = key.raw(TxEip1559 { to: Address::ZERO.into(), value: U256::ONE, ..tx });
+    let text = hex::encode_prefixed(&raw);
+    assert_eq!(site.command("force", &[&text, &text]).await, Some(0), "{}", site.tail());
+
+    let receipt =
+        async || eth.get("eth_getTransactionReceipt", json!([alloy_primitives::keccak256(&raw)])).await;
+    site.until("the receipt", || async { receipt().await.is_object() }).await;
+    let number: U256 = serde_json::from_value(receipt().await["blockNumber"].take()).expect("a number");
+    let sheet =
+        reqwest::get(format!("{}/explorer/block/{number}", site.rpc_url())).await.expect("it answers");
+    let sheet = sheet.text().await.expect("JSON");
+    assert_eq!(["transfer", "skipped"].map(|word| sheet.matches(word).count()), [1, 1], "{sheet}");
     node.terminate().await;
 }

@@ -24,13 +24,17 @@ impl Accounts {
     /// Describes a block and its transactions from the index `from` on. Returns `None` until it is executed.
     pub(super) async fn block_part(&self, block: &Block, from: usize) -> Result<Option<Part>, RpcError> {
         let Some(shown) = self.block_at(block.height()).await? else { return Ok(None) };
-        let executed: BTreeMap<B256, &Transaction> =
+        let mut executed: BTreeMap<B256, &Transaction> =
             shown.transactions.iter().map(|tx| (tx.hash, tx)).collect();
+        // A block may list a forced transaction several times, but it runs only once.
+        for earlier in block.txs().iter().take(from) {
+            executed.remove(&hash_of(&earlier.0));
+        }
         let mut rows = vec![];
         for (index, tx) in block.txs().iter().enumerate().skip(from).take(TXS) {
             let (hash, link) = (hash_of(&tx.0), format!("tx/{}/{index}", block.height()));
             let mut row = vec![Cell::text(index.to_string()).to(&link)];
-            match executed.get(&hash) {
+            match executed.remove(&hash) {
                 Some(tx) => row.extend(self.summary(tx, None).await?),
                 None => {
                     row.push(brief(tx_link(hash)).to(link));
