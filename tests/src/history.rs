@@ -34,6 +34,7 @@ mod keys;
 mod mistakes;
 mod operator;
 pub(crate) mod panics;
+mod plots;
 mod record;
 mod recovery;
 mod rewind;

@@ -2,7 +2,7 @@
 //!
 //! The store is linearizable. A request takes effect halfway through its duration, even if its sender has crashed
 //! by then. The fake panics if a member breaks the record's rules: two calls at once, a counter that skips, a term
-//! or position that goes back, or an entry that the member has not synced.
+//! or position that goes back, two votes in a term, or an entry that the member has not synced.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -125,7 +125,11 @@ impl State {
         if let Some(old) = old.filter(|old| old.claim == new.claim && !new.restored && new.counter > 0) {
             let is_next =
                 new.counter == old.counter + 1 && new.vote.term >= old.vote.term && new.last >= old.last;
-            assert!(is_next && !old.restored, "P1: the vote record went from {old:?} to {new:?}");
+            let votes_twice = new.vote.term == old.vote.term && !new.vote.committed && new.vote != old.vote;
+            assert!(
+                is_next && !votes_twice && !old.restored,
+                "P1: the vote record went from {old:?} to {new:?}"
+            );
         }
         self.highest = self.highest.max(new.last);
         self.put(value)

@@ -3,6 +3,7 @@
 //! Like the trials, these faults follow from the seed, and are not among the deeds. Hand-written histories have none.
 
 use baton_messages::reads::Stage;
+use baton_messages::types::Height;
 
 use super::deeds::Action;
 use super::draw::{self, SeededRng};
@@ -77,7 +78,7 @@ pub(super) const LONGEST_BLOW_MS: u64 = 800;
 pub(super) struct Aims {
     pub(super) rng: SeededRng,
     pub(super) is_on: bool,
-    /// The member that holds only the chain's first key.
+    /// The member that holds only the chain's first key, or only the later ones.
     lacks_keys: Option<usize>,
 }
 
@@ -97,12 +98,20 @@ impl Driver {
         self.aim_at(TARGETS);
         self.let_peers_lie(history);
         self.plan_rewind();
+        self.plan_plots(history);
         if !history.shape.keys.rotations.is_empty() && self.aims.rng.percent(35) {
             // The first member is also the first leader.
             self.cluster.machine(0).key_service.hold_only(&[0]);
             self.aims.lacks_keys = Some(0);
             let in_ms = self.aims.rng.between(draw::SPAN_MS / 4, draw::SPAN_MS);
             self.schedule(in_ms, Action::AddKeys);
+        } else if !history.shape.keys.rotations.is_empty() && self.voters > 1 && self.aims.rng.percent(50) {
+            let machine = self.cluster.machine(1);
+            machine.key_service.hold_only(&Vec::from_iter(1..machine.keys.all().len()));
+            self.aims.lacks_keys = Some(1);
+        }
+        if let Some(index) = self.aims.lacks_keys {
+            self.schedule(0, Action::WatchKeys { index, executed: Height(0), strikes: 0 });
         }
     }
 
@@ -144,6 +153,9 @@ impl Driver {
             if reply == Reply::Intact || self.aims.rng.percent(35) {
                 let (blow, in_ms) = (self.blow(moment, member, for_ms), self.aims.rng.pick(&[0, 0, 0, 2, 6]));
                 self.schedule(in_ms, Action::Deed(blow));
+            }
+            if moment == Moment::RotationDue {
+                self.plot_rotation();
             }
             if self.cluster.readers().is_some() {
                 let end_ms = if let Reply::Late(ms) = reply { ms } else { for_ms };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use actix::MailboxError;
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff, MemberChange, Pause, Resume};
-use baton_messages::types::{Term, Tx};
+use baton_messages::types::{Height, Term, Tx};
 use baton_storage::backend::StoreError;
 use baton_storage::memory::Keep;
 
@@ -49,6 +49,12 @@ pub(super) enum Action {
     Read,
     /// Gives a member the keys that it lacks.
     AddKeys,
+    /// See `Driver::watch_keys`.
+    WatchKeys {
+        index: usize,
+        executed: Height,
+        strikes: u32,
+    },
     Rewind(rewind::Step),
     /// Ends the delay of a node's port.
     Delay(usize, Port),
@@ -540,6 +546,7 @@ impl Driver {
             Action::Deed(what) => self.deed(&what),
             Action::Arm(aim) => moments::arm(aim, self.cluster.host(0).power()),
             Action::Read => self.read_everywhere(),
+            Action::WatchKeys { index, executed, strikes } => self.watch_keys(index, executed, strikes),
             Action::AddKeys => self.add_keys(),
             Action::Rewind(step) => self.rewind(step),
             Action::Delay(index, port) => self.cluster.host(index).delay(port, Duration::ZERO),

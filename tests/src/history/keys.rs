@@ -1,5 +1,8 @@
 //! Faults of the external key service in a history, and the checks of the recovery from them.
 
+use baton_actors::signer::key::Key;
+use baton_messages::types::Height;
+
 use super::deeds::Action;
 use super::draw::SeededRng;
 use super::drive::Driver;
@@ -11,8 +14,24 @@ use crate::key::KeyFault;
 const SIGNED_MS: u64 = 8_000;
 /// Percentage of the histories with a key service that run `key_trial`.
 const TRIAL_PERCENT: u64 = 25;
+/// Interval and number of the observations within which a member must notice that it lacks a key.
+const WATCH_MS: u64 = 300;
+const MAX_STRIKES: u32 = 6;
 
 impl Driver {
+    /// Checks that a member which keeps executing blocks is eligible only with the key of the next one to post (P6).
+    pub(super) fn watch_keys(&mut self, index: usize, before: Height, strikes: u32) {
+        let (machine, executed) =
+            (self.cluster.machine(index), self.cluster.host(index).executions().reached());
+        let is_wrong = executed > before && self.cluster.is_eligible(index) && {
+            let needed = machine.keys.due(self.cluster.reader(index).da_progress().included.next()).public();
+            machine.key_service.held(&machine.keys).iter().all(|key| key.public() != needed)
+        };
+        let strikes = if is_wrong { strikes + 1 } else { 0 };
+        assert!(strikes < MAX_STRIKES, "P6: n{index} stays eligible without a needed key");
+        self.schedule(WATCH_MS, Action::WatchKeys { index, executed, strikes });
+    }
+
     fn has_key_service(&self) -> bool {
         self.cluster.machine(0).keys.plan().external_ms.is_some()
     }

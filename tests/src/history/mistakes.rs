@@ -5,13 +5,17 @@
 
 use std::time::Duration;
 
+use baton_actors::raft::metrics::Peer;
 use baton_actors::signer::slot::Slots;
 use baton_messages::cluster::{ChangeError, ChangeMembers, MemberChange};
 use baton_messages::types::LogIndex;
+use baton_storage::memory::Keep;
 
+use super::deeds::Action;
 use super::draw::SeededRng;
 use super::drive::Driver;
-use super::{History, Left};
+use super::recovery::CATCH_UP_MS;
+use super::{History, Left, What, Who};
 use crate::cluster::name;
 
 /// Percentage of histories that run each kind of trial.
@@ -36,8 +40,38 @@ impl Driver {
             1 => self.missing_guard(leader),
             2 => self.old_guard(leader),
             3 => self.old_store(leader),
+            4 => self.old_disk_is_noticed(leader),
             _ => {}
         }
+    }
+
+    /// Starts a follower on an old disk. The other followers must notice that by themselves, because they count its
+    /// vote once the leader has died (A11).
+    fn old_disk_is_noticed(&mut self, leader: usize) {
+        let others = Vec::from_iter(self.voters_up().into_iter().filter(|index| *index != leader));
+        let &[old, observer, ..] = &others[..] else { return };
+        let copy = self.cluster.machine(old).disk.after_crash(Keep::All);
+        for _ in 0..3 {
+            self.blocks("L1: no block after a backup", REPLY_MS);
+            self.wait("L1: a member stays behind", REPLY_MS, |drive| drive.is_caught_up());
+        }
+        if !self.cluster.can_spare(old) {
+            return;
+        }
+        self.crash(old, Left::All, u64::MAX / 2, "stopped for a restore");
+        self.cluster.write_off(old);
+        self.cluster.replace_disk(old, copy);
+        self.deed(&What::CutOneWay { from: Who::Node(leader), to: Who::Node(old), for_ms: OLD_STORE_MS });
+        self.start(old);
+        let label = Peer { member: name(old) };
+        self.wait("A11: a follower does not notice an old disk", OLD_STORE_MS, |drive| {
+            let metrics = drive.cluster.host(observer).metrics();
+            metrics.is_some_and(|metrics| metrics.raft.reverted.get(&label).is_some())
+        });
+        self.run_action(Action::Reinstall(old));
+        self.wait("L1: a reinstalled member does not return", CATCH_UP_MS, |drive| {
+            !drive.operator.is_busy() && drive.is_caught_up()
+        });
     }
 
     /// Stops one of three voters, and checks that the leader then refuses every membership change that would

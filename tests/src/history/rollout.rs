@@ -17,6 +17,9 @@ use crate::moments::{self, Moment};
 /// A rule must take effect if every member has it this many blocks before its height.
 const MARGIN_BLOCKS: u64 = 10;
 
+/// Absence of a member that misses a rollout.
+const SLEEP_MS: u64 = 6_000;
+
 /// A rolling restart in progress.
 struct Rollout<'a> {
     files: &'a dyn RuleFiles,
@@ -109,13 +112,18 @@ impl Driver {
         // The full node has no record. It gets the chain's file in the end.
         self.cluster.crash_full(Keep::All);
         self.aim_at_rollout();
-        for &index in &members {
+        // The first member may sleep through the rollout, and learn of it from a Raft snapshot.
+        let sleeper = (members.len() > 2 && rng.percent(50)).then(|| members[0]);
+        sleeper.inspect(|index| self.crash(*index, Left::All, SLEEP_MS, "away during a rollout"));
+        let awake_ms = self.now_ms() + sleeper.map_or(0, |_| SLEEP_MS);
+        for &index in members.iter().filter(|index| Some(**index) != sleeper) {
             let blocks_left = from.0.saturating_sub(self.cluster.reached_heights().0.0 + 3);
             let delay = if slow == Some(index) { blocks_left + rng.below(8) } else { 0 };
             rollout.restart(self, index, true, delay * history.shape.block_time_ms + rng.below(200));
             rollout.pass(self, 100 + rng.below(400));
         }
-        let is_in_time = self.cluster.reached_heights().0.0 + MARGIN_BLOCKS <= from.0;
+        rollout.pass(self, (awake_ms + 1).saturating_sub(self.now_ms()));
+        let is_in_time = sleeper.is_none() && self.cluster.reached_heights().0.0 + MARGIN_BLOCKS <= from.0;
         let mut applies = false;
         self.wait("D11: the chain does not pass the height of a new rule", CATCH_UP_MS, |drive| {
             rollout.check(drive);
