@@ -6,6 +6,7 @@ pub mod args;
 pub mod cluster;
 pub mod da;
 pub mod force;
+mod help;
 pub mod net_info;
 mod profile;
 pub mod queue;
@@ -43,7 +44,7 @@ use crate::{
 /// and the remedy.
 #[must_use]
 pub fn main() -> ExitCode {
-    let matches = Cli::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
+    let matches = help::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
     let (cli, matches) = match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
         Ok(parsed) => parsed,
         Err(error) => return refuse(&error),

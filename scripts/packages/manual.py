@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-HEADING = re.compile(r"(Commands|Arguments|Options|[A-Z][a-z]+)(?: \((.*)\))?:$")
+HEADING = re.compile(r"([A-Z][a-z]+(?: commands)?)(?: \((.*)\))?:$")
 # A flag, an argument or a subcommand, and its description if that is on the same line.
 ENTRY = re.compile(r" {2,6}(\S.*?)(?: {2,}(.*))?$")
 
@@ -48,7 +48,7 @@ def convert(words: list[str], text: str, version: str) -> tuple[str, list[str]]:
             page += [".TP", rf"\fB{escape(entry[1])}\fR"]
             if entry[2]:
                 page.append(escape(entry[2]))
-            if section == "Commands" and entry[1] != "help":
+            if section.lower().endswith("commands") and entry[1] != "help":
                 subcommands.append(entry[1])
         else:
             page += [escape(line.strip()), ".br"]

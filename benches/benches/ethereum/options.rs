@@ -124,7 +124,7 @@ fn systems() -> Result<Vec<System>, String> {
             continue;
         };
         let system = System { name: name.to_owned(), kind, program: program.into() };
-        if kind == Kind::Quorum && !system.has_flag("init", "--sequencer.acknowledge") {
+        if kind == Kind::Quorum && !system.has_flag("start", "--sequencer.acknowledge") {
             println!("{name}: skipped, this version lacks sequencer.acknowledge\n");
         } else {
             systems.push(system);

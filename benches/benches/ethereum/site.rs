@@ -80,7 +80,7 @@ impl Site<'_> {
         let acknowledge = match self.system.kind {
             Kind::Geth => return self.run("init --datadir ./node0 ./node0/config/eth-genesis.json"),
             Kind::Quorum => "--sequencer.acknowledge quorum",
-            Kind::Local if self.system.has_flag("init", "--sequencer.acknowledge") => {
+            Kind::Local if self.system.has_flag("start", "--sequencer.acknowledge") => {
                 "--sequencer.acknowledge local"
             }
             Kind::Local | Kind::One => "",

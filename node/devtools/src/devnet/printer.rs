@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Stdout, Write, stdout};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::devnet::report::{Detail, Event, Listening, event_text, listening_text};
+use crate::devnet::report::{Detail, Event, Listening, event_text, is_routine, listening_text};
 use crate::devnet::table::{self, Row};
 
 /// The output format.
@@ -68,6 +68,7 @@ impl<W: Write> Printer<W> {
         match (self.style, &mut self.held) {
             (Style::Json, Some(held)) => held.push(json(event)),
             (Style::Json, None) => self.line(&json(event)),
+            (Style::Text | Style::Terminal, _) if is_routine(event) => {}
             (Style::Text | Style::Terminal, _) => self.line(&event_text(event)),
         }
     }

@@ -181,6 +181,14 @@ fn wallets_text(chain_id: u64) -> String {
     )
 }
 
+/// Returns whether an event is part of every start, and only of interest to programs.
+pub(super) fn is_routine(event: &Event) -> bool {
+    match &event.detail {
+        Detail::Role { role, .. } => role != "leader",
+        detail => matches!(detail, Detail::Initialised { .. } | Detail::Block { .. }),
+    }
+}
+
 /// Formats an event as text. Exits and the sample transaction take several lines.
 pub fn event_text(event: &Event) -> String {
     let name = &event.name;
@@ -226,7 +234,7 @@ pub fn event_text(event: &Event) -> String {
             )
         }
         Detail::SampleFailed { error } => format!("{name}: the sample transaction failed: {error}"),
-        Detail::Block { height } => format!("{name} produces blocks: height {height}"),
+        Detail::Block { height } => format!("{name} has reached height {height}"),
         Detail::Stop { reason } if event.event == "stopped" => format!("{name} stopped: {reason}"),
         Detail::Stop { reason } => format!("{name} is stopping: {reason}"),
     }
