@@ -40,7 +40,7 @@ pub struct Config {
     /// The address for health checks and metrics.
     pub metrics_listen: Option<String>,
     pub tls: Files,
-    /// Common names or SHA-256 fingerprints of the allowed certificates. If empty, all valid ones are allowed.
+    /// Common names or SHA-256 fingerprints of the allowed certificates. If empty, all of nodes are allowed.
     pub allowed: Vec<String>,
 }
 
@@ -192,7 +192,7 @@ fn admit(allowed: &[String], client: &ClientCertificate, now: i64) -> Result<(),
         Ok(fingerprint) if fingerprint.len() == 32 => fingerprint == client.fingerprint.0,
         _ => entry.eq_ignore_ascii_case(name),
     };
-    if allowed.is_empty() || allowed.iter().any(matches) {
+    if (allowed.is_empty() && client.can_serve) || allowed.iter().any(matches) {
         return Ok(());
     }
     Err(Status::permission_denied(format!(
@@ -227,6 +227,8 @@ mod tests {
         let (own, other) = (["AB"; 32].join(":"), "cd".repeat(32));
         let cases = [
             (None, "n1", 10, Ok(())),
+            (None, "alice", 10, Err(Code::PermissionDenied)),
+            (Some("alice"), "alice", 10, Ok(())),
             (Some("N1"), "n1", 10, Ok(())),
             (Some(&*own), "n1", 10, Ok(())),
             (Some("n1"), "n10", 10, Err(Code::PermissionDenied)),
@@ -238,7 +240,7 @@ mod tests {
                 name: name.into(),
                 fingerprint: Hash([0xab; 32]),
                 ends: 10,
-                can_serve: true,
+                can_serve: name != "alice",
             };
             let admitted = admit(entry.map(str::to_owned).as_slice(), &client, now);
             assert_eq!(admitted.map_err(|status| status.code()), expected, "{entry:?} {name}");

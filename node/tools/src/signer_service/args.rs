@@ -29,7 +29,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7340")]
     pub listen: SocketAddr,
 
-    /// The common names or SHA-256 fingerprints of the certificates that may sign [default: all of the authority].
+    /// The common names or SHA-256 fingerprints of the certificates that may sign [default: those of all nodes].
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = client)]
     pub allow: Vec<String>,
 
