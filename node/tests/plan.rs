@@ -341,3 +341,27 @@ fn an_existing_chain_gets_no_later_recommendation() {
         site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
     }
 }
+
+#[test]
+fn a_host_with_a_renewed_certificate_is_changed() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    fs::remove_dir_all(site.path("out/hosts/a/home/config/tls")).unwrap();
+    let summary = site.plan(&plan).unwrap();
+    assert!(
+        summary.contains("changed    out/hosts/a") && summary.contains("unchanged  out/hosts/b"),
+        "{summary}"
+    );
+}
+
+#[test]
+fn a_plan_reads_quotes_and_capitals_as_meant_and_refuses_two_amounts() {
+    let (site, fund) = (Site::new(), format!("'0x{}=1'", "11".repeat(20)));
+    let plan = |funds: &str| {
+        let chain = HEAD.replace("one", &format!("'12'\n  eth_chain_id: '726001'\n  fund: [{funds}]"));
+        format!("{chain}engine: EVM\n{HOSTS}")
+    };
+    site.refuses(&plan(&format!("{fund}, {fund}")), &["chain.fund", "listed twice"]);
+    site.plan(&plan(&fund)).unwrap();
+    assert!(fs::read_to_string(site.path("out/chain/config/eth-genesis.json")).unwrap().contains("726001"));
+}

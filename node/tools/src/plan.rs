@@ -71,6 +71,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
         .inspect_err(|_| drop(created.iter().try_for_each(std::fs::remove_dir)))?;
+    let renewed = certificates::missing(&nodes);
     certificates::provide(&out, &nodes, &plan.operators)?;
     plan.operators.write_environments(&out, &nodes)?;
     let mut peer_ids = PeerIds::new();
@@ -82,6 +83,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     for node in &nodes {
         node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
+        let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
         let _ = writeln!(
             summary,
             "{change:<9}  {}  {}  {}",

@@ -192,7 +192,14 @@ impl Settings {
                         from: Source::Env(name.clone()),
                     });
                 }
-                None => {}
+                None => self.warnings.extend(with_other_section(name).map(|key| Warning {
+                    said: SettingOrigin {
+                        key: key.name,
+                        value: redacted(key, text),
+                        source: Source::Env(name.clone()),
+                    },
+                    text: format!("the variable for this setting is {}", key.env()),
+                })),
             }
         }
         Ok(())
@@ -339,6 +346,17 @@ fn looks_like_a_key(name: &str) -> bool {
     !foreign && section.is_some_and(|section| is_section(&section))
 }
 
+/// Returns the key of a variable whose section is probably mistyped: it begins alike, and is about as long.
+fn with_other_section(name: &str) -> Option<&'static Key> {
+    let (section, rest) = name.strip_prefix("BATON_")?.split_once('_')?;
+    KEYS.iter().find(|key| {
+        let own = key.section().to_uppercase();
+        own.get(..1) == section.get(..1)
+            && own.len().abs_diff(section.len()) <= 1
+            && key.env() == format!("BATON_{own}_{rest}")
+    })
+}
+
 /// Returns the error for two values whose combination violates `rule`.
 pub(super) fn contradiction<A, B>(
     settings: &Settings,
@@ -372,5 +390,15 @@ mod tests {
             assert!(!looks_like_a_key(name), "{name}");
         }
         assert!(looks_like_a_key("BATON_NODE_BLOCKTIME"));
+    }
+
+    #[test]
+    fn a_variable_with_a_mistyped_section_gets_a_warning() {
+        let env = Env(["BATON_NOED_BLOCK_TIME", "BATON_GO_ENGINE"]
+            .map(|name| (name.to_owned(), "9s".to_owned()))
+            .into());
+        let settings = Settings::gather(None, &Flags::default(), &env).unwrap();
+        let [warning] = settings.warnings() else { panic!("{:?}", settings.warnings()) };
+        assert!(warning.text.ends_with("BATON_NODE_BLOCK_TIME") && !settings.get("node.block_time").is_set());
     }
 }

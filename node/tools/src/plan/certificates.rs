@@ -30,6 +30,14 @@ fn voters<'a>(nodes: &'a [Node<'a>]) -> impl Iterator<Item = (&'a Node<'a>, Path
     voters.map(|node| (node, node.config.files.root().join(TLS_DIRECTORY)))
 }
 
+/// Returns the names of the voters that will get a new certificate.
+pub(super) fn missing(nodes: &[Node<'_>]) -> Vec<String> {
+    voters(nodes)
+        .filter(|(_, directory)| !directory.exists())
+        .map(|(node, _)| node.host.name.clone())
+        .collect()
+}
+
 /// Checks that the existing certificates fit the plan, and that the missing ones can be issued.
 pub(super) fn check(out: &Path, nodes: &[Node<'_>], operators: &Operators) -> Result<(), ExitError> {
     let authority = out.join("ca");

@@ -126,7 +126,11 @@ impl Plan {
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
         if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
-            *engine = Yaml::Mapping([("kind".into(), engine.clone())].into_iter().collect());
+            let is_meant =
+                |name: &&str| engine.as_str().is_some_and(|given| given.eq_ignore_ascii_case(name));
+            let kind =
+                crate::engines::names().into_iter().find(is_meant).map_or_else(|| engine.clone(), Yaml::from);
+            *engine = Yaml::Mapping([("kind".into(), kind)].into_iter().collect());
         }
         // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
         let mut settings = settings(file, &Yaml::Mapping(top))?;
@@ -137,7 +141,14 @@ impl Plan {
             included.iter().filter(|one| one.is_set()).for_each(|one| settings.put(one.clone()));
         }
         let missing = |key| refused(&file.source(key), key, "is missing");
-        let mut chain: Chain = typed(file, "chain", chain.ok_or_else(|| missing("chain"))?)?;
+        let mut chain = chain.ok_or_else(|| missing("chain"))?;
+        // A number may be in quotes. A key that takes text reads the same digits either way.
+        for value in chain.as_mapping_mut().into_iter().flat_map(Mapping::values_mut) {
+            let number =
+                value.as_str().and_then(|text| text.parse::<u64>().ok().filter(|it| it.to_string() == text));
+            number.into_iter().for_each(|number| *value = number.into());
+        }
+        let mut chain: Chain = typed(file, "chain", chain)?;
         chain.eth_genesis = chain.eth_genesis.map(|genesis| path.with_file_name("").join(genesis));
         chain.standard_contracts = chain.standard_contracts.map(|file| path.with_file_name("").join(file));
         let hosts: Mapping = typed(file, "hosts", hosts.ok_or_else(|| missing("hosts"))?)?;

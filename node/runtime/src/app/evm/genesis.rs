@@ -114,6 +114,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         show(&reading, settings);
         return Ok(());
     }
+    new_genesis::refuse_repeated_funds(&args.fund)?;
     let text = new_genesis::text(settings, args)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;

@@ -1,6 +1,6 @@
 //! Turns the flags of `baton init` into the text of an Ethereum genesis.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -138,6 +138,15 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         file["config"]["evolve"] = evolve.into();
     }
     Ok(())
+}
+
+/// Refuses two amounts for one account, of which only the last would count.
+pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
+    let mut seen = BTreeSet::new();
+    let repeated = funds.iter().flat_map(|fund| fund.parse::<Fund>()).find(|fund| !seen.insert(fund.address));
+    repeated.map_or(Ok(()), |fund| {
+        Err(invalid("--fund")(format!("{} is listed twice: give it one amount", fund.address)))
+    })
 }
 
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
