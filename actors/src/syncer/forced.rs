@@ -63,6 +63,8 @@ const IN_FLIGHT: usize = 16;
 const OUT_OF_ORDER: u32 = 256;
 /// Number of blocks scanned before yielding to other tasks on the thread.
 const YIELD_INTERVAL: u32 = 64;
+/// Maximum number of blocks that are released for pruning at once.
+const RELEASE_STEP: usize = 4_096;
 
 /// Returns the length of an epoch's grace period, in epochs. `bytes` is the size of the transactions posted
 /// to DA during the epoch, and `heights` is the number of DA heights in the epoch.
@@ -185,6 +187,19 @@ impl Check {
         Ok(progress)
     }
 
+    /// Returns the highest block, at most `to`, that no check reads any more, even after a restart.
+    pub(super) fn released(reader: &Reader, to: Height) -> Result<Height, StoreError> {
+        let (judged, mut released) =
+            (Self::progress(reader)?.judged, reader.pruned().max(reader.initial_height().previous()));
+        for height in (released.next().0..=to.0).take(RELEASE_STEP).map(Height) {
+            if reader.da_heights(height)?.map(|(header, data)| header.max(data)) > judged {
+                break;
+            }
+            released = height;
+        }
+        Ok(released.min(to))
+    }
+
     /// Resets the progress to the state recorded in the store.
     pub(super) fn start_over(&mut self, reader: &Reader) -> Result<(), StoreError> {
         (self.progress, self.awaited) = (Self::progress(reader)?, None);
@@ -247,7 +262,17 @@ impl EpochCheck {
         if missing.is_empty() {
             return Ok(Judgement::Complete);
         }
-        let bytes = self.scan_chain(&mut missing).await?;
+        let bytes = match self.scan_chain(&mut missing).await {
+            // The node pruned it before the check was switched on, or under an earlier release.
+            Err(Error::NoBlock(height)) if height <= self.reader.pruned() => {
+                warn!(
+                    to = self.wanted.epoch.end.0,
+                    "forced inclusion is not checked for an epoch whose blocks are pruned"
+                );
+                return Ok(Judgement::Complete);
+            }
+            scanned => scanned?,
+        };
         if missing.is_empty() {
             return Ok(Judgement::Complete);
         }

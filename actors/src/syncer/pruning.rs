@@ -8,6 +8,7 @@ use baton_storage::{Filler, QueueStore, Snapshots};
 use tracing::{info, warn};
 
 use super::Syncer;
+use super::forced::Check;
 
 /// Settings and dependencies for pruning.
 #[derive(Clone, Debug)]
@@ -81,6 +82,11 @@ impl Syncer {
         // Call the engine even if the store has nothing new to prune. The engine prunes in small steps, so it
         // may have work left from an earlier call.
         let to = prune_to(links.keep, &now).unwrap_or(pruned);
+        let checks = self.follow.as_ref().is_some_and(|follow| follow.check.is_some());
+        let to = match if checks { Check::released(&self.reader, to) } else { Ok(to) } {
+            Ok(to) => to,
+            Err(error) => return warn!(%error, "failed to prune blocks"),
+        };
         if to == Height(0) {
             return;
         }

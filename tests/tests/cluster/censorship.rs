@@ -185,3 +185,39 @@ fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
         node.until("the evidence", |node| node.reader().left_out().is_some()).await;
     });
 }
+
+#[test]
+fn pruning_keeps_the_blocks_of_unchecked_epochs_and_never_stops_finality() {
+    for checks_first in [true, false] {
+        let machine = produced(79, true);
+        let full = machine.another(1);
+        let follow = |forced| {
+            let (plan, goal) =
+                (FollowPlan { forced, ..FollowPlan::on(full.clone(), Power::default()) }, included(&machine));
+            sim_run(79, move || async move {
+                let node = FollowingNode::start_with(&plan, OnOmission::Stop, |node| {
+                    node.settings.keep_blocks = Some(1)
+                })
+                .await
+                .expect("on");
+                node.reach(goal).await;
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                assert_eq!(node.observer().await.left_out, None);
+            });
+        };
+        follow(checks_first);
+        let reader = full.open().reader();
+        let place = |height| reader.da_heights(height).expect("readable").expect("it is final").0.0;
+        let kept_da_blocks = place(reader.da_progress().included) - place(reader.pruned());
+        assert_eq!(kept_da_blocks >= 4 * EPOCH, checks_first, "{kept_da_blocks}");
+        drop(reader);
+
+        let made = machine.clone();
+        sim_run(80, move || async move {
+            let node = Node::start(&Plan { forced: true, ..Plan::on(made, Power::default()) });
+            tokio::time::sleep(Duration::from_secs(20)).await;
+            node.drain().await;
+        });
+        follow(true);
+    }
+}
