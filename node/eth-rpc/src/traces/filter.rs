@@ -185,10 +185,6 @@ impl Api {
         search.run(to).map_err(|error| match search.budget.is_exceeded() && search.next > from {
             // Suggest half of the searched range, because the next search may run more slowly.
             true => with_range(error, from, from.midpoint(search.next - 1)),
-            false if search.budget.is_exceeded() => RpcError {
-                message: format!("{}. Page this block with after and count.", error.message),
-                ..error
-            },
             false => error,
         })?;
         if let Some(Candidates { index, .. }) = &search.candidates {
