@@ -231,12 +231,10 @@ impl Oracle {
         }
     }
 
-    /// Returns the accepted transactions whose committed drop has not been checked on any node.
+    /// Returns the transactions whose committed drop has not been checked on any node.
     #[cfg(feature = "evm")]
     pub(crate) fn unchecked_drops(&self) -> BTreeSet<Hash> {
-        let is_unchecked = |attempt: &Attempt| {
-            attempt.is_drop_committed && !attempt.accepted_by.is_empty() && !attempt.is_drop_justified
-        };
+        let is_unchecked = |attempt: &Attempt| attempt.is_drop_committed && !attempt.is_drop_justified;
         self.lock()
             .attempts
             .iter()

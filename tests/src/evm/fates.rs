@@ -243,9 +243,9 @@ impl Fates {
                 }
             }
         }
-        // Another member has acknowledged these, and may skip the drop with a snapshot.
+        // Another member may acknowledge these, even later, and may skip the drop with a snapshot.
         for id in self.members[&node].oracle.unchecked_drops() {
-            let hash = self.hashes[&id];
+            let Some(&hash) = self.hashes.get(&id) else { continue };
             if let Status::Dropped(fate @ Fate::Replaced(_)) = pool.status(&hash) {
                 self.dropped(node, hash, &fate, None);
             }
