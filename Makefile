@@ -41,7 +41,7 @@ fix: ## Format the code and apply clippy's fixes
 sim: ## Simulate a mix of clusters under random faults, one history per seed; resumes an interrupted run (SEEDS=200; one kind: SHAPE=3, EVM=1)
 	@scripts/sim.sh run --seeds $(SEEDS) $(KIND)
 
-replay: ## Replay one history and print its events (SEED=17, SHAPE=3, EVM=1)
+replay: ## Replay one history and print its events (SEED=17; with SHAPE=3 and EVM=1 as `make sim` prints them)
 	@scripts/sim.sh replay $(SEED) $(KIND)
 
 shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17, SHAPE=3, EVM=1)

@@ -48,7 +48,7 @@ impl<L: DaLayer> Branch<L> {
         while hashes.len() <= count {
             let known = hashes.len();
             let first = reader.genesis().da_start_height;
-            add_parents(&layer, namespace, first, &mut hashes, count).await.map_err(|error| {
+            add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
                 ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
             })?;
             if hashes.len() == known {
@@ -79,11 +79,12 @@ fn header_in(blob: &Blob) -> Option<Header> {
     DaHeaderEnvelope::decode(&blob.data).ok().map(|envelope| envelope.signed.header)
 }
 
-/// Reads DA from its head down to `first`, and appends the last hash's parent until the first has `count` ancestors.
+/// Reads DA from its head down to `first`, and appends the last hash's parent until block `top` has `count` ancestors.
 async fn add_parents(
     layer: &impl DaLayer,
     namespace: Namespace,
     first: DaHeight,
+    top: Height,
     hashes: &mut Vec<Hash>,
     count: usize,
 ) -> Result<(), DaError> {
@@ -101,9 +102,14 @@ async fn add_parents(
                 "looking for the trusted block's ancestors"
             );
         }
-        let link = |header: Header| Some((header.hash(), Hash(header.last_header_hash[..].try_into().ok()?)));
+        let link = |header: Header| {
+            Some(((header.height.0, header.hash()), Hash(header.last_header_hash[..].try_into().ok()?)))
+        };
         let parents: BTreeMap<_, _> = blobs?.iter().filter_map(header_in).filter_map(link).collect();
-        while let Some(parent) = hashes.last().and_then(|child| parents.get(child)) {
+        while let Some(parent) = hashes
+            .last()
+            .and_then(|child| parents.get(&(top.0.checked_sub(hashes.len() as u64 - 1)?, *child)))
+        {
             hashes.push(*parent);
         }
     }

@@ -116,7 +116,7 @@ async fn a_trusted_block_selects_the_later_branch_on_da() {
 
     let trusted = ("BATON_NODE_TRUSTED_BLOCK", format!("{height}:{hash}"));
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &[]).await;
-    let unknown = full.refused(&[&format!("--node.trusted_block={height}:{}", "0".repeat(64))]).await;
+    let unknown = full.refused(&[&format!("--node.trusted_block={}:{hash}", height.next())]).await;
     assert!(unknown.contains("the DA node lacks"), "{unknown}");
     full.start_with(std::slice::from_ref(&trusted));
     full.reach(height.0).await;
