@@ -83,8 +83,10 @@ fi
 # `baton backup restore` runs as root, which must own the empty home until then.
 if [ -n "$system" ] && [ -n "$backup" ] && [ -d "$home" ] && [ ! -e "$home/config" ]; then chown root: "$home"; fi
 mkdir -p "$home"
+# An interrupted command leaves the store's directory empty, or with a marker.
+has_store() { [ -n "$(ls -A "$home/data/baton" 2>/dev/null)" ] && [ ! -e "$home/data/baton/UNFINISHED" ]; }
 # The certificate is copied last, so a restored store without one is from an interrupted run.
-is_half_restored() { [ -e "$home/data/restored" ] && [ -e "$home/data/baton" ] && [ ! -e "$home/config/tls/node.pem" ]; }
+is_half_restored() { [ -e "$home/data/restored" ] && has_store && [ ! -e "$home/config/tls/node.pem" ]; }
 if [ -n "$backup" ] && [ -n "$confirmed" ] && is_half_restored; then
     echo "$home has a restored store already: keeping it, and adding the plan's files"
 elif [ -n "$backup" ]; then
@@ -124,7 +126,7 @@ fi
 put "$settings" config/evnode.yaml
 
 # The guard and the store are made here, so that no copy of them exists.
-if [ ! -e "$home/data/baton" ]; then
+if ! has_store; then
     if [ -e "$from/new-chain.yaml" ]; then set -- --member; fi
     output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
 fi

@@ -365,3 +365,14 @@ fn a_plan_reads_quotes_and_capitals_as_meant_and_refuses_two_amounts() {
     site.plan(&plan(&fund)).unwrap();
     assert!(fs::read_to_string(site.path("out/chain/config/eth-genesis.json")).unwrap().contains("726001"));
 }
+
+#[test]
+fn installing_again_completes_an_interrupted_store() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    site.install("a", "a", &[]).unwrap();
+    for interruption in ["touch a/data/baton/UNFINISHED", "rm -r a/data/baton/*"] {
+        site.run("sh", &["-c", interruption]).unwrap();
+        site.install("a", "a", &[]).unwrap();
+        assert!(site.path("a/data/baton/CURRENT").exists() && !site.path("a/data/baton/UNFINISHED").exists());
+    }
+}

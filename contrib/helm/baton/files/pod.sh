@@ -30,7 +30,7 @@ die() {
 # Debian's BusyBox crashes on `wget -T`.
 get() { timeout 2 wget -q -Y off -O - "http://$1:7331$2" 2>/dev/null; }
 members() { seq 0 $((replicas - 1)) | sed "s/^/$MEMBER_PREFIX-/"; }
-has_store() { [ -e "$home/data/baton/CURRENT" ]; }
+has_store() { [ -e "$home/data/baton/CURRENT" ] && [ ! -e "$home/data/baton/UNFINISHED" ]; }
 is_member() { [ "$BATON_NODE_AGGREGATOR" = true ]; }
 
 # Prints the `/raft/node` of a member that belongs to a cluster, and fails if none replies.
