@@ -107,10 +107,12 @@ impl Driver {
         Some((store.log().vote()?.into(), LogIdRecord { term: term.0, index: index.0 }))
     }
 
-    /// Returns whether the other machine leads the newest term, and so has every committed entry.
+    /// Returns whether the other machine leads the newest term, and so has every committed entry, and has all blocks.
     fn other_leads(&self, index: usize) -> bool {
         let term = |index| self.cluster.machine(index).disk.durable_vote().map(|vote| vote.term);
-        self.cluster.leader() == Some(1 - index) && term(1 - index) >= term(index)
+        self.cluster.leader() == Some(1 - index)
+            && term(1 - index) >= term(index)
+            && self.cluster.reader(1 - index).gaps().is_empty()
     }
 
     /// Returns whether the other machine and the record both know all that a stopped machine has promised.
