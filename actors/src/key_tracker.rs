@@ -69,6 +69,8 @@ pub struct KeyTracker {
     unposted: BTreeMap<Bytes, Height>,
     /// The last height that `unposted` covers.
     scanned: Height,
+    /// The block after which `current` proposes.
+    followed: Height,
     survey_due: Instant,
     has_stored_own_keys: bool,
 }
@@ -84,6 +86,7 @@ impl KeyTracker {
             config,
             unposted: BTreeMap::new(),
             scanned: Height(0),
+            followed: Height(0),
             survey_due: Instant::now() + SURVEY_INTERVAL,
             has_stored_own_keys: false,
         }
@@ -106,7 +109,9 @@ impl KeyTracker {
             Ok(last) => last,
             Err(error) => return debug!(%error, "cannot read the proposers of recent blocks"),
         };
-        if let Some(current) = next.map(Hash::to_bytes).or(last).filter(|current| *current != self.current) {
+        let Some(current) = next.map(Hash::to_bytes).or(last) else { return };
+        self.followed = tip;
+        if current != self.current {
             info!(proposer = hex::encode(&current), tip = tip.0, "the chain has rotated to another key");
             self.current = current;
             self.survey_due = Instant::now();
@@ -235,7 +240,12 @@ impl Handler<GetSignerView> for KeyTracker {
 
     fn handle(&mut self, _: GetSignerView, _: &mut Context<Self>) -> Self::Result {
         let view = self.links.signer_view.send(GetSignerView).timeout(self.config.reply_within);
-        let (needed, next) = (self.needed(), self.store.reader().tip().height.next());
+        // A member that has just caught up must not ask for a key that the chain has left since the last round.
+        let tip = self.store.reader().tip().height;
+        if tip > self.followed {
+            self.follow(tip, None);
+        }
+        let (needed, next) = (self.needed(), tip.next());
         let Config { usable_from, stored, .. } = self.config.clone();
         Box::pin(async move {
             match view.await {
