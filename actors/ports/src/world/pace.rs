@@ -100,6 +100,11 @@ impl Pace {
         let passed = elapsed.saturating_sub(self.at);
         self.at = self.at.max(elapsed);
         if wall.distance(self.wall.plus(passed)) > self.limit {
+            // A clock that passes the trusted time is not returning to it, so its earlier jump back may have been right.
+            if wall > self.trusted.plus(passed).plus(self.limit) {
+                self.trusted =
+                    self.trusted.min(Timestamp(self.wall.0.saturating_add_signed(self.correction)));
+            }
             self.correction = 0;
         }
         self.wall = wall;
@@ -233,5 +238,13 @@ mod tests {
         assert_eq!(run(&mut pace, 1, 1, HOUR), START.plus(seconds(1)).plus(HOUR));
         pace.follow(START, START.plus(HOUR), seconds(2));
         assert_eq!(run(&mut pace, 3, 3, HOUR), START.plus(seconds(3)).plus(HOUR));
+    }
+
+    #[test]
+    fn a_jump_does_not_revive_the_error_that_a_clock_had_at_boot() {
+        let (limit, hour) = (Duration::from_secs(5), |hour: u64| Timestamp(hour * 3_600_000_000_000));
+        let mut pace = Pace::new(limit, hour(12), Duration::ZERO);
+        assert_eq!(pace.bounded(hour(10), Duration::ZERO), hour(10));
+        assert_eq!(pace.bounded(hour(27), Duration::ZERO), hour(10).plus(limit));
     }
 }
