@@ -72,6 +72,7 @@ pub mod story;
 mod tap;
 pub mod threads;
 mod vote_store;
+mod worked;
 
 pub use ahead::sign_ahead;
 pub use alone::is_alone;

@@ -50,6 +50,8 @@ pub(super) fn time_on(node: usize) -> impl Fn(&Sent, u64) -> Duration {
             Some(BURNS) => 0,
             _ => 2,
         };
-        Duration::from_nanos(gas * nanos_per_gas)
+        let time = Duration::from_nanos(gas * nanos_per_gas);
+        crate::worked::add(node, time);
+        time
     }
 }

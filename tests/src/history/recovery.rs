@@ -330,6 +330,9 @@ impl Driver {
         });
         let (from, mut tip) = (self.now_ms(), self.cluster.reached_heights().0);
         let mut last = from;
+        // A block's execution delays its commit under any leader.
+        let worked_ms = || super::drive::millis(crate::worked::take(to));
+        worked_ms();
         let (until, mut longest) = (from + block_time * 8, 0);
         while self.now_ms() < until {
             self.turn(&mut [].iter().peekable(), until);
@@ -337,7 +340,7 @@ impl Driver {
             if now > tip {
                 tip = now;
                 let at = self.now_ms();
-                longest = longest.max(at - last);
+                longest = longest.max((at - last).saturating_sub(worked_ms()));
                 last = at;
             }
         }
