@@ -9,7 +9,7 @@ usage() {
 usage: sh install.sh [--new-chain] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
   --home DIR        only make the home DIR, as the current user, without systemd
-  --restore BACKUP  every member is lost: make the home with `baton backup restore`
+  --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
 END
     exit 64
 }
@@ -73,9 +73,11 @@ if [ -n "$system" ]; then
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
     if has_systemd; then systemctl daemon-reload; fi
-    # The commands below need the node's DA token and file limit.
-    token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
-    if [ -n "$token" ]; then export BATON_DA_AUTH_TOKEN="$token"; fi
+    # The commands below need the node's secrets and file limit.
+    for name in BATON_DA_AUTH_TOKEN BATON_ARCHIVE_SECRET_ACCESS_KEY; do
+        secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
+        if [ -n "$secret" ]; then export "$name=$secret"; fi
+    done
     # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
     ulimit -n 65536 2>/dev/null || true
 fi
@@ -90,10 +92,10 @@ is_half_restored() { [ -e "$home/data/restored" ] && has_store && [ ! -e "$home/
 if [ -n "$backup" ] && [ -n "$confirmed" ] && is_half_restored; then
     echo "$home has a restored store already: keeping it, and adding the plan's files"
 elif [ -n "$backup" ]; then
-    if [ -e "$from/passphrase" ]; then
-        set -- --signer.passphrase_file "$passphrase"
-        # A backup without --with-key, such as any from the control API, gets the plan's keys.
-        find "$backup/config" -name signer.json | grep -q . || set -- "$@" --signer-from "$from/home/config"
+    if [ -e "$from/passphrase" ]; then set -- --signer.passphrase_file "$passphrase"; fi
+    # An archive gets the plan's keys and settings. A backup without --with-key gets its key files.
+    if [ ! -d "$backup/config" ] || { [ -e "$from/passphrase" ] && ! find "$backup/config" -name signer.json | grep -q .; }; then
+        set -- "$@" --signer-from "$from/home/config"
     fi
     "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
 fi

@@ -263,6 +263,26 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: forced transactions may be due and cannot be read; production pauses"
+      - alert: BatonForcedInclusionLate
+        expr: max by (chain_id) (evnode_forced_inclusion_grace_used_percent) >= 50
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/failures.md#da-fails"
+          summary: "Chain {{ $labels.chain_id }}: a forced transaction has used half of its grace; full nodes object when it ends"
+      - alert: BatonArchiveFallsBehind
+        expr: evnode_archive_lag_seconds > 120 and on (instance) evnode_node_leader == 1
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }}: the archive is more than two minutes behind"
+      - alert: BatonArchiveFails
+        expr: evnode_archive_failing == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }} cannot use the archive"
       - alert: BatonForcedInclusionLeftOut
         expr: evnode_sequencer_forced_inclusion_txs_malicious_total > 0
         labels: { severity: page }

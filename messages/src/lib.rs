@@ -5,6 +5,7 @@
 //! in `docs/internals/hazards.md` (such as A6).
 
 pub mod app_calls;
+pub mod archive;
 pub mod chain;
 pub mod clock;
 pub mod cluster;

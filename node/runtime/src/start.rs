@@ -150,6 +150,7 @@ pub fn check_services(config: &Config) -> Result<(), ExitError> {
     check_certificates(config)?;
     config.raft.record.check()?;
     crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    crate::archive::open(&config.settings)?;
     if !config.raft.witness && !config.da.address.is_empty() {
         Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;
     }

@@ -3,6 +3,7 @@
 //! The checks change nothing in the home, and contact only addresses in the node's settings. Each yields a
 //! `Finding`. A failed check does not end the others, so one run shows every problem.
 
+mod archive;
 #[cfg(feature = "evm")]
 mod block_time;
 mod clock;
@@ -103,6 +104,7 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
         (ports, peers, da, engine)
     });
     let record = runtime.block_on(services::record(config));
+    findings.extend(runtime.block_on(archive::check(config, genesis.as_ref())));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
     findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));

@@ -145,7 +145,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         }
         return Ok((config, adopted));
     }
-    let mut flags = with_defaults(flags, &env, args.member)?;
+    let mut flags = with_defaults(flags, &env, args)?;
     copied::add_signer(&mut flags, &env, args)?;
     let adopted = adopt::fetch(Given::Values { root, flags: &flags, env: &env }, args)?;
     match &adopted {
@@ -171,7 +171,7 @@ fn refuse_complete(files: &Home) -> Result<(), ExitError> {
 
 /// Adds the defaults of a new home to the flags: block production, a random DA namespace, and absolute paths
 /// to secret files.
-fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitError> {
+fn with_defaults(flags: &Flags, env: &Env, args: &InitArgs) -> Result<Flags, ExitError> {
     let mut flags = flags.clone();
     let is_set =
         |flags: &Flags, key: &str, variable: &str| flags.0.contains_key(key) || env.0.contains_key(variable);
@@ -190,7 +190,13 @@ fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitEr
     // Only a new chain gets a random namespace. Members and full nodes must be given their chain's namespace.
     let follows = flags.0.get(table::NODE_AGGREGATOR.name).or_else(|| env.0.get("BATON_NODE_AGGREGATOR"));
     let follows = follows.is_some_and(|value| is_bool(value, false));
-    if !member && !follows && !is_set(&flags, table::DA_NAMESPACE.name, "BATON_DA_NAMESPACE") {
+    let restores = is_set(&flags, table::NODE_CATCHUP_TIMEOUT.name, "BATON_NODE_CATCHUP_TIMEOUT")
+        && is_set(&flags, table::ARCHIVE_URL.name, "BATON_ARCHIVE_URL");
+    if !args.member
+        && !follows
+        && !restores
+        && !is_set(&flags, table::DA_NAMESPACE.name, "BATON_DA_NAMESPACE")
+    {
         let namespace = random_namespace();
         note(&format!(
             "da.namespace is not set: using {namespace}; it must be the same on every node and cannot change later"

@@ -57,6 +57,7 @@ fn add_member(registrar: &mut Registrar<'_>) {
     cluster::Metrics::default().add_to(registrar);
     wiring::Metrics::default().add_to(registrar);
     baton_actors::lookout::Metrics::default().add_to(registrar);
+    baton_actors::archiver::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);

@@ -329,6 +329,9 @@ pub(super) fn redacted(key: &Key, text: &str) -> String {
         Rule::Url | Rule::HttpUrl => credentials::shown(text),
         // A valid location has no credentials, and its path is the name of the record.
         _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
+        _ if key.name == "archive.url" && text.parse::<super::archive_url::ArchiveUrl>().is_ok() => {
+            text.to_owned()
+        }
         // A URL may carry credentials even in a setting that expects no URL.
         _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
         _ => text.to_owned(),

@@ -125,7 +125,8 @@ settings! {
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
-        .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork.");
+        .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork."),
+        restore(Reset);
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
@@ -188,7 +189,7 @@ settings! {
         recommended("30s", Nodes::Payers, "a quiet chain pays for few DA submissions; finality takes that much longer");
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
-        .doc("First DA height to read.");
+        .doc("First DA height to read. A member gives up the forced transactions below it, if its DA node has pruned them.");
     DA_MAX_BLOB_BYTES = own("da.max_blob_bytes", Bytes, "5242880")
         .rule(Rule::AtLeast(131_072))
         .doc("The DA layer's size limit per blob and per submission, same on every node. A forced transaction is skipped unless it is 1 KiB below this limit and at most 48 MiB."),
@@ -310,6 +311,18 @@ settings! {
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
     SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
+    // archive
+    ARCHIVE_URL = own("archive.url", Text, "").doc("The chain's archive: `s3://BUCKET/PREFIX` or an absolute directory, or `https://…` for reading only. The leader uploads signed blocks and snapshots; other kinds of node read them.");
+    ARCHIVE_ENDPOINT = own("archive.endpoint", Text, "").rule(Rule::HttpUrl).doc("URL of an S3-compatible server; empty: `AWS_ENDPOINT_URL`, or AWS.");
+    ARCHIVE_REGION = own("archive.region", Text, "").doc("The bucket's region; empty: `AWS_REGION`, or `us-east-1`.");
+    ARCHIVE_ACCESS_KEY_ID = own("archive.access_key_id", Text, "").doc("Empty: `AWS_ACCESS_KEY_ID`, or the role of the pod or machine.");
+    ARCHIVE_SECRET_ACCESS_KEY = own("archive.secret_access_key", Text, "").secret().doc("The secret of `archive.access_key_id`. Prefer the environment to a flag.");
+    ARCHIVE_INTERVAL = own("archive.interval", Duration, "2s").rule(Rule::Positive).doc("Time between two uploads of new blocks. Each takes two writes.");
+    ARCHIVE_SNAPSHOT_INTERVAL = own("archive.snapshot_interval", Duration, "6h").doc("Minimum time between two archived snapshots; `snapshot.interval` determines when one is taken.");
+    ARCHIVE_KEEP_SNAPSHOTS = own("archive.keep_snapshots", Count, "2").rule(Rule::Between(1, 100)).doc("Number of newest snapshots in the archive. Up to three older ones stay if a restore needs them.");
+    ARCHIVE_KEEP_BLOCKS = own("archive.keep_blocks", Count, "0").doc("Minimum number of recent blocks in the archive, raised to `node.keep_blocks`; 0: all.");
+    ARCHIVE_RESTORE_WITHOUT_PEERS = own("archive.restore_without_peers", Bool, "false").doc("Let a restored sequencer produce although no peer replies. A full node that is ahead of the archive and DA is then on a fork."),
+        restore(Reset);
     // audit
     AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures."),
         restore(Reset);

@@ -92,8 +92,7 @@ pub(super) struct Running {
 impl Resources {
     /// Opens the engine, the event journal, the peer-to-peer network and the snapshots.
     ///
-    /// `catches_up` is set for a sequencer that has lost its store and is fetching the chain again. That node
-    /// needs every block, so snapshots are disabled.
+    /// `needs_every_block` disables snapshots.
     ///
     /// # Errors
     ///
@@ -105,7 +104,7 @@ impl Resources {
         signer: Signer,
         clock: Arc<dyn Clock>,
         limits: Limits,
-        catches_up: bool,
+        needs_every_block: bool,
     ) -> Result<(Self, ForActors), ExitError> {
         let has_engine = has_engine(&config);
         let Engine { execution, view, mut app } = match has_engine {
@@ -116,7 +115,7 @@ impl Resources {
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
-        let snapshots = match state_in_store && has_engine && !catches_up {
+        let snapshots = match state_in_store && has_engine && !needs_every_block {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
             false => None,
         };

@@ -54,6 +54,11 @@ fn head(status: &Status) -> String {
         let ready = format!("{ready_txs} ready (oldest {oldest_ready_seconds} s)");
         let _ = writeln!(head, "pool     {ready}, {waiting_txs} waiting, {stuck_senders} stuck senders");
     }
+    if let Some(view) = &status.archive {
+        let [block, snapshot] =
+            [view.height, view.snapshot].map(|it| it.map_or("-".to_owned(), |it| it.to_string()));
+        let _ = writeln!(head, "archive  block {block}, {} s behind, snapshot {snapshot}", view.lag_seconds);
+    }
     if let Some(view) = &status.history {
         let _ = writeln!(head, "history  {}", history::describe(view));
     }
@@ -193,6 +198,7 @@ fn notes(status: &Status) -> Vec<Note> {
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
+    let warnings = warnings.chain(status.archive.iter().flat_map(|archive| &archive.trouble));
     notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));

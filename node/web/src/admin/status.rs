@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
@@ -66,6 +67,9 @@ pub struct Status {
     /// Progress of DA inclusion.
     #[serde(default)]
     pub da: Da,
+    /// The archive as this node sees it, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveView>,
     /// The extent of this node's history, if its engine keeps one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<HistoryView>,
@@ -230,6 +234,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
             waiting: status.tip.height.0.saturating_sub(status.da.included.0),
             trouble: da_trouble(status),
         },
+        archive: status.archive.clone(),
         history: status.history.clone(),
         histories: Histories::new(),
         differences: vec![],
