@@ -159,7 +159,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         Command::Da(DaArgs { command: Some(DaCommand::Move { yes, node }), .. }) => {
             da::move_chain(yes, &with_home(*node))
         }
-        Command::Da(args) => serve_da(args),
+        Command::Da(args) => serve_da(args, matches),
         Command::Devnet(args) => {
             log_from_env()?;
             block_on(devnet::run(args, &crate::app::names()))
@@ -269,11 +269,13 @@ fn log_from_env() -> Result<(), ExitError> {
     logging::start(&settings.log())
 }
 
-fn serve_da(args: DaArgs) -> Result<(), ExitError> {
+fn serve_da(args: DaArgs, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+    let flags = matches.subcommand_matches("da").expect("the command is `da`");
+    let mode = dev_da::StrictConfig::from_arg_matches(flags).map_err(ExitError::usage)?;
     log_from_env()?;
     block_on(async {
         let stop = stop_signal()?;
-        let server = dev_da::bind(args.into()).await?;
+        let server = dev_da::bind_with(args.into(), mode).await?;
         server.serve(stop).await;
         Ok(())
     })
