@@ -6,6 +6,7 @@
 mod any_language;
 mod backup;
 mod catch_up_node;
+mod celestia;
 mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
@@ -19,6 +20,7 @@ mod disk;
 mod doctor;
 mod elections;
 mod engine_api;
+mod ev_reth;
 mod evm_abuse;
 mod evm_acknowledge;
 mod evm_differential;
