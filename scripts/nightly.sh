@@ -2,7 +2,7 @@
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
 # app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease signers production upgrade
-# celestia ev-reth year packages tarball deb image compose chart.
+# celestia archive ev-reth year packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -57,7 +57,8 @@ real_signers() {
     run processes signers:: --include-ignored --test-threads 1
 }
 night signers real_signers
-# These two take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
+# These three take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
+night archive run processes backup::bucket
 night celestia run processes real_celestia --include-ignored --test-threads 1
 BATON_SEEDS=${SEEDS:-50} night ev-reth run processes ev_reth:: --test-threads 1
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"

@@ -79,6 +79,7 @@ has_capability() {
         ev-node) [ -x "${BATON_EVNODE:-}" ] ;;
         ev-node-evm) [ -x "${BATON_EVNODE_EVM:-}" ] ;;
         celestia) [ -x "${BATON_CELESTIA:-}" ] && [ -x "${BATON_CELESTIA_APPD:-}" ] ;;
+        seaweedfs) [ -x "${BATON_WEED:-}" ] ;;
         ev-reth) [ -x "${BATON_EV_RETH:-}" ] ;;
         geth) [ -x "${BATON_GETH:-}" ] ;;
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;

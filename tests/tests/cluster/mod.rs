@@ -1,6 +1,8 @@
 //! Tests of whole clusters in virtual time.
 
+mod archive;
 mod basics;
+mod celestia;
 mod censorship;
 mod chaos;
 mod clocks;
@@ -18,6 +20,7 @@ mod keys;
 mod log;
 mod membership;
 mod pause;
+mod pruned_da;
 mod reads;
 mod record;
 mod recovery;
