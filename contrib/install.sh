@@ -74,7 +74,7 @@ if [ -n "$system" ]; then
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
     if has_systemd; then systemctl daemon-reload; fi
     # The commands below need the node's secrets and file limit.
-    for name in BATON_DA_AUTH_TOKEN BATON_ARCHIVE_SECRET_ACCESS_KEY; do
+    for name in BATON_DA_AUTH_TOKEN $(grep -soE '^(AWS|BATON_ARCHIVE)_[A-Z0-9_]+' /etc/baton.env || true); do
         secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
         if [ -n "$secret" ]; then export "$name=$secret"; fi
     done

@@ -35,6 +35,8 @@ pub const HEAD: &str = "head.json";
 /// An older head, for when [`HEAD`] is lost.
 pub const HEAD_COPY: &str = "head.copy.json";
 pub const PROFILE: &str = "profile.json";
+/// An object that tests the right to write.
+pub const PROBE: &str = "probes/write";
 pub const NEWEST: &str = "blocks/newest";
 
 /// Maximum size of a head or a profile.
@@ -89,6 +91,10 @@ pub struct Head {
     pub first: Height,
     pub sealed: Height,
     pub last: Height,
+    /// The last block that was known to be on DA.
+    pub included: Height,
+    /// The next block that a repair checks, while one is under way.
+    pub repair_from: Option<Height>,
     /// What blocks do not record, as of a recent one.
     pub point: RestorePoint,
     /// Oldest first.

@@ -123,6 +123,8 @@ impl Handler<FetchHead> for ArchiveSource {
                      archive.restore_without_peers"
                         .to_owned(),
                 )),
+                // A header that gives no reason to wait must not count as the peer's reply.
+                (Purpose::Confirm { needs_peer: true }, peers, Ok(Some(newest))) if reading.is_stored(&newest.item) => peers,
                 (_, peers, Ok(Some(newest))) => Ok(peers.into_iter().flatten().chain([newest]).collect()),
                 (_, peers, Ok(None) | Err(_)) => peers,
             }

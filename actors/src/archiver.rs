@@ -3,6 +3,8 @@
 //! Every member reads the head once a round, and keeps the blocks that the archive lacks. The leader then uploads new
 //! blocks (`upload`). Beside the rounds it runs one *chore* at a time: a snapshot's upload, the removal of old objects,
 //! or a repair. All progress is in the archive, so a failover needs no hand-over, and no actor waits for this one.
+//!
+//! Two writers do no harm. So if the archive stands still, a follower uploads until another member writes again.
 
 mod chores;
 mod retention;
@@ -37,6 +39,10 @@ const REPLY_WITHIN: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of rounds after which a failed chore is repeated.
 const CHORE_RETRY_ROUNDS: u32 = 10;
+/// Number of rounds without progress after which a follower uploads, and after which a leader that has pruned the next
+/// block concludes that every member has.
+const HELP_AFTER_ROUNDS: u32 = 8;
+const SKIP_AFTER_ROUNDS: u32 = 90;
 
 /// Returns the chain's profile and the engine's file, or the reason why this member has none to publish.
 pub type Profile = Arc<dyn Fn() -> Result<(String, Option<Bytes>), String> + Send + Sync>;
@@ -96,6 +102,8 @@ enum Error {
     Profile(String),
     #[error("the archive has block {0}, which this member lacks: nothing is uploaded")]
     Ahead(Height),
+    #[error("the archive waits for block {0}, whose body or signature this member lacks")]
+    Lacks(Height),
     #[error(
         "the archive has another block {0}, so the key signed two: keep it as evidence, and set a new archive.url"
     )]
@@ -114,9 +122,16 @@ struct Task {
 
 /// The outcome of a round.
 enum Round {
-    /// This member does not lead. The archive may be empty.
+    /// Another member uploads. The archive may be empty.
     Watched(Option<Head>),
     Uploaded(Box<Upload>),
+}
+
+/// What a chore adds to the head.
+#[derive(Clone, Debug)]
+enum Done {
+    Snapshot(Listed),
+    Repair { from: Height, next: Option<Height> },
 }
 
 /// A problem that lasts until the same work succeeds.
@@ -145,11 +160,13 @@ pub struct Archiver {
     head: Option<Head>,
     /// The leader's position, between two successful rounds.
     upload: Option<Box<Upload>>,
-    /// An uploaded snapshot that the head does not list yet.
-    unlisted: Option<Listed>,
+    /// The result of a chore, until the head has it.
+    done: Option<Done>,
     /// The newest snapshot at the last removal of old objects.
     swept: Option<Height>,
-    needs_repair: bool,
+    /// The block for which a reachable archive waits, and the number of rounds since.
+    stuck_at: Option<Height>,
+    stuck_rounds: u32,
     has_chore: bool,
     round_trouble: Trouble,
     chore_trouble: Trouble,
@@ -174,9 +191,10 @@ impl Archiver {
             began: Instant::now(),
             head: None,
             upload: None,
-            unlisted: None,
+            done: None,
             swept: None,
-            needs_repair: false,
+            stuck_at: None,
+            stuck_rounds: 0,
             has_chore: false,
             round_trouble: Trouble::default(),
             chore_trouble: Trouble::default(),
@@ -186,21 +204,27 @@ impl Archiver {
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
         let (task, links, upload) = (self.task.clone(), self.links.clone(), self.upload.take());
-        let (snapshot, began) = (self.unlisted.clone(), Instant::now());
-        let lists = snapshot.is_some();
+        let (done, began, stuck_rounds) = (self.done.clone(), Instant::now(), self.stuck_rounds);
+        let has_result = done.is_some();
         let round = async move {
             let role = links.raft.send(GetRaftView).timeout(REPLY_WITHIN).await?.role;
             let view = links.supervisor.send(GetSupervisorView).timeout(REPLY_WITHIN).await?;
-            if role == Role::Leader && !view.lease_lapsed {
-                return Ok(Round::Uploaded(task.upload(upload, view.executed, snapshot).await?));
+            let leads = role == Role::Leader && !view.lease_lapsed;
+            if !leads {
+                let head = match task.setup.archive.head().await {
+                    Err(archive::Error::Missing(_)) => None,
+                    head => Some(head?.of(task.reader.genesis())?),
+                };
+                let wrote_last = upload.as_ref().is_some_and(|upload| Some(&upload.head) == head.as_ref());
+                if !wrote_last && stuck_rounds < HELP_AFTER_ROUNDS {
+                    return Ok(Round::Watched(head));
+                }
             }
-            match task.setup.archive.head().await {
-                Err(archive::Error::Missing(_)) => Ok(Round::Watched(None)),
-                head => Ok(Round::Watched(Some(head?.of(task.reader.genesis())?))),
-            }
+            let may_skip = leads && stuck_rounds >= SKIP_AFTER_ROUNDS;
+            Ok(Round::Uploaded(task.upload(upload, view.executed, done, may_skip).await?))
         };
         ctx.spawn(round.into_actor(self).map(move |round: Result<Round, Error>, this, ctx| {
-            this.unlisted.take_if(|_| lists && round.is_ok());
+            this.done.take_if(|_| has_result && round.is_ok());
             this.end_round(round, began, ctx);
         }));
     }
@@ -208,10 +232,13 @@ impl Archiver {
     fn end_round(&mut self, round: Result<Round, Error>, began: Instant, ctx: &mut Context<Self>) {
         self.round_trouble.set(round.as_ref().err());
         let mut pause = self.task.setup.interval.saturating_sub(began.elapsed());
+        let mut next = None;
         match round {
-            Ok(Round::Watched(head)) => (self.head, self.chore_trouble.0) = (head, None),
-            Ok(Round::Uploaded(mut upload)) => {
-                self.needs_repair |= std::mem::take(&mut upload.lost_head);
+            Ok(Round::Watched(head)) => {
+                next = Some(head.as_ref().map_or(Height(0), |head| head.last).next());
+                (self.head, self.chore_trouble.0) = (head, None);
+            }
+            Ok(Round::Uploaded(upload)) => {
                 self.head = Some(upload.head.clone()).filter(|head| head.last > Height(0));
                 match upload.has_backlog {
                     true => pause = Duration::ZERO,
@@ -219,25 +246,28 @@ impl Archiver {
                 }
                 self.upload = Some(upload);
             }
+            Err(Error::Lacks(height)) => next = Some(height),
             Err(_) => {}
         }
+        let next = next.filter(|next| *next < self.task.reader.tip().height);
+        let is_stuck = next.is_some() && std::mem::replace(&mut self.stuck_at, next) == next;
+        self.stuck_rounds = if is_stuck { self.stuck_rounds.saturating_add(1) } else { 0 };
         ctx.run_later(pause, Self::begin_round);
     }
 
     fn begin_chore(&mut self, ctx: &mut Context<Self>) {
-        let Some(head) = self.head.clone().filter(|_| !self.has_chore && self.unlisted.is_none()) else {
-            return;
-        };
+        let Some(head) = self.head.clone().filter(|_| !self.has_chore && self.done.is_none()) else { return };
         let newest = head.snapshots.last().map(|listed| listed.height);
-        let (task, repairs, sweeps) = (self.task.clone(), self.needs_repair, self.swept != newest);
+        let (task, has_failed, sweeps) =
+            (self.task.clone(), self.chore_trouble.0.is_some(), self.swept != newest);
         self.has_chore = true;
         let chore = async move {
             // Neither a repair nor a removal that fails may keep new snapshots out.
-            if let Some(listed) = task.upload_due_snapshot(&head).await? {
-                return Ok(Some(listed));
+            if let Some(listed) = task.upload_due_snapshot(&head, has_failed).await? {
+                return Ok(Some(Done::Snapshot(listed)));
             }
-            if repairs {
-                task.repair(&head).await?;
+            if let Some(from) = head.repair_from {
+                return Ok(Some(Done::Repair { from, next: task.repair(&head, from).await? }));
             }
             if sweeps {
                 task.sweep(&head).await?;
@@ -248,8 +278,8 @@ impl Archiver {
             this.chore_trouble.set(done.as_ref().err());
             this.has_chore = done.is_err();
             match done {
-                Ok(Some(listed)) => this.unlisted = Some(listed),
-                Ok(None) => (this.swept, this.needs_repair) = (newest, this.needs_repair && !repairs),
+                Ok(Some(done)) => this.done = Some(done),
+                Ok(None) => this.swept = newest,
                 Err(_) => {
                     ctx.run_later(this.task.setup.interval * CHORE_RETRY_ROUNDS, |this, _| {
                         this.has_chore = false

@@ -9,6 +9,11 @@ use baton_messages::types::DaHeight;
 
 /// A DA node with this much history has its network's whole window, which is a week on Celestia.
 const WHOLE_WINDOW: Duration = Duration::from_secs(5 * 86_400);
+/// A longer block time is taken for a wrong setting, or for a measurement across a halt.
+const MAX_BLOCK_TIME: Duration = Duration::from_secs(3);
+/// Number of blocks at the start of a long window that count as pruned: about an hour. celestia-node removes data and
+/// headers separately, and can report a block without data as one without blobs.
+const EDGE_BLOCKS: u64 = 1_400;
 
 /// Returns the first height above `pruned` that `read` does not report as pruned; at most the one after `last`.
 ///
@@ -29,7 +34,7 @@ pub async fn find<T>(
             Err(error) => return Err(error),
         }
     }
-    Ok(DaHeight(kept))
+    Ok(DaHeight(if last.0.saturating_sub(kept) > 100 * EDGE_BLOCKS { kept + EDGE_BLOCKS } else { kept }))
 }
 
 /// Like [`find`], through the DA actor.
@@ -51,7 +56,9 @@ pub(crate) async fn ask(
 /// Returns whether the blocks below `tail` are gone for everyone. Otherwise the DA node is only young.
 #[must_use]
 pub fn has_expired(tail: DaHeight, head: DaHeight, block_time: Duration) -> bool {
-    block_time.saturating_mul(u32::try_from(head.0.saturating_sub(tail.0)).unwrap_or(u32::MAX))
+    block_time
+        .min(MAX_BLOCK_TIME)
+        .saturating_mul(u32::try_from(head.0.saturating_sub(tail.0)).unwrap_or(u32::MAX))
         >= WHOLE_WINDOW
 }
 
@@ -70,13 +77,15 @@ mod tests {
 
     #[tokio::test]
     async fn the_tail_of_a_year_takes_few_requests() {
-        for tail in [6, 7, 11_770_000, 12_000_000, 12_000_001] {
+        for (tail, edge) in
+            [(6, 1_400), (11_770_000, 1_400), (11_990_000, 0), (12_000_000, 0), (12_000_001, 0)]
+        {
             let requests = Cell::new(0);
             let read = async |height: DaHeight| {
                 requests.set(requests.get() + 1);
                 if height.0 < tail { Err(DaError::Pruned(String::new())) } else { Ok(()) }
             };
-            assert_eq!(find(DaHeight(5), DaHeight(12_000_000), read).await, Ok(DaHeight(tail)));
+            assert_eq!(find(DaHeight(5), DaHeight(12_000_000), read).await, Ok(DaHeight(tail + edge)));
             assert!(requests.get() <= 24);
         }
     }

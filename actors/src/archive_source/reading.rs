@@ -71,6 +71,10 @@ impl Reading {
         self.suspected.get().is_some_and(|since| since.elapsed() < SUSPECT_FOR)
     }
 
+    pub(super) fn is_stored(&self, P2pSignedHeader { signed, .. }: &P2pSignedHeader) -> bool {
+        self.reader.hash(signed.header.height) == Ok(Some(signed.header.hash()))
+    }
+
     async fn head(&self) -> Result<Rc<Head>, Error> {
         let mut cached = self.head.lock().await;
         if let Some((_, head)) = cached.as_ref().filter(|(read, _)| read.elapsed() < HEAD_LIFETIME) {

@@ -14,14 +14,21 @@ use crate::archive::{Head, Listed, MAX_RUN_BLOCKS, Run, chunk_name, in_time, off
 
 /// Number of chunks that are uploaded at once.
 const IN_FLIGHT: usize = 4;
+/// Number of runs after which a repair records its progress, and lets other chores run.
+const RUNS_PER_REPAIR: usize = 256;
 
 impl Task {
     /// Uploads a snapshot if the archive has none, or none that is recent and has the current key's signature.
-    pub(super) async fn upload_due_snapshot(&self, head: &Head) -> Result<Option<Listed>, Error> {
+    pub(super) async fn upload_due_snapshot(
+        &self,
+        head: &Head,
+        has_failed: bool,
+    ) -> Result<Option<Listed>, Error> {
         let Some(snapshots) = &self.snapshots else { return Ok(None) };
         let height = match head.snapshots.last() {
             Some(last) => snapshots.newest().filter(|newest| *newest > last.height),
-            // The oldest one has the most blocks above it, which a restore needs.
+            None if has_failed => snapshots.newest().filter(|newest| *newest >= head.first),
+            // The oldest one has the most blocks above it, which a restore needs. But it is also the next to go.
             None => {
                 let complete = snapshots.list()?.into_iter().filter(|stored| stored.is_complete);
                 complete.map(|stored| stored.manifest.height).find(|height| *height >= head.first)
@@ -104,10 +111,13 @@ impl Task {
         Ok(())
     }
 
-    /// Replaces the lost runs and the snapshots that this member still has.
-    pub(super) async fn repair(&self, head: &Head) -> Result<(), Error> {
-        let (archive, mut open, mut replaced) = (&self.setup.archive, Run::new(head.first), 0);
+    /// Replaces the lost runs and the snapshots that this member still has. Returns the height at which to continue.
+    pub(super) async fn repair(&self, head: &Head, from: Height) -> Result<Option<Height>, Error> {
+        let (archive, mut open, mut checked) = (&self.setup.archive, Run::new(from.max(head.first)), 0);
         while open.first() <= head.sealed {
+            if checked >= RUNS_PER_REPAIR {
+                return Ok(Some(open.first()));
+            }
             if !self.extend(&mut open)? {
                 let next = open.end().next().max(self.reader.first_height_with_body());
                 open = Run::new(Height(next.0.next_multiple_of(MAX_RUN_BLOCKS)));
@@ -117,8 +127,8 @@ impl Task {
                 if unless_lost(archive.run_in(&name).await)?.as_ref() != Some(&run) {
                     warn!(name, "replacing a missing or damaged object in the archive");
                     archive.put(&name, run.encode()).await?;
-                    replaced += 1;
                 }
+                checked += 1;
             }
         }
         for (snapshots, listed) in self.snapshots.iter().cycle().zip(&head.snapshots) {
@@ -126,7 +136,7 @@ impl Task {
                 self.upload_snapshot(snapshots, &offer).await?;
             }
         }
-        info!(replaced, "checked the archive");
-        Ok(())
+        info!("checked the archive");
+        Ok(None)
     }
 }

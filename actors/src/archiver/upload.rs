@@ -3,15 +3,14 @@
 //! A round may end at any request, and a deposed leader's request may land late. A sealed run is then rewritten with
 //! the same bytes, and an older head makes the next round start from what it names.
 
+use baton_messages::signer::MAX_UNSIGNED_TAIL;
 use baton_messages::types::{Hash, Height};
 use baton_storage::RestorePoint;
 use bytes::Bytes;
 use tracing::{error, warn};
 
-use super::{Error, Task};
-use crate::archive::{
-    self, FORMAT, HEAD, HEAD_COPY, Head, Listed, NEWEST, PROFILE, Run, file_name, run_name,
-};
+use super::{Done, Error, Task};
+use crate::archive::{self, FORMAT, HEAD, HEAD_COPY, Head, NEWEST, PROBE, PROFILE, Run, file_name, run_name};
 
 /// Number of sealed runs after which a round writes the head.
 const RUNS_PER_ROUND: usize = 16;
@@ -25,17 +24,16 @@ pub(super) struct Upload {
     /// A restore point whose block is not uploaded yet.
     point: Option<RestorePoint>,
     pub(super) has_backlog: bool,
-    /// Whether the head was deleted or damaged, which starts a repair.
-    pub(super) lost_head: bool,
 }
 
 impl Task {
-    /// Uploads the signed blocks up to `executed`, and lists `snapshot`.
+    /// Uploads the signed blocks up to `executed`, and records `done`. With `may_skip`, pruned blocks are given up.
     pub(super) async fn upload(
         &self,
         before: Option<Box<Upload>>,
         executed: Height,
-        snapshot: Option<Listed>,
+        done: Option<Done>,
+        may_skip: bool,
     ) -> Result<Box<Upload>, Error> {
         let archive = &self.setup.archive;
         let stored = unless_lost(archive.head_in(HEAD).await)?;
@@ -44,7 +42,7 @@ impl Task {
             _ => (Box::new(self.resume(stored).await?), true),
         };
         let (old, point) = (upload.head.clone(), self.restore_point());
-        self.append(&mut upload, executed).await?;
+        self.append(&mut upload, executed, may_skip).await?;
         let Upload { head, open, .. } = &mut *upload;
         let last = open.end().previous();
         let Some(newest) = open.header(last) else { return Ok(upload) };
@@ -61,8 +59,11 @@ impl Task {
         }
         let head = &mut upload.head;
         self.upload_profile(head).await?;
-        if let Some(snapshot) = snapshot {
-            self.setup.retention.add(head, snapshot);
+        head.included = head.included.max(self.reader.da_progress().included).min(last);
+        match done {
+            Some(Done::Snapshot(snapshot)) => self.setup.retention.add(head, snapshot),
+            Some(Done::Repair { from, next }) if head.repair_from == Some(from) => head.repair_from = next,
+            Some(Done::Repair { .. }) | None => {}
         }
         let text = Bytes::from(serde_json::to_vec_pretty(head).expect("texts and numbers are valid JSON"));
         if is_resumed
@@ -111,15 +112,15 @@ impl Task {
             warn!(
                 "the archive's head.json is missing or damaged: checking all objects that this member can replace"
             );
-            head.profile.clear();
+            (head.profile, head.repair_from) = (String::new(), Some(head.first));
         }
-        Ok(Upload { head, open, point: None, has_backlog: false, lost_head })
+        Ok(Upload { head, open, point: None, has_backlog: false })
     }
 
     /// Adds new blocks to the open run, and uploads the runs that they seal.
-    async fn append(&self, upload: &mut Upload, executed: Height) -> Result<(), Error> {
+    async fn append(&self, upload: &mut Upload, executed: Height, may_skip: bool) -> Result<(), Error> {
         let first = self.reader.pruned().next();
-        if upload.open.end() < first {
+        if may_skip && upload.open.end() < first {
             error!(
                 from = upload.open.end().0,
                 to = first.0 - 1,
@@ -128,12 +129,17 @@ impl Task {
             (upload.open, upload.head.first) = (Run::new(first), first);
             upload.head.snapshots.clear();
         }
-        let mut sealed = 0;
+        let (next, mut sealed) = (upload.open.end(), 0);
         while sealed < RUNS_PER_ROUND && upload.open.end() <= executed && self.extend(&mut upload.open)? {
             while let Some(run) = upload.open.seal() {
                 self.setup.archive.put(&run_name(run.first()), run.encode()).await?;
                 sealed += 1;
             }
+        }
+        if upload.open.end() == next && (next < first || next.0 + MAX_UNSIGNED_TAIL < executed.0) {
+            // The wait for another member counts only while the archive can be written.
+            self.setup.archive.put(PROBE, Bytes::from_static(b"probe")).await?;
+            return Err(Error::Lacks(next));
         }
         upload.has_backlog = sealed >= RUNS_PER_ROUND;
         Ok(())

@@ -2,6 +2,8 @@
 //!
 //! Skipping an epoch that full nodes can still read would be censorship, so a young DA node is no reason for it.
 
+use std::time::Duration;
+
 use baton_messages::command::ForcedPosition;
 use baton_messages::da::DaError;
 use baton_messages::types::DaHeight;
@@ -26,7 +28,7 @@ impl Inbox {
     pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<Error> {
         let (logged, next) = (self.reader.forced(), self.stream.next());
         let head = self.head.map_or(tail, |head| head.height);
-        let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
+        let block_time = self.pace.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
         let from = if next >= tail {
             return None;
         } else if logged == ForcedPosition::default() {

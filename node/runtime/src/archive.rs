@@ -147,10 +147,15 @@ fn cause(error: impl std::error::Error) -> io::Error {
     io::Error::other(words.filter(|letter| !letter.is_control()).take(200).collect::<String>())
 }
 
+/// Waits for the next part of a reply. The whole request may take minutes, because an object can be large.
+async fn next_part<T>(part: impl Future<Output = T>) -> io::Result<T> {
+    Ok(tokio::time::timeout(Duration::from_secs(10), part).await?)
+}
+
 /// Collects a body of at most `max_bytes`.
 async fn collect(body: impl Stream<Item = io::Result<Bytes>>, max_bytes: usize) -> io::Result<Bytes> {
     let (mut body, mut all) = (std::pin::pin!(body), vec![]);
-    while let Some(part) = body.try_next().await? {
+    while let Some(part) = next_part(body.try_next()).await?? {
         if all.len() + part.len() > max_bytes {
             return Err(io::Error::new(
                 io::ErrorKind::FileTooLarge,
@@ -165,7 +170,7 @@ async fn collect(body: impl Stream<Item = io::Result<Bytes>>, max_bytes: usize) 
 #[async_trait]
 impl Objects for Store {
     async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
-        match self.store.get(&self.path(name).await?).await {
+        match next_part(self.store.get(&self.path(name).await?)).await? {
             Ok(object) => collect(object.into_stream().map_err(cause), max_bytes).await.map(Some),
             Err(error @ object_store::Error::NotFound { .. })
                 if !error.to_string().contains("NoSuchBucket") =>

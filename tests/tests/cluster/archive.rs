@@ -1,9 +1,10 @@
 //! Tests the archive through failovers, late writes, outages and damage. A full node without peers and DA reads it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::archive::{HEAD, Head};
-use baton_actors::archiver::Retention;
+use baton_actors::archiver::{Retention, Setup};
 use baton_messages::types::{Hash, Height};
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
@@ -90,7 +91,7 @@ fn failovers_and_late_writes_leave_no_hole() {
                 bucket.land();
             }
             archive(&mut cluster, &bucket, 50);
-            cluster.come_to_rest();
+            assert!(highest_tip(&cluster).0 - head(&bucket).last.0 <= 10, "a round and one block");
             (cluster.machine(0), bucket)
         });
         let head = head(&bucket);
@@ -121,10 +122,31 @@ fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
         assert!(head(&bucket).first == Height(1) && cluster.reader(0).pruned() > Height(200));
         bucket.lock().disks_are_full = true;
         assert_eq!(outage(&mut cluster), [true; 3]);
-        archive(&mut cluster, &bucket, 200);
+        archive(&mut cluster, &bucket, 0);
+        archive(&mut cluster, &bucket, 60);
         (cluster.machine(0), bucket)
     });
     assert!(head(&bucket).first > Height(300) && read(&chain, true).1 >= head(&bucket).last);
+}
+
+#[test]
+fn followers_upload_what_the_leader_has_pruned() {
+    cluster_run(6, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        archive(&mut cluster, &bucket, 20);
+        cluster
+            .machine(0)
+            .use_archive(Setup { has_room: Arc::new(|| false), ..bucket.setup(Retention::default()) });
+        cluster.kill(0);
+        bucket.lock().hangs = true;
+        cluster.restart(0);
+        cluster.reach_everywhere(highest_tip(&cluster).0 + 120);
+        cluster.elect(0);
+        assert!(cluster.reader(0).pruned() > head(&bucket).last);
+        bucket.lock().hangs = false;
+        archive(&mut cluster, &bucket, 20);
+        assert_eq!((head(&bucket).first, cluster.leader()), (Height(1), Some(0)));
+    });
 }
 
 #[test]

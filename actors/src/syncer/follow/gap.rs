@@ -67,7 +67,7 @@ impl Following {
         let reason = (!is_found).then(|| {
             format!(
                 "the DA node has pruned its blocks below {}, and no later one confirms this node's chain yet: old blocks \
-                 must come from p2p.peers, archive.url, or a DA node that keeps them",
+                 must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)",
                 gap.tail
             )
         });

@@ -17,7 +17,7 @@ use object_store::client::{
 };
 use reqwest::{Body, Client, StatusCode, Url};
 
-use super::{cause, collect};
+use super::{cause, collect, next_part};
 use crate::exit::ExitError;
 
 /// Maximum size of any reply, and of one that reports an error.
@@ -87,7 +87,7 @@ fn read_only<T>() -> io::Result<T> {
 impl Objects for Site {
     async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
         let url = self.url.join(name).map_err(cause)?;
-        let response = self.clients.of(&url).get(url).send().await.map_err(cause)?;
+        let response = next_part(self.clients.of(&url).get(url).send()).await?.map_err(cause)?;
         match response.status() {
             StatusCode::OK => {
                 collect(Body::from(response).into_data_stream().into_stream().map_err(cause), max_bytes)

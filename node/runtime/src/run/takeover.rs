@@ -1,20 +1,20 @@
 //! Turns a node that has followed the chain to its end into the chain's sequencer.
 
+mod archived;
 mod forced;
 
-use baton_actors::archive::Error::Missing;
 use baton_actors::signer::files::{self, Overwrite};
 use baton_messages::command::ForcedPosition;
 use baton_messages::types::Member;
-use baton_storage::{Continuation, RestorePoint, Store, TakeOverError, marked_cluster_id};
+use baton_storage::{Continuation, Store, TakeOverError, marked_cluster_id};
 use uuid::Uuid;
 
 pub use self::forced::forced_position;
 use crate::admin::queue::export;
 use crate::config::Config;
 use crate::exit::ExitError;
+use crate::import;
 use crate::import::record::Finished;
-use crate::{archive, import};
 
 /// The name of the file in the home that receives the queue of a backup.
 pub const QUEUE_FILE: &str = "restored-queue.txt";
@@ -34,7 +34,8 @@ pub async fn take_over(
     forced: Option<ForcedPosition>,
     refused: fn(TakeOverError) -> ExitError,
 ) -> Result<Vec<String>, ExitError> {
-    let (reader, point) = (store.reader(), restore_point(config, store).await?);
+    let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
+    archived::adopt_inclusion(config, store).await?;
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;
     let (mut continuation, queue) = (Continuation::default(), export_queue(config, store)?);
     continuation.forced = forced;
@@ -52,17 +53,6 @@ pub async fn take_over(
         .await
         .map_err(refused)?;
     Ok(pause.into_iter().chain(queue).collect())
-}
-
-/// Returns the newest state that blocks do not record: that of the backup, or of the archive.
-async fn restore_point(config: &Config, store: &Store) -> Result<RestorePoint, ExitError> {
-    let (own, reader) = (store.restore_point()?, store.reader());
-    let Some(archive) = archive::open(&config.settings)? else { return Ok(own) };
-    let head = match archive.head().await {
-        Err(Missing(_)) => return Ok(own),
-        head => head.and_then(|head| head.of(reader.genesis())).map_err(archive::failed)?,
-    };
-    Ok(head.point_at(reader.tip().height).filter(|point| point.height > own.height).cloned().unwrap_or(own))
 }
 
 /// Writes the queued transactions that are in no block to [`QUEUE_FILE`], and returns a note if there are any.

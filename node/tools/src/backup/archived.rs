@@ -122,6 +122,7 @@ fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs) -> Result<(), ExitE
         KEYS.iter().all(|key| key.name != name)
             && table::RESTORE.iter().all(|(key, _)| *key != name)
             && !name.starts_with("signer.")
+            && name != table::SNAPSHOT_TRUSTED_PROPOSER.name
     };
     for setting in Settings::gather(Some(&file), flags, &Env::of_process())?.iter() {
         if matches!(setting.source, Source::File { .. })

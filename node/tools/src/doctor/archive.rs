@@ -1,6 +1,6 @@
 //! Checks that a member could upload to the archive. A follower only reads it, so a failover would be the first test.
 
-use baton_actors::archive::{Archive, Error};
+use baton_actors::archive::{Archive, Error, PROBE};
 use baton_messages::genesis::Genesis;
 use futures::TryStreamExt;
 
@@ -8,7 +8,6 @@ use super::finding::Finding;
 use crate::config::Config;
 
 const CHECK: &str = "archive";
-const PROBE: &str = "doctor/probe";
 
 pub(super) async fn check(config: &Config, genesis: Option<&Genesis>) -> Option<Finding> {
     let found = match baton_runtime::archive::open(&config.settings).transpose()? {
@@ -39,7 +38,7 @@ async fn probe(archive: &Archive, genesis: Option<&Genesis>, uploads: bool) -> R
         return Ok(found);
     }
     archive.put(PROBE, "A test by `baton doctor`.\n".into()).await?;
-    let listed = baton_actors::archive::in_time("the listing", 0, archive.0.list("doctor").try_next()).await;
+    let listed = baton_actors::archive::in_time("the listing", 0, archive.0.list("probes").try_next()).await;
     archive.delete(PROBE).await.and(listed)?;
     Ok(format!("{found}, and this member can write it"))
 }

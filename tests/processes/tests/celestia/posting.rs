@@ -30,6 +30,25 @@ async fn a_backlog_is_split_to_fit_a_fixed_gas() {
     finalize(&members).await;
 }
 
+/// Hazard D19.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_setting_lets_in_a_block_that_da_cannot_take() {
+    let network = DaNetwork::strict().await;
+    let flags = [
+        r#"--da.submit_options={"gas":110000}"#,
+        "--block.max_bytes=12000000",
+        "--da.max_blob_bytes=16000000",
+    ];
+    let members = started(&network, wish(&network, 1, &flags)).await;
+    finalize(&members).await;
+    for (bytes, is_accepted) in [(9_000_000, false), (20_000, true)] {
+        let post = reqwest::Client::new().post(format!("{}/tx", members.kv_url(0)));
+        let reply = post.body(format!("key={}", "v".repeat(bytes))).send().await;
+        assert_eq!(reply.is_ok_and(|reply| reply.status().is_success()), is_accepted, "{bytes}");
+    }
+    members.until("the data on DA", || async { network.blobs().await[1].len() == 1 }).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_that_is_forced_in_hex_is_mined() {
     let (network, key, eth) = (DaNetwork::strict().await, Key::of(1), Eth::new(free_ports(1)));

@@ -40,7 +40,7 @@ pub async fn forced_position(
 ) -> Result<Option<ForcedPosition>, ExitError> {
     let Some(namespace) = &config.da.forced_namespace else { return Ok(None) };
     let (namespace, point, reader) =
-        (Namespace::of(namespace), super::restore_point(config, store).await?, store.reader());
+        (Namespace::of(namespace), super::archived::restore_point(config, store).await?, store.reader());
     let (da, within) =
         (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
     let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
