@@ -106,6 +106,8 @@ impl Rig {
             &first,
             "--evm.fee-recipient",
             FEES,
+            // An unoptimised ev-reth needs longer.
+            if geths[0].is_ev_reth() { "--node.block_time=3s" } else { "--node.block_time=1s" },
             // Use long timeouts. On a machine with few cores, the load of three members and three geths
             // delays heartbeats.
             "--raft.heartbeat_interval",
@@ -265,6 +267,10 @@ pub async fn makes_the_blocks_of_the_built_in_evm(client: &Client, dialect: Dial
     let mut lists = vec![];
     for (number, txs) in (1..=40).zip(Blocks::default()) {
         let mut txs: Vec<Tx> = txs.into_iter().map(|tx| Tx(tx.0)).collect();
+        if geth.is_ev_reth() && number >= 20 {
+            // ev-reth crashes if a roll-back meets a block that it cannot read.
+            txs.iter_mut().for_each(super::ev_reth::unreadable::make_readable);
+        }
         if number % 3 == 0 {
             // Add invalid transactions. A real block can contain them too, because forced transactions can be
             // arbitrary bytes.

@@ -11,16 +11,20 @@ use serde_json::{Value, json};
 
 use crate::engine_api::{Client, config, evolve_urls};
 
+const NO_METHOD: i64 = -32_601;
 const UNKNOWN_PAYLOAD: i64 = -38_001;
 const UNSUPPORTED_FORK: i64 = -38_005;
 
 pub(super) async fn check(program: &Client) {
     let home = tempfile::tempdir().expect("a temporary directory");
     let process = program.started(home.path(), &genesis::new(CHAIN_ID, &funds())).await;
-    let (config, (_, url)) =
+    let (config, (eth, url)) =
         (config(&process, None, &process.hash(0).await.expect("block 0")), evolve_urls(&process).await);
     let engine =
         client::Client::new(&url, Some((config.secret, config.clock)), config.within).expect("a client");
+    let eth = client::Client::new(&eth, None, config.within).expect("a client");
+    let forks = eth.call::<Value>("eth_config", [(); 0]).await;
+    assert_eq!(forks.map_err(|error| error.code()), Err(Some(NO_METHOD)));
     let parent = config.genesis;
     let wanted = BlockAttributes {
         number: 1,
@@ -44,10 +48,11 @@ pub(super) async fn check(program: &Client) {
     let valid = [transfer(0, U256::ONE)];
     let first = build(5, 0, &valid).await;
     assert_eq!(first.as_ref().expect("a payload")["transactions"], json!(valid));
-    assert_eq!(build(5, 0, &[]).await, first, "the last payload is cached, whatever the transactions");
+    assert_ne!(build(5, 0, &[]).await, first, "a new job replaces a fetched payload with the same id");
     let mixed = [Bytes::from_static(&[0xc0, 1]), transfer(9, U256::ONE), valid[0].clone()];
     assert_eq!(build(5, 1, &mixed).await, first, "the label and invalid transactions leave no trace");
     assert_eq!(build(4, 2, &valid).await, Err(Some(UNSUPPORTED_FORK)));
+    assert_eq!(build(5, 2, &[]).await, first, "a job that was not fetched keeps its transactions");
     let mut without_sender = valid[0].to_vec();
     without_sender.iter_mut().rev().take(32).for_each(|byte| *byte = 0xff);
     assert_eq!(build(5, 3, &[without_sender.into()]).await, Err(Some(UNKNOWN_PAYLOAD)));

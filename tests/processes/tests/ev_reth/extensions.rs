@@ -26,7 +26,7 @@ use crate::engine_api::{Client, block, config, engine, init, skipped};
 
 const BLOCKS: u64 = 40;
 /// Number of first blocks that have Ethereum's own kinds of transactions.
-const ETHEREUM_BLOCKS: u64 = 4;
+const ETHEREUM_BLOCKS: u64 = 6;
 const MINT: Address = address!("0x000000000000000000000000000000000000F100");
 const PROPOSER: Address = address!("0x000000000000000000000000000000000000F101");
 /// The numbers of the senders' keys. The first is the admin of both precompiles.
@@ -63,7 +63,7 @@ async fn compare(client: &Client, seed: u64) {
     let mut ours =
         Evm::open(Arc::new(disk.attach()), handle, baton_evm_engine::Config::default()).expect("a new store");
     assert_eq!(theirs.init_chain(init()).await, ours.init_chain(init()).await);
-    let (mut ethereum, mut sent, mut mined) = (Blocks::default(), 0, 0);
+    let (mut ethereum, mut sent, mut mined, mut proposer) = (Blocks::default(), 0, 0, None);
     for number in 1..=BLOCKS {
         let mut txs = vec![];
         if number <= ETHEREUM_BLOCKS {
@@ -88,7 +88,9 @@ async fn compare(client: &Client, seed: u64) {
             record.header,
             reth.ask("eth_getBlockByNumber", json!(["latest", false])).await.map(|block| block.to_string()),
         );
-        assert_eq!(theirs.next_proposer(Height(number)).await, ours.next_proposer(Height(number)).await);
+        // One engine names a proposer when it changes, and the other from then on.
+        proposer = theirs.next_proposer(Height(number)).await.expect("ev-reth replies").or(proposer);
+        assert_eq!(ours.next_proposer(Height(number)).await, Ok(proposer));
         (sent, mined) = (sent + txs.len(), mined + record.included.len());
     }
     println!("{mined} of {sent} transactions were mined");

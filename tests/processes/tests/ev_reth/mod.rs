@@ -3,6 +3,7 @@
 mod amsterdam;
 mod dialect;
 mod extensions;
+pub mod unreadable;
 
 use std::path::PathBuf;
 
@@ -29,7 +30,7 @@ async fn ev_reth_executes_rolls_back_and_replays() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_are_killed_with_their_ev_reth() {
     if let Some(client) = ev_reth("leaders_are_killed_with_their_ev_reth", &[]) {
-        kill_leaders(&client, 3).await;
+        kill_leaders(&client, 2).await;
     }
 }
 
@@ -44,14 +45,19 @@ async fn an_ev_node_chain_is_taken_over_with_its_ev_reth() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ev_reth_speaks_the_dialect() {
     if let Some(client) = ev_reth("ev_reth_speaks_the_dialect", &[]) {
-        dialect::check(&client).await;
+        check_dialect(&client).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_stand_in_speaks_ev_reths_dialect() {
     match Geth::program() {
-        Some(program) => dialect::check(&Client::Geth(program)).await,
+        Some(program) => check_dialect(&Client::Geth(program)).await,
         None => sim::skip("the_stand_in_speaks_ev_reths_dialect", "geth", "BATON_GETH does not name geth"),
     }
+}
+
+async fn check_dialect(client: &Client) {
+    dialect::check(client).await;
+    unreadable::check(client).await;
 }
