@@ -167,12 +167,13 @@ groups:
           runbook: "docs/operate/failures.md#the-vote-record-fails"
           summary: "{{ $labels.instance }} cannot use the vote record"
           description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
-      - alert: BatonCertificateRunsOut
-        expr: evnode_cluster_certificate_expiry_seconds != 0 and evnode_cluster_certificate_expiry_seconds < 14 * 86400
-        labels: { severity: ticket }
+      - alert: BatonDeadline
+        # The node raises the urgency from none to ticket, and then to page.
+        expr: evnode_deadline_seconds{urgency!="none"}
+        labels: { severity: "{{ $labels.urgency }}" }
         annotations:
-          runbook: "docs/operate/failures.md#a-member-cannot-connect"
-          summary: "{{ $labels.instance }}: the cluster certificate expires in less than two weeks"
+          runbook: "docs/operate/monitor.md#deadlines"
+          summary: "{{ $labels.instance }}: {{ $value | humanizeDuration }} left for the {{ $labels.kind }} of {{ $labels.subject }}"
       - alert: BatonEventsNotRecorded
         expr: increase(evnode_journal_failed_total[10m]) > 0
         labels: { severity: ticket }
@@ -188,20 +189,6 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: little disk space is left; production stops at disk.min_free"
-      - alert: BatonDiskWillBeFull
-        expr: predict_linear(evnode_disk_free_bytes[6h], 14 * 86400) < 0
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          runbook: "docs/operate/failures.md#a-disk-fills-up"
-          summary: "{{ $labels.instance }}: at this rate the disk is full within two weeks; add space, or remove old blocks with node.keep_blocks"
-      - alert: BatonDiskFillsFast
-        expr: evnode_disk_days_left < 2
-        for: 30m
-        labels: { severity: page }
-        annotations:
-          runbook: "docs/operate/failures.md#a-disk-fills-up"
-          summary: "{{ $labels.instance }}: at this rate production stops within two days; add space, or lower the gas limit"
       - alert: BatonStoreFailed
         expr: evnode_node_store_trouble == 1 or increase(evnode_raft_reopened_total[10m]) > 0
         labels: { severity: page }
@@ -246,16 +233,6 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: the DA layer fails; see `da_trouble` in /status"
-      - alert: BatonDaFundsLow
-        # The second condition needs no gas price, so it also holds when the DA node pays more than Baton assumes.
-        expr: >-
-          last_over_time(evnode_spending_da_days_left[10m]) < 7
-          or predict_linear(evnode_spending_da_balance_tia[1h], 7 * 86400) < 0
-        for: 15m
-        labels: { severity: ticket }
-        annotations:
-          runbook: "docs/operate/celestia.md#watch-the-spending"
-          summary: "{{ $labels.instance }}: the DA funds last for less than a week"
       - alert: BatonForcedInclusionBehind
         expr: evnode_forced_inclusion_behind == 1
         for: 1m

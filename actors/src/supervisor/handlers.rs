@@ -434,7 +434,7 @@ impl Handler<GetSupervisorView> for Supervisor {
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
-            eligibility: Eligibility { reasons: self.plan.reasons() },
+            eligibility: Eligibility { reasons: self.verdict() },
             pause,
             paused: self.plan.pause().map(str::to_owned),
             lease_lapsed: self.lease_lapsed(),

@@ -29,7 +29,7 @@ impl Supervisor {
         let view = election::View {
             now: self.now(),
             peers: &self.peers,
-            eligible: self.plan.reasons().is_empty(),
+            eligible: self.reasons().is_empty(),
             // A sole voter's election replaces no other member's entries.
             closing: self.closing || (self.doubt.abstains && !self.peers.is_sole_voter()),
             role,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
+use baton_ports::health::Check;
 
 use super::plan::{Part, is_advisory};
 use crate::tally::Tally;
@@ -352,6 +353,7 @@ impl Peers {
                 && !is_lost_leader
                 && !report.silent
                 && !hangs(report)
+                && !Check::Connections.is_among(&report.reasons)
                 && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
         let left = self.recent_voters(now, within).filter(is_available).count();

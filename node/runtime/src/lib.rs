@@ -7,7 +7,10 @@ pub mod backup;
 pub mod clock;
 pub mod config;
 #[doc(hidden)]
+pub mod deadlines;
+#[doc(hidden)]
 pub mod engines;
+mod expiry;
 #[doc(hidden)]
 pub mod import;
 pub mod init;

@@ -6,6 +6,7 @@
 mod admin_data;
 mod branch;
 mod catch_up;
+mod checks;
 mod cluster_settings;
 mod compared;
 mod control;
@@ -200,7 +201,16 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
-    let node = wiring.start_with(Some(lookout));
+    let (node, checked) = wiring.start_checked(Some(lookout));
+    outside.member = Some(checks::Member {
+        checked,
+        cluster: node.cluster.view.clone(),
+        certificate: certificate_expiry.clone(),
+        da_head: node.da.head.clone(),
+        spending: spending.clone(),
+        reader: store.reader(),
+        world: world.clone(),
+    });
 
     let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
     let board = board.with_history(node.history.clone()).start();

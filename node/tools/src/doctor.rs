@@ -14,6 +14,7 @@ mod ports;
 mod posting;
 mod services;
 mod signers;
+mod verdict;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -103,9 +104,10 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
         (ports, peers, da, engine)
     });
     let record = runtime.block_on(services::record(config));
+    let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
-    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));
+    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da).chain(verdict));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
     #[cfg(feature = "evm")]
     findings.extend(genesis.and_then(|genesis| block_time::check(config, &genesis)));

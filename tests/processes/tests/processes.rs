@@ -52,4 +52,5 @@ mod soak;
 mod spending;
 mod timing;
 mod two_machines;
+mod verdict;
 mod your_app;

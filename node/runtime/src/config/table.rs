@@ -372,7 +372,7 @@ settings! {
     SIGNER_VAULT_MOUNT = own("signer.vault.mount", Text, "transit").doc("Mount path of the transit engine.");
     SIGNER_VAULT_KEY = own("signer.vault.key", Text, "").doc("Name of an `ed25519` key.");
     SIGNER_VAULT_KEY_VERSION = own("signer.vault.key_version", Count, "0").doc("0: the version that was the latest when the home got the key.");
-    SIGNER_VAULT_TOKEN_FILE = own("signer.vault.token_file", Text, "").doc("File with the token, read for every request; empty: `VAULT_TOKEN`.");
+    SIGNER_VAULT_TOKEN_FILE = own("signer.vault.token_file", Text, "").doc("File with the token, read for every request; empty: `VAULT_TOKEN`, or none for a Vault Agent on this machine.");
     SIGNER_VAULT_NAMESPACE = own("signer.vault.namespace", Text, "").doc("Empty: `VAULT_NAMESPACE`.");
     SIGNER_VAULT_CA_FILE = own("signer.vault.ca_file", Text, "")
         .doc("PEM file with the server's authority; empty: `VAULT_CACERT`, or the system's.");

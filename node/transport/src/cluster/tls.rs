@@ -26,9 +26,7 @@ use crate::exit::{ExitCode, ExitError};
 
 /// Interval between retries after the files failed to load. If the files change, they are reloaded without
 /// this delay.
-const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
-/// The node logs a daily warning once its certificate has less than this many seconds left.
-const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
+const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The paths of the three PEM files.
@@ -204,17 +202,10 @@ impl Tls {
         let left = state.loaded.ends.saturating_sub(now);
         self.metrics.certificate_expiry.set(left);
         let due = state.warned.is_none_or(|warned| warned.elapsed() >= DAY);
-        if left < EXPIRY_WARNING_SECS && due {
+        if left < 0 && due {
             state.warned = Some(Instant::now());
             let path = self.files.cert.display();
-            match left {
-                ..=0 => {
-                    error!(%path, "the cluster certificate has expired and members refuse this node: replace the file, no restart is needed")
-                }
-                _ => {
-                    warn!(%path, days = left / 86_400, "the cluster certificate expires soon: replace the file, no restart is needed")
-                }
-            }
+            error!(%path, "the cluster certificate has expired and members refuse this node: replace the file, no restart is needed");
         }
     }
 

@@ -160,11 +160,17 @@ fn notes(status: &Status) -> Vec<Note> {
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
     }
-    for line in status.members.iter().filter(|line| !line.reasons.is_empty() && !line.witness) {
-        notes.push(Note::Ineligible { node: line.name.clone(), reasons: line.reasons.join("; ") });
+    for line in &status.members {
+        notes.extend(line.obstacles().map(|reasons| Note::Ineligible { node: line.name.clone(), reasons }));
     }
-    for line in status.members.iter().filter(|line| !line.notes.is_empty() && line.reasons.is_empty()) {
-        notes.push(Note::Advisory { node: line.name.clone(), notes: line.notes.join("; ") });
+    for line in &status.members {
+        for note in line.notes.iter().cloned() {
+            if health::Check::of_reason(&note).is_some() {
+                notes.push(Note::Warning { node: line.name.clone(), warning: note });
+            } else if line.reasons.is_empty() {
+                notes.push(Note::Advisory { node: line.name.clone(), notes: note });
+            }
+        }
     }
     if status.members.is_empty() {
         let alone = |reason: &String| Note::Alone { node: node(), reason: reason.clone() };

@@ -18,7 +18,7 @@ use baton_actors::raft::{self, Raft};
 use baton_actors::relay::{self, Relay};
 use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::Signer;
-use baton_actors::supervisor::{self, Supervisor};
+use baton_actors::supervisor::{self, Checked, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::{self, Timekeeper};
 use baton_messages::app_calls::AppCalls;
@@ -70,7 +70,13 @@ impl Wiring {
 
     /// Like [`Self::start`]. With a lookout, the node produces only once its tip is confirmed (P13).
     #[must_use]
-    pub fn start_with(mut self, lookout: Option<lookout::Setup>) -> Node {
+    pub fn start_with(self, lookout: Option<lookout::Setup>) -> Node {
+        self.start_checked(lookout).0
+    }
+
+    /// Like [`Self::start_with`], and also returns the port for the results of periodic checks.
+    #[must_use]
+    pub fn start_checked(mut self, lookout: Option<lookout::Setup>) -> (Node, Recipient<Checked>) {
         let lookout = lookout.map(|setup| (setup, context::<Lookout>()));
         let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
@@ -127,7 +133,7 @@ impl Wiring {
         let keys = actors.keys.clone();
         let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
         raft_ctx.run(raft.serving_tips(lookout_address.as_ref().map(port)));
-        node
+        (node, port(&supervisor))
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
