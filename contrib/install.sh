@@ -6,8 +6,9 @@ umask 077
 
 usage() {
     cat >&2 <<'END'
-usage: sh install.sh [--new-chain] [--home DIR] [--restore BACKUP --others-are-gone]
+usage: sh install.sh [--new-chain | --certificates] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
+  --certificates    only replace the certificates in an existing home
   --home DIR        only make the home DIR, as the current user, without systemd
   --restore BACKUP  every member is lost: make the home with `baton backup restore`
 END
@@ -24,10 +25,11 @@ from=$(cd "$(dirname "$0")" && pwd)
 home=/var/lib/baton
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
-system=yes backup='' confirmed='' new_chain=''
+system=yes backup='' confirmed='' new_chain='' certificates=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
+        --certificates) certificates=yes ;;
         --others-are-gone) confirmed=$1 ;;
         --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
         --restore) [ -n "${2:-}" ] || usage; backup=$2; shift ;;
@@ -36,6 +38,7 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
+[ -z "$certificates" ] || [ -z "$new_chain$backup" ] || usage
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 
@@ -52,9 +55,19 @@ else
     as_node() { "$@"; }
 fi
 
+put() { # source, path in the home
+    # shellcheck disable=SC2016  # the inner shell expands $1
+    as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
+}
+
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
 for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+if [ -n "$certificates" ]; then
+    [ -d "$home/config/tls" ] || die "$home has no certificates yet: install this host first"
+    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem; do put "$from/home/config/$name" "config/$name"; done
+    exit 0
+fi
 # With an external signer or after a rotation, the node compares the keys itself.
 [ -e "$from/home/config/signer.pub" ] || same "$home/config/signer.json" "$from/home/config/signer.json"
 if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
@@ -73,9 +86,13 @@ if [ -n "$system" ]; then
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
     if has_systemd; then systemctl daemon-reload; fi
-    # The commands below need the node's DA token and file limit.
+    # The commands below need the node's credentials and file limit.
     token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
     if [ -n "$token" ]; then export BATON_DA_AUTH_TOKEN="$token"; fi
+    for name in VAULT_CLIENT_CERT VAULT_CLIENT_KEY; do
+        file=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
+        if [ -n "$file" ]; then export "$name=$file"; fi
+    done
     # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
     ulimit -n 65536 2>/dev/null || true
 fi
@@ -102,10 +119,6 @@ if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chown -R baton:baton "$home"
 fi
 
-put() { # source, path in the home
-    # shellcheck disable=SC2016  # the inner shell expands $1
-    as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
-}
 for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}

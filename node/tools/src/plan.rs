@@ -7,7 +7,7 @@
 //! ca/              the certificate authority; created once
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
-//! haproxy.cfg, prometheus.yml, alerts.yml
+//! haproxy.cfg, prometheus.yml, alerts.yml, renew.sh
 //! ```
 //!
 //! The homes have no guard and no store. `install.sh` creates both on the host, so copying a directory again can
@@ -83,6 +83,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     for node in &nodes {
         node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
+        let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
         let _ = writeln!(
             summary,
