@@ -8,6 +8,7 @@ mod archive;
 mod blob_limit;
 mod branch;
 mod catch_up;
+mod checks;
 mod cluster_settings;
 mod compared;
 mod control;
@@ -209,6 +210,15 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
     let (node, extra) = wiring.start_with_extras(extras);
+    outside.member = Some(checks::Member {
+        checked: extra.checked,
+        cluster: node.cluster.view.clone(),
+        certificate: certificate_expiry.clone(),
+        da_head: node.da.head.clone(),
+        spending: spending.clone(),
+        reader: store.reader(),
+        world: world.clone(),
+    });
 
     let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
     let board = board.with_history(node.history.clone()).with_archive(extra.archive).start();

@@ -19,7 +19,7 @@ use baton_actors::raft::{self, Raft};
 use baton_actors::relay::{self, Relay};
 use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::Signer;
-use baton_actors::supervisor::{self, Supervisor};
+use baton_actors::supervisor::{self, Checked, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::{self, Timekeeper};
 use baton_messages::app_calls::AppCalls;
@@ -141,7 +141,7 @@ impl Wiring {
         let keys = actors.keys.clone();
         let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
         raft_ctx.run(raft.serving_tips(lookout_address.as_ref().map(port)));
-        (node, ExtraPorts { archive })
+        (node, ExtraPorts { archive, checked: port(&supervisor) })
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
