@@ -18,6 +18,8 @@ mod leading;
 mod metrics;
 pub mod peers;
 pub mod plan;
+mod repair;
+mod roster;
 mod settings;
 mod takeover;
 pub mod timeline;
@@ -214,6 +216,7 @@ pub struct Supervisor {
     abdication: Abdication,
     da: DaWatch,
     turns: da::Turns,
+    roster: roster::Upkeep,
     silence: HeartbeatPause,
     /// The disk space that the disk watch last reported.
     space: baton_messages::cluster::DiskSpace,
@@ -324,6 +327,7 @@ impl Supervisor {
             abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
             turns: da::Turns::default(),
+            roster: roster::Upkeep::default(),
             silence: HeartbeatPause::new(times),
             space: baton_messages::cluster::DiskSpace::Enough,
             timeline: Timeline::default(),
@@ -557,6 +561,7 @@ impl Supervisor {
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
         self.review_da(ctx);
+        self.review_roster(ctx);
         self.review(ctx);
         self.report_status();
     }

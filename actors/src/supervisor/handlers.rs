@@ -277,6 +277,7 @@ impl Handler<MembersChanged> for Supervisor {
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
+        self.roster.members = message.clone();
         self.peers.changed(message);
         self.metrics.heard.clear();
         self.review_settings(ctx);

@@ -45,6 +45,11 @@ pub struct Position {
 }
 
 impl Position {
+    /// Returns whether the reporting member lacks only a few log entries.
+    pub(super) const fn is_near(&self, condition: &Condition) -> bool {
+        self.last_log.1.0.saturating_sub(condition.last_log.0) <= MAX_CAUGHT_UP_LAG
+    }
+
     /// Returns whether the reporting member's log is at least as recent as this node's.
     #[must_use]
     pub fn is_matched_by(&self, condition: &Condition) -> bool {
@@ -109,6 +114,8 @@ pub struct Peers {
     cooling: BTreeMap<MemberId, Moment>,
     /// Target of the most recent hand-off.
     last_target: Option<MemberId>,
+    /// The priorities in the roster, by lower-case name.
+    pub(super) priorities: BTreeMap<String, u8>,
 }
 
 impl Peers {
@@ -371,8 +378,9 @@ impl Peers {
     /// The criteria, in order of priority, are:
     ///
     /// 1. No hand-off to the voter has failed recently.
-    /// 2. The voter is caught up.
-    /// 3. The voter is next in round-robin order.
+    /// 2. The voter has the highest priority in the roster, and is not far behind.
+    /// 3. The voter is caught up.
+    /// 4. The voter is next in round-robin order.
     ///
     /// # Errors
     ///
@@ -412,7 +420,9 @@ impl Peers {
         let order = |id: &MemberId| {
             let cooling = self.is_cooling(*id, now);
             let behind = !self.recent(*id, now, within).is_some_and(|report| position.is_matched_by(report));
-            (cooling, behind, in_turn(*id))
+            let is_near = self.recent(*id, now, within).is_some_and(|report| position.is_near(report));
+            let priority = self.priorities.get(&self.name(*id).to_lowercase()).filter(|_| is_near);
+            (cooling, std::cmp::Reverse(priority.copied().unwrap_or(0)), behind, in_turn(*id))
         };
         match fit.into_iter().min_by_key(order) {
             Some(best) => Ok(best),

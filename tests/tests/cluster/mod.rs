@@ -23,6 +23,7 @@ mod record;
 mod recovery;
 mod regressions;
 mod removal;
+mod roster;
 mod rule_heights;
 mod rules;
 mod settings;

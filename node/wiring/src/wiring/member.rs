@@ -100,7 +100,8 @@ impl Wiring {
             &supervisor_ctx.address(),
         );
         let producers = self.producers(&actors);
-        let supervisor = self.supervisor(&actors, &producers);
+        let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
+        let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         if let Some((setup, ctx)) = lookout {
