@@ -35,6 +35,8 @@ else
         trap 'rm -r "$directory"' EXIT
     fi
     [ -e "$directory/passphrase" ] || head -c 32 /dev/urandom | base64 >"$directory/passphrase"
+    # All members share one certificate, so a name proves nothing.
+    export BATON_RAFT_ROSTER="${BATON_RAFT_ROSTER:-}"
     quietly baton init --home "$directory" --signer.passphrase_file "$directory/passphrase" "$@"
     trap - EXIT
     # With a store and a guard, this directory could be started as a second sequencer.

@@ -376,3 +376,43 @@ fn installing_again_completes_an_interrupted_store() {
         assert!(site.path("a/data/baton/CURRENT").exists() && !site.path("a/data/baton/UNFINISHED").exists());
     }
 }
+
+#[test]
+fn a_spare_is_named_but_does_not_found_the_cluster() {
+    let plan = format!("{HEAD}{HOSTS}  s: {{ address: 10.0.0.4, spare: true, priority: 2 }}\n");
+    assert!(Site::new().plan(&plan).unwrap_err().contains("repair_after"));
+    let site = Site::planned(&format!("{plan}repair_after: 10m\n"));
+    for host in ["a", "s"] {
+        site.install(host, host, &["--new-chain"]).unwrap();
+        assert!(!site.setting(host, "raft.peers").contains("s@"));
+        assert!(
+            site.setting(host, "raft.roster").contains("named; members a=0 b=0 w=0 s=2; repair-after 10m")
+        );
+    }
+}
+
+#[test]
+fn only_an_existing_chain_keeps_a_misread_namespace() {
+    let with = |namespace: &str| {
+        format!("{HEAD}{HOSTS}").replace("namespace: ns", &format!("namespace: {namespace}"))
+    };
+    let site = Site::new();
+    assert!(site.plan(&with("0x00000abc")).unwrap_err().contains("number 2748"));
+    site.plan(&with("2748")).unwrap();
+    site.plan(&with("0x00000abc")).unwrap();
+    assert_eq!(site.setting("out/hosts/a/home", "da.namespace"), "2748");
+
+    fs::create_dir_all(site.path("new/config")).unwrap();
+    fs::write(config_file(&site.path("new")), "node.aggregator: true\nda:\n  namespace: 0x0abc\n").unwrap();
+    assert!(site.run(BATON, &["init", "--home", "new"]).unwrap_err().contains("number 2748"));
+}
+
+#[test]
+fn a_foreign_comment_in_the_access_file_is_reported() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    site.install("w", "w", &[]).unwrap();
+    fs::write(site.path("w/config/control-access"), "admin alice // was bob\n").unwrap();
+    let check = |flags: &str| site.run("sh", &["-c", &format!("baton config check --home w {flags}")]);
+    assert!(check("2>&1").unwrap().contains("only # starts a comment"));
+    assert!(check("--control.strict_access").unwrap_err().contains("only # starts a comment"));
+}

@@ -16,6 +16,7 @@ mod members;
 mod newcomer;
 mod ports;
 mod resources;
+mod roster;
 mod settings;
 mod shutdown;
 mod signing;
@@ -134,6 +135,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let da = da.map(Rc::new);
     let store = Store::open(open_options(&config.files, &genesis))?;
     let begins_after = check_store(&store, &config).await?;
+    store.begin_roster(crate::config::cluster::first_roster(&config.settings)?)?;
     failpoints::pass("node.store_opened");
     let mut newcomer = Newcomer::member(&config, &genesis, &store)?;
     newcomer.compare().await?;
@@ -232,6 +234,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let (desk, mut servers) = (Arc::new(desk), Servers::new());
     desk.serve_members();
+    roster::publish(&config, desk.clone());
     servers.add(|closed| socket.serve(desk.clone(), closed));
     let posts_to_engine = config.posts_to_engine();
     let intake = intake(&node, posts_to_engine, &condition);

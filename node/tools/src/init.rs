@@ -124,6 +124,12 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     if path.exists() {
         let (config, warnings) = Config::load(root, flags, &env)?;
         refuse_complete(&config.files)?;
+        if let Some(misread) = config.settings.misread().first()
+            && !recommended::has_chain(&config, args)
+            && !config.files.genesis().exists()
+        {
+            return Err(ExitError::config(misread));
+        }
         let adopted = adopt::fetch(Given::File(&config), args)?;
         member::check(&config, args, adopted.as_ref())?;
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));

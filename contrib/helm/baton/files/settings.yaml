@@ -154,6 +154,7 @@ signer.grpc.timeout: duration
 signer.grpc.max_retries: number
 control.address: text
 control.access: text
+control.strict_access: bool
 control.rate_limit: number
 control.tls.ca: text
 control.tls.cert: text
@@ -165,6 +166,7 @@ raft.advertise: text
 raft.peers: text
 raft.dial: text
 raft.join: text
+raft.roster: text
 raft.witness: bool
 raft.heartbeat_timeout: duration
 raft.snapshot_threshold: number

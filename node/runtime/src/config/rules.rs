@@ -40,6 +40,7 @@ pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), 
     check_app(&settings)?;
     super::archive::check(&settings)?;
     cluster::check(&settings)?;
+    cluster::first_roster(&settings)?;
     super::record::check(&settings)?;
     let config = typed(home, settings);
     check(&config)?;

@@ -117,6 +117,8 @@ impl fmt::Debug for Setting {
 pub struct Settings {
     values: BTreeMap<&'static str, Setting>,
     pub(super) warnings: Vec<Warning>,
+    /// The warnings about texts that YAML has read as other numbers.
+    pub(super) misread: Vec<Warning>,
     pub(super) empty_file: Option<PathBuf>,
 }
 
@@ -144,7 +146,7 @@ impl Settings {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
         let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
-        Self { values, warnings: vec![], empty_file: None }
+        Self { values, warnings: vec![], misread: vec![], empty_file: None }
     }
 
     /// Replaces the value and the source of one key.
@@ -236,6 +238,13 @@ impl Settings {
     #[must_use]
     pub fn warnings(&self) -> &[Warning] {
         &self.warnings
+    }
+
+    /// Returns the warnings about texts that YAML has read as other numbers. A new chain must have none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misread(&self) -> &[Warning] {
+        &self.misread
     }
 
     /// Returns the path of the configuration file if that file is empty.

@@ -214,6 +214,7 @@ settings! {
     CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off."),
         restore(KeepIfUsable);
     CONTROL_ACCESS = own("control.access", Text, "config/control-access").rule(Rule::NotEmpty).doc("File with lines `ROLE NAME…` and `revoked FINGERPRINT`. It is read at every request.");
+    CONTROL_STRICT_ACCESS = own("control.strict_access", Bool, "false").doc("Refuse an access file with a name that looks like a comment, such as `//`, instead of warning. `baton init` sets it.");
     CONTROL_RATE_LIMIT = own("control.rate_limit", Count, "60").rule(Rule::Between(1, 60_000)).doc("Changes per minute that this member accepts from one certificate.");
     CONTROL_TLS_CA = own("control.tls.ca", Text, "").doc("PEM file with the authorities of client certificates; empty: `raft.tls.ca`. Changed `control.tls` files are reloaded.");
     CONTROL_TLS_CERT = own("control.tls.cert", Text, "").doc("The listener's certificate, with the host that clients dial; empty: `raft.tls.cert`.");
@@ -415,6 +416,7 @@ settings! {
         restore(Reset);
     RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`."),
         restore(Reset);
+    RAFT_ROSTER = own("raft.roster", Text, "").doc("Statements of the cluster's first roster, separated by `;`. Once the log has one, use `baton cluster roster`. A new chain gets `admission named`.");
     RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
     RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
         .when(RAFT_ENABLE)

@@ -93,6 +93,8 @@ pub(super) async fn listen(
         metrics,
     };
     let transport = cluster::Cluster::listen(transport_config, cluster::Tcp::default(), parts).await?;
+    let reader = store.reader();
+    transport.refuse_revoked(move |label| reader.roster().is_some_and(|roster| roster.revokes(label)));
     transport.answer_inquiries(responder);
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
@@ -254,6 +256,10 @@ impl Transport for Redialled {
 
     fn watch(&self, gone: Option<Gone>) {
         self.transport.watch(gone);
+    }
+
+    fn certificates(&self) -> Vec<(Uuid, String)> {
+        self.transport.certificates()
     }
 
     fn belongs_to(&self, cluster: Uuid) {

@@ -11,15 +11,16 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use baton_messages::types::Hash;
 use baton_ports::signer::files::FileError;
 use baton_ports::world::World;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tracing::{error, info, warn};
 
-use crate::cluster::certificates::{Loaded, Stamps, load, stamps};
+use crate::cluster::certificates::{Loaded, Stamps, load, read_certificate, stamps};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
 use crate::exit::{ExitCode, ExitError};
@@ -223,10 +224,22 @@ impl Tls {
         self.lock().loaded.client.clone().into()
     }
 
+    /// Returns the [`labels`] of this node's certificate.
+    pub(super) fn own_labels(&self) -> Vec<String> {
+        let own = self.lock().loaded.client.client_auth_cert_resolver.resolve(&[], &[]);
+        own.and_then(|own| own.cert.first().map(labels)).unwrap_or_default()
+    }
+
     /// Returns the acceptor for an inbound connection.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         self.lock().loaded.server.clone().into()
     }
+}
+
+/// Returns the texts by which a certificate can be revoked: its DNS names and its fingerprint.
+pub(super) fn labels(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let names = read_certificate(certificate).map(|it| it.names).unwrap_or_default();
+    names.into_iter().chain([Hash::of(certificate).to_string()]).collect()
 }
 
 /// Returns the TLS server name for dialling `member`, or a placeholder if `member` is not a valid host name.
