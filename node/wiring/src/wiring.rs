@@ -241,6 +241,8 @@ pub struct Extras {
 pub struct ExtraPorts {
     /// Reports the archive's progress; `None` without an archiver.
     pub archive: Option<Recipient<GetArchiveView>>,
+    /// Takes the results of the periodic checks.
+    pub checked: Recipient<supervisor::Checked>,
 }
 
 /// Handles to a running member, for its servers and for tests.

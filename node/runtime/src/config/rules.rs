@@ -41,6 +41,7 @@ pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), 
     super::archive::check(&settings)?;
     super::archive_url::check(&settings)?;
     cluster::check(&settings)?;
+    cluster::first_roster(&settings)?;
     super::record::check(&settings)?;
     let config = typed(home, settings);
     check(&config)?;

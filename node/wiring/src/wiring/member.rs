@@ -19,7 +19,7 @@ use baton_actors::raft::{self, Raft};
 use baton_actors::relay::{self, Relay};
 use baton_actors::sequencer::{self, Sequencer};
 use baton_actors::signer::Signer;
-use baton_actors::supervisor::{self, Checked, Supervisor};
+use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::{self, Timekeeper};
 use baton_messages::app_calls::AppCalls;
@@ -112,7 +112,8 @@ impl Wiring {
             &supervisor_ctx.address(),
         );
         let producers = self.producers(&actors);
-        let supervisor = self.supervisor(&actors, &producers);
+        let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
+        let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         if let Some((setup, ctx)) = lookout {
