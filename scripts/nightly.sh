@@ -62,7 +62,12 @@ night year scripts/year.sh pairs
 # The four steps after this one test its output.
 night packages scripts/packages.sh
 for kind in tarball deb image compose; do night "$kind" "tests/packages/$kind.sh"; done
-night chart scripts/chart.sh
+chart() {
+    local from=${CHART_FROM:-e4200db2} old=${BATON_OLD:-}
+    [ -n "$old" ] || old=$(scripts/upgrade.sh "$from" --build-only) || return
+    CHART_FROM=$from BATON_OLD=$old scripts/chart.sh
+}
+night chart chart
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \
