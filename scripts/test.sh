@@ -81,6 +81,7 @@ has_capability() {
         geth) [ -x "${BATON_GETH:-}" ] ;;
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;
         python-engine) [ -x "${BATON_PYTHON_ENGINE:-}" ] ;;
+        otelcol) [ -x "${BATON_OTELCOL:-}" ] ;;
         porcupine) [ -x "${BATON_PORCUPINE:-}" ] ;;
         ev-client) [ -x "${BATON_EV_CLIENT:-}" ] ;;
         your-app) [ -n "${BATON_YOUR_APP:-}" ] ;;

@@ -21,6 +21,7 @@ mod last_blob;
 mod outage;
 pub mod posting;
 mod searching;
+mod spans;
 mod unconfirmed;
 
 use std::collections::BTreeMap;

@@ -475,6 +475,11 @@ impl Executor {
         }
         match built {
             Ok(Some(proposal)) => {
+                baton_ports::step!(
+                    "block.build",
+                    [Trace::Block(proposal.block.height())],
+                    self.round_began.elapsed()
+                );
                 self.pause(self.pause.clone(), true);
                 if self.round_began.saturating_duration_since(self.slot)
                     > self.config.block_time + MAX_TIMER_SLIP

@@ -19,6 +19,7 @@ mod metrics;
 pub mod peers;
 pub mod plan;
 mod settings;
+mod spans;
 mod takeover;
 pub mod timeline;
 pub mod watchdog;

@@ -18,6 +18,8 @@ pub mod p2p;
 #[doc(hidden)]
 pub mod serde_formats;
 pub mod signer;
+#[doc(hidden)]
+pub mod spans;
 pub mod transport;
 pub mod vote_store;
 pub mod world;

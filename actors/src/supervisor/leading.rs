@@ -405,6 +405,7 @@ impl Supervisor {
     pub(super) fn end_stage(&self, ended: impl IntoIterator<Item = Ended>) {
         for ended in ended {
             self.metrics.ended(&ended);
+            self.trace_stage(ended);
             let (stage, cause) = (ended.stage.name(), ended.cause.name());
             debug!(stage, cause, term = ended.term.0, took = ?ended.took, "failover");
         }

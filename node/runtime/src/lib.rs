@@ -18,6 +18,7 @@ pub mod profile;
 pub mod record;
 pub mod run;
 pub mod start;
+mod traces;
 
 use baton_base::{exit, failpoints, genesis, home, logging};
 use baton_transport::{cluster, p2p};

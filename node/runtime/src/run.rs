@@ -92,6 +92,7 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     });
     // Dropping the system would wait for threads that may be blocked on a DNS lookup or on the disk.
     let _running = ManuallyDrop::new(system);
+    crate::traces::flush();
     exit::leave_soon(match &ended {
         Ok(false) => ExitCode::Clean,
         // The node has restored its lost store, and restarts below to produce blocks. This exit code applies

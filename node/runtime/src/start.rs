@@ -22,7 +22,7 @@ use crate::exit::ExitError;
 use crate::keys::Keyring;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
-use crate::{failpoints, genesis, keys, logging};
+use crate::{failpoints, genesis, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,7 +73,7 @@ baton_ports::debug_with!(Start { config, genesis });
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
-    logging::start(&config.log)?;
+    let enable_spans = crate::traces::start(&config)?;
     for warning in warnings {
         warn!("{warning}");
     }
@@ -89,6 +89,7 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     }
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;
+    enable_spans(&genesis.chain_id);
     if config.raft.witness || !config.node.aggregator {
         return Ok(Start { config, genesis, keys: vec![] });
     }

@@ -51,5 +51,6 @@ mod signers;
 mod soak;
 mod spending;
 mod timing;
+mod traces;
 mod two_machines;
 mod your_app;

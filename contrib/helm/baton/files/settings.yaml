@@ -109,6 +109,10 @@ instrumentation.prometheus: bool
 instrumentation.prometheus_listen_addr: text
 instrumentation.max_open_connections: number
 instrumentation.namespace: text
+instrumentation.tracing: bool
+instrumentation.tracing_endpoint: text
+instrumentation.tracing_service_name: text
+instrumentation.tracing_sample_rate: text
 log.level: text
 log.format: text
 log.filter: text

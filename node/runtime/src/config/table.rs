@@ -15,7 +15,6 @@ use crate::config::scope::{BLOCK_HOLDERS, EXECUTORS, PRODUCERS, READERS, SharedK
 use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
-const NO_TRACING: &str = "spans are not exported yet";
 const ONLY_FULL_NODES: &str = "for full nodes only";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
@@ -332,10 +331,10 @@ settings! {
     INSTRUMENTATION_NAMESPACE = same("instrumentation.namespace", Text, "evnode").rule(Rule::MetricName).doc("Prefix of the metrics that ev-node also has.");
     INSTRUMENTATION_PPROF = ignored("instrumentation.pprof", Bool, "false", NO_GO).doc("Serve profiles.");
     INSTRUMENTATION_PPROF_LISTEN_ADDR = ignored("instrumentation.pprof_listen_addr", Text, ":6060", NO_GO).doc("Address of profiles.");
-    INSTRUMENTATION_TRACING = ignored("instrumentation.tracing", Bool, "false", NO_TRACING).doc("Export spans.");
-    INSTRUMENTATION_TRACING_ENDPOINT = ignored("instrumentation.tracing_endpoint", Text, "localhost:4318", NO_TRACING).doc("Where spans go.");
-    INSTRUMENTATION_TRACING_SERVICE_NAME = ignored("instrumentation.tracing_service_name", Text, "ev-node", NO_TRACING).doc("The service in spans.");
-    INSTRUMENTATION_TRACING_SAMPLE_RATE = ignored("instrumentation.tracing_sample_rate", Fraction, "0.1", NO_TRACING).rule(Rule::Share).doc("Share of spans.");
+    INSTRUMENTATION_TRACING = same("instrumentation.tracing", Bool, "false").doc("Export OpenTelemetry spans.");
+    INSTRUMENTATION_TRACING_ENDPOINT = same("instrumentation.tracing_endpoint", Text, "localhost:4318").doc("The collector's OTLP/HTTP address: host:port, or a URL.");
+    INSTRUMENTATION_TRACING_SERVICE_NAME = same("instrumentation.tracing_service_name", Text, "ev-node").doc("`service.name` of the spans.");
+    INSTRUMENTATION_TRACING_SAMPLE_RATE = same("instrumentation.tracing_sample_rate", Fraction, "0.1").rule(Rule::Share).doc("Share of transactions and blocks that are traced.");
     // log
     LOG_LEVEL = translated("log.level", Text, "info", "`fatal` and `panic` mean `error`, `disabled` means `off`")
         .rule(Rule::LogLevel)
