@@ -17,6 +17,7 @@ mod history;
 mod keys;
 mod log;
 mod membership;
+mod openraft;
 mod pause;
 mod reads;
 mod record;
