@@ -21,6 +21,7 @@ pub mod plan;
 mod repair;
 mod roster;
 mod settings;
+mod spans;
 mod takeover;
 pub mod timeline;
 mod verdict;

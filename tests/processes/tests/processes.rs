@@ -53,6 +53,7 @@ mod signers;
 mod soak;
 mod spending;
 mod timing;
+mod traces;
 mod two_machines;
 mod verdict;
 mod your_app;

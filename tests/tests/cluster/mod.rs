@@ -19,6 +19,7 @@ mod history;
 mod keys;
 mod log;
 mod membership;
+mod openraft;
 mod pause;
 mod pruned_da;
 mod reads;
