@@ -218,7 +218,8 @@ impl DaRetriever {
     /// first checks that this header is still there.
     #[must_use]
     pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
-        self.first = first;
+        // Celestia refuses to read height 0.
+        self.first = if first.0 == 0 { DaHeight(1) } else { first };
         self.held = held;
         self.recheck = Some(0);
         self

@@ -123,8 +123,9 @@ impl Roster {
                 for word in &words[1..] {
                     match verb {
                         "forget" => self.members.remove(&name(word)?).is_some(),
+                        "revoke" if self.members.contains_key(*word) => self.revoked.insert(name(word)?),
                         "revoke" => self.revoked.insert(label(word)?),
-                        _ => self.revoked.remove(&label(word)?),
+                        _ => self.revoked.remove(*word) || self.revoked.remove(&label(word)?),
                     };
                 }
             }

@@ -238,7 +238,9 @@ fn situation(shared: &ClusterState, view: &View) -> Situation {
 async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
-    let (id, member) = membership.nodes().find(|(_, member)| member.name == name)?;
+    // Of two disks under one name, an operator means the lost one.
+    let (named, reachable) = (membership.nodes().filter(|(_, it)| it.name == name), reachable(shared, &view));
+    let (id, member) = named.min_by_key(|(id, _)| reachable.contains(id))?;
     if *id == shared.id() || member.is_record() {
         return None;
     }

@@ -250,9 +250,12 @@ impl Situation {
     }
 
     fn replace(&self, old: &str, new: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // The replacement is already done. This is a retry after the leader failed before replying.
-        if self.id(new).is_ok_and(|id| self.is_voter(id)) && self.id(old).is_err() {
-            return Ok(None);
+        // The replacement is already done. This is a retry after the leader failed before replying, or a repair
+        // was first and has left `old` as a learner.
+        let votes = |name| self.id(name).is_ok_and(|id| self.is_voter(id));
+        let is_gone = !self.id(old).is_ok_and(|id| self.reachable.contains(&id));
+        if votes(new) && !votes(old) && is_gone {
+            return self.remove(old, force);
         }
         let (out, into) = (self.voter(old)?, self.learner(new)?);
         self.not_the_leader(out, old)?;

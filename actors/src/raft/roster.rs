@@ -15,11 +15,18 @@ use crate::members::wire::Request;
 
 /// Refuses the first roster while a member would not enforce it.
 pub(super) fn check_versions(shared: &ClusterState, view: &View) -> Result<(), ChangeError> {
-    for (id, member) in view.membership_config.membership().nodes().filter(|(_, it)| !it.is_record()) {
-        let own = (*id == shared.id()).then(|| shared.store.known_command_version());
-        let remedy = match own.or_else(|| shared.reported_version(*id)) {
+    let nodes = || view.membership_config.membership().nodes();
+    let version = |id: MemberId| {
+        let own = (id == shared.id()).then(|| shared.store.known_command_version());
+        own.or_else(|| shared.reported_version(id))
+    };
+    // A stolen voter must not prevent its own revocation. With an earlier release, it stops at this entry.
+    let ready = nodes().filter(|(id, it)| it.is_record() || version(**id) >= Some(ROSTER_VERSION));
+    let has_quorum = is_quorum(view, &ready.map(|(id, _)| *id).collect());
+    for (id, member) in nodes().filter(|(_, it)| !it.is_record()) {
+        let remedy = match version(*id) {
             Some(ROSTER_VERSION..) => continue,
-            None if ClusterState::member_status(Some(view), *id) == MemberStatus::Learner => continue,
+            None if has_quorum => continue,
             Some(_) => "upgrade",
             None => "start or replace",
         };

@@ -367,10 +367,10 @@ impl Peers {
         if left < quorum {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
+        let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
+        let has_successor = others.any(|report| report.reasons.iter().all(|reason| is_advisory(reason)));
         match self.best(position, cluster_config, now, within) {
-            Err(reasons) if is_eligible && self.best_with_other_settings(position, now, within).is_none() => {
-                Err(StopRefused::NobodyProduces(reasons))
-            }
+            Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -454,10 +454,11 @@ impl Peers {
 /// or two heartbeat intervals.
 const MAX_CAUGHT_UP_LAG: u64 = 64;
 
-/// Returns whether a member is eligible apart from its settings.
+/// Returns whether a member is eligible apart from its settings and its periodic checks. It is a last resort.
 #[must_use]
 pub fn differs_in_settings_only(condition: &Condition) -> bool {
-    !condition.witness && !condition.closing && condition.reasons.iter().all(|reason| is_advisory(reason))
+    let can_produce = |reason: &String| is_advisory(reason) || Check::of_reason(reason).is_some();
+    !condition.witness && !condition.closing && condition.reasons.iter().all(can_produce)
 }
 
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.

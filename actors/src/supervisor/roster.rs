@@ -9,11 +9,11 @@ use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::MemberId;
 use tracing::{info, warn};
 
-use super::Supervisor;
 use super::handoff::Why;
 use super::peers::{Moment, hangs};
 use super::plan::Part;
 use super::repair::{Health, Seen, Watch};
+use super::{Check, Supervisor};
 use crate::log_throttle::LogThrottle;
 
 /// Pause after a round of repairs.
@@ -54,7 +54,7 @@ impl Supervisor {
         let all =
             members.voters.iter().map(|it| (it, true)).chain(members.learners.iter().map(|it| (it, false)));
         let all: Vec<_> = all
-            .map(|((id, member), votes)| Seen { id: *id, member, votes, health: self.health_of(*id) })
+            .map(|((id, member), votes)| Seen { id: *id, member, votes, health: self.health_of(*id, votes) })
             .collect();
         let is_healthy = self.roster.watch.look(&all, self.config.times.heartbeat);
         let is_busy =
@@ -72,7 +72,9 @@ impl Supervisor {
         self.begin_repair(steps, ctx);
     }
 
-    fn health_of(&self, id: MemberId) -> Health {
+    fn health_of(&self, id: MemberId, votes: bool) -> Health {
+        // A spare without DA still restores the quorum's margin.
+        let is_minor = |reason: &String| !votes && Check::of_reason(reason) == Some(Check::Da);
         let is_witness = |reason: &String| Part::of_reason(reason) == Some(Part::Witness);
         match self.peers.recent(id, self.now(), self.config.times.election_max) {
             _ if id == self.sources.member => Health::Storing,
@@ -81,7 +83,11 @@ impl Supervisor {
                 Health::Weak
             }
             Some(it) if it.witness && it.reasons.iter().all(is_witness) => Health::Fit,
-            Some(it) if it.is_eligible() && self.settings() == Some(it.config) => Health::Fit,
+            Some(it)
+                if !it.witness && it.reasons.iter().all(is_minor) && self.settings() == Some(it.config) =>
+            {
+                Health::Fit
+            }
             Some(_) => Health::Storing,
         }
     }
