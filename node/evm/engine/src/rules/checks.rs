@@ -7,7 +7,8 @@ use alloy_consensus::{Header, Typed2718};
 use alloy_evm::EvmEnv;
 use alloy_primitives::{Address, TxKind};
 use revm::context::result::InvalidTransaction;
-use revm::handler::validation::validate_initial_tx_gas;
+use revm::context_interface::cfg::gas_params::GasParams;
+use revm::handler::validation::validate_initial_tx_gas_with_gas_params;
 use revm::primitives::hardfork::SpecId;
 
 use super::chain::Chain;
@@ -26,10 +27,11 @@ use super::tx::Refusal;
 ///
 /// Returns an error for the first check that fails.
 pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    check_in(chain, head, tx, &env_after(chain, head))
+    let env = env_after(chain, head);
+    check_in(chain, head, tx, &env, &GasParams::new_spec(env.cfg_env.spec))
 }
 
-/// Like `check`, but accepts init code of any size, for chains that set their own limit.
+/// Like `check`, with ev-reth's prices. Accepts init code of any size, for chains that set their own limit.
 ///
 /// # Errors
 ///
@@ -37,7 +39,7 @@ pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
 pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     let mut env = env_after(chain, head);
     env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
-    check_in(chain, head, tx, &env)
+    check_in(chain, head, tx, &env, &ev_tx::prices(env.cfg_env.spec, tx.value()))
 }
 
 /// Returns the rules for the block after `head`.
@@ -51,7 +53,13 @@ fn env_after(chain: &Chain, head: &Header) -> EvmEnv {
     env
 }
 
-fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(), Refusal> {
+fn check_in(
+    chain: &Chain,
+    head: &Header,
+    tx: &Sent,
+    env: &EvmEnv,
+    prices: &GasParams,
+) -> Result<(), Refusal> {
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
     let (number, batch) = (head.number + 1, tx.batch());
     let extensions = chain.extensions_at(number);
@@ -87,7 +95,9 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
         return batch.signed().tx.check_gas(spec, Some(tx.signer()));
     }
     let transfer = ev_tx::transfer_info(spec, Some(tx.signer()), tx.kind(), tx.value());
-    match validate_initial_tx_gas(&as_run, spec, false, env.cfg_env.enable_amsterdam_eip8037, cap, transfer) {
+    let has_state_gas = env.cfg_env.enable_amsterdam_eip8037;
+    match validate_initial_tx_gas_with_gas_params(&as_run, spec, prices, false, has_state_gas, cap, transfer)
+    {
         Ok(_) => Ok(()),
         Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
             Err(Refusal::IntrinsicGas { have, want })

@@ -16,8 +16,8 @@ use alloy_consensus::TxEip1559;
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, keccak256};
 use alloy_rlp::{Decodable, Encodable, RlpDecodable, RlpEncodable};
-use revm::context_interface::cfg::gas_params::Eip2780TxInfo;
-use revm::interpreter::gas::{ACCESS_LIST_ADDRESS, ACCESS_LIST_STORAGE_KEY, calculate_initial_tx_gas};
+use revm::context_interface::cfg::gas_params::{Eip2780TxInfo, GasId, GasParams};
+use revm::interpreter::gas::{ACCESS_LIST_ADDRESS, ACCESS_LIST_STORAGE_KEY};
 use revm::primitives::hardfork::SpecId;
 
 use super::tx::{self, Refusal};
@@ -144,8 +144,7 @@ impl EvTx {
         };
         self.calls.iter().fold((list_gas, 0), |(intrinsic, floor): (u64, u64), call| {
             let transfer = transfer_info(spec, sender, call.to, call.value);
-            let gas = calculate_initial_tx_gas(
-                spec,
+            let gas = prices(spec, call.value).initial_tx_gas(
                 &call.input,
                 call.to.is_create(),
                 accounts,
@@ -171,6 +170,21 @@ impl EvTx {
         sponsor.as_ref().map_or(&[][..], |bytes| &bytes[..]).encode(&mut out);
         out
     }
+}
+
+/// Returns ev-reth's prices for the intrinsic gas of a call with this value. Version 0.5 has an earlier draft of
+/// Amsterdam than `revm` and geth.
+pub(super) fn prices(spec: SpecId, value: U256) -> GasParams {
+    let mut prices = GasParams::new_spec(spec);
+    if spec.is_enabled_in(SpecId::AMSTERDAM) {
+        let transfer_log = if value.is_zero() { 0 } else { 1_756 };
+        prices.override_gas([
+            (GasId::tx_create_access_cost(), 11_000 + transfer_log),
+            (GasId::tx_access_list_address_cost(), 3_000 + 20 * 64),
+            (GasId::tx_access_list_storage_key_cost(), 3_000 + 32 * 64),
+        ]);
+    }
+    prices
 }
 
 /// Returns the inputs of a call's intrinsic gas under EIP-2780, or `None` before Amsterdam.
