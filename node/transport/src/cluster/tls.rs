@@ -184,6 +184,11 @@ impl Tls {
                     state.refused = None;
                     "loaded"
                 }
+                // These files were reported at the first attempt.
+                Err(_) if state.refused.is_some_and(|(stamps, _)| stamps == current) => {
+                    state.refused = Some((current, Instant::now()));
+                    return self.watch_expiry(&mut state);
+                }
                 // The operator may be halfway through replacing the files. Keep the old certificates until
                 // the next change triggers another reload.
                 Err(error) => {
