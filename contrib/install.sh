@@ -6,9 +6,10 @@ umask 077
 
 usage() {
     cat >&2 <<'END'
-usage: sh install.sh [--new-chain | --certificates] [--home DIR] [--restore BACKUP --others-are-gone]
+usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
   --certificates    only replace the certificates in an existing home
+  --if-empty        only make the home again, if its disk was lost; with repair_after, the unit runs this
   --home DIR        only make the home DIR, as the current user, without systemd
   --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
 END
@@ -23,13 +24,16 @@ has_systemd() { [ -d /run/systemd/system ]; }
 
 from=$(cd "$(dirname "$0")" && pwd)
 home=/var/lib/baton
+# A copy of this directory that outlives the home's disk.
+kept=/etc/baton.host
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
-system=yes backup='' confirmed='' new_chain='' certificates=''
+system=yes backup='' confirmed='' new_chain='' certificates='' if_empty=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
         --certificates) certificates=yes ;;
+        --if-empty) if_empty=yes ;;
         --others-are-gone) confirmed=$1 ;;
         --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
         --restore) [ -n "${2:-}" ] || usage; backup=$2; shift ;;
@@ -38,7 +42,8 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
-[ -z "$certificates" ] || [ -z "$new_chain$backup" ] || usage
+[ -z "$certificates$if_empty" ] || [ -z "$new_chain$backup" ] || usage
+if [ -n "$if_empty" ] && [ -e "$home/data/baton" ]; then exit 0; fi
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 
@@ -65,7 +70,10 @@ same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or
 for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
 if [ -n "$certificates" ]; then
     [ -d "$home/config/tls" ] || die "$home has no certificates yet: install this host first"
-    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem; do put "$from/home/config/$name" "config/$name"; done
+    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem; do
+        put "$from/home/config/$name" "config/$name"
+        if [ -n "$system" ] && [ -d "$kept" ]; then cp "$from/home/config/$name" "$kept/home/config/$name"; fi
+    done
     exit 0
 fi
 # With an external signer or after a rotation, the node compares the keys itself.
@@ -80,11 +88,17 @@ for key in "$home"/config/keys/*; do
     [ -e "$key/signer.yaml" ] || grep -qiF "${key##*/}" "$settings" || in_use "$key/signer.json"
 done
 
-if [ -n "$system" ]; then
+if [ -n "$system" ] && [ -z "$if_empty" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
     if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
+    if grep -q '^ *roster:.*repair-after [0-9]' "$settings"; then
+        rm -rf "$kept.new" && cp -R "$from" "$kept.new" && rm -rf "$kept" && mv "$kept.new" "$kept"
+        sed -i "/^ExecStart=/i ExecStartPre=+/bin/sh $kept/install.sh --if-empty" /etc/systemd/system/baton.service
+    else
+        rm -rf "$kept"
+    fi
     if has_systemd; then systemctl daemon-reload; fi
     # The commands below need the node's secrets and file limit.
     for name in BATON_DA_AUTH_TOKEN $(grep -soE '^(AWS|VAULT_CLIENT|BATON_ARCHIVE)_[A-Z0-9_]+' /etc/baton.env || true); do
@@ -142,6 +156,7 @@ if ! has_store; then
     output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
 fi
 
+[ -z "$if_empty" ] || exit 0
 if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
 if [ -e "$from/passphrase" ]; then
     as_node "$baton" "$@" --home "$home" --signer.passphrase_file - <"$passphrase"

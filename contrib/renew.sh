@@ -93,6 +93,9 @@ done
 
 if [ -z "$authority" ] && [ ! -e "$next/both.pem" ]; then
     [ -e "$out/ca/ca.key" ] || die 78 "$out/ca/ca.key is missing: put it back, or add --authority"
+    rm -rf "$out/.trial"
+    trial=$(baton tls node trial --ca "$out/ca" --out "$out/.trial" 2>&1) || die 78 "$trial; add --authority"
+    rm -r "$out/.trial"
     issue
 else
     if [ ! -e "$next/both.pem" ]; then

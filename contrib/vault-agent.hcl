@@ -1,5 +1,5 @@
 # Vault Agent beside a member: it renews the member's certificate, and adds a token to its signing requests.
-# See docs/operate/certificates.md. Run it as the node's user, in config/vault of its home:
+# See docs/operate/certificates.md. Run it as the node's user, in /var/lib/baton-vault:
 #
 #   VAULT_ADDR=https://vault.example:8200 NODE=node1 NODE_IP=10.0.0.1 vault agent -config vault-agent.hcl
 

@@ -54,13 +54,15 @@ impl Client {
         };
         let connection = match current.take().filter(|connection| connection.is_usable()) {
             Some(connection) => connection,
-            None => {
-                let within = self.connect_timeout;
-                let opened = tokio::time::timeout(within, Connection::open(&self.target)).await;
-                Arc::new(opened.map_err(|_| Error::Unavailable(format!("no connection within {within:?}")))??)
-            }
+            None => Arc::new(self.open().await?),
         };
         Ok(current.insert(connection).clone())
+    }
+
+    async fn open(&self) -> Result<Connection, Error> {
+        let within = self.connect_timeout;
+        let opened = tokio::time::timeout(within, Connection::open(&self.target)).await;
+        opened.map_err(|_| Error::Unavailable(format!("no connection within {within:?}")))?
     }
 }
 
@@ -74,7 +76,8 @@ impl Backend for Client {
 
     async fn sign(&self, _: &PublicKey, message: Bytes, urgency: Urgency) -> Result<Bytes, Error> {
         if message.starts_with(PROBE) && self.handshake_tested.lock().await.elapsed() >= HANDSHAKE_INTERVAL {
-            self.target.connect().await?;
+            // The refusal of a client's certificate arrives only with the first reply.
+            let _: GetPublicResponse = self.open().await?.call(GET_PUBLIC, ()).await?;
             *self.handshake_tested.lock().await = Instant::now();
         }
         let reply: SignResponse = self.connection(urgency).await?.call(SIGN, SignRequest { message }).await?;

@@ -134,6 +134,10 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         member::check(&config, args, adopted.as_ref())?;
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
+        let is_new_cluster = config.raft.cluster.is_some() && !recommended::has_chain(&config, args);
+        if is_new_cluster && !config.settings.get(table::RAFT_ROSTER.name).is_set() {
+            note("warning: any node certificate can join this cluster: set raft.roster to `admission named`");
+        }
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {
             // Warn of flags that differ from the file. The passphrase file is exempt, because it may differ

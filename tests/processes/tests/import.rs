@@ -250,6 +250,11 @@ pub async fn follow_and_take_over(evm: &Path, program: &Client) {
     for name in ["old", "other"] {
         geths.push(program.started(&directory.path().join(name), &genesis).await);
     }
+    if geths[0].is_ev_reth() {
+        // A restarted ev-node can name block 0 as the head, so its client must not roll back.
+        geths[0].terminate().await;
+        geths[0].start_with(&[]).await;
+    }
     let [geth, other] = &geths[..] else { unreachable!("there are two") };
     let (eth, engine) = evolve_urls(geth).await;
     let (first, secret) = (geth.hash(0).await.expect("block 0"), geth.secret());

@@ -21,7 +21,7 @@ const GETH_FLAGS: &str = "--gcmode archive --syncmode full --networkid 31337 --n
 const EV_RETH_FLAGS: &str = "--disable-discovery --addr 127.0.0.1 --log.file.max-files 0 --color never \
     --http.api eth,net,web3,txpool,debug --ws.api eth,net,web3,txpool,debug --engine.cross-block-cache-size 32 \
     --engine.persistence-threshold 0 --engine.memory-block-buffer-target 0 \
-    --engine.always-process-payload-attributes-on-canonical-head --engine.allow-unwind-canonical-header";
+    --engine.always-process-payload-attributes-on-canonical-head";
 
 /// An instance of geth or ev-reth with its own data directory.
 #[derive(Debug)]
@@ -131,10 +131,11 @@ impl Geth {
 
     /// Starts geth and waits until it responds.
     pub async fn start(&mut self) {
-        self.start_with(&[]).await;
+        let unwind: &[&str] = if self.is_ev_reth { &["--engine.allow-unwind-canonical-header"] } else { &[] };
+        self.start_with(unwind).await;
     }
 
-    /// Like [`Geth::start`], with additional flags.
+    /// Like [`Geth::start`], with additional flags. ev-reth cannot roll back unless they allow it.
     pub async fn start_with(&mut self, more: &[&str]) {
         assert!(self.child.is_none(), "it runs");
         let path = |name| self.home.join(name).display().to_string();

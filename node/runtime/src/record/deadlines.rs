@@ -44,7 +44,9 @@ impl Settings {
         let mut reply = access.client()?.get(url).send().await?;
         let authorities = access.certificates.map(|files| files.ca.certificates()).transpose()?;
         let mut all = expiry::of_server(SERVER, &reply, &authorities.unwrap_or_default());
-        if is_etcd {
+        if is_etcd && !reply.status().is_success() {
+            tracing::warn!(status = %reply.status(), "cannot watch etcd's quota: let this node read its /metrics");
+        } else if is_etcd {
             let mut metrics = vec![];
             while let Some(chunk) = reply.chunk().await?.filter(|_| metrics.len() < MAX_METRICS_BYTES) {
                 metrics.extend_from_slice(&chunk);

@@ -22,7 +22,7 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
-const DERIVED: [&str; 18] = [
+const DERIVED: [&str; 15] = [
     table::CONTROL_ACCESS.name,
     table::DB_PATH.name,
     table::NODE_AGGREGATOR.name,
@@ -37,9 +37,6 @@ const DERIVED: [&str; 18] = [
     table::RAFT_JOIN.name,
     table::RAFT_ROSTER.name,
     table::RAFT_WITNESS.name,
-    table::RAFT_TLS_CA.name,
-    table::RAFT_TLS_CERT.name,
-    table::RAFT_TLS_KEY.name,
     table::RAFT_TLS_INSECURE_LOOPBACK.name,
 ];
 

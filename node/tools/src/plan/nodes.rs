@@ -136,6 +136,9 @@ impl<'a> Draft<'a> {
             if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
                 draft.or_set(table::RAFT_ROSTER, &plan.roster().join("; "))?;
             }
+            if advice.contains(&table::RAFT_ROSTER.name) {
+                draft.or_set(table::CONTROL_STRICT_ACCESS, "true")?;
+            }
             draft.or_set(table::RAFT_NODE_ID, &host.name)?;
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
             draft.or_set(table::RAFT_RAFT_ADDR, &listen(RAFT_PORT))?;

@@ -72,7 +72,7 @@ impl Member {
         }
     }
 
-    /// Returns a problem if so many running voters accept no new connection that the rest is no majority.
+    /// Returns a problem if running voters accept no new connection, and the rest would be no majority after a failover.
     async fn connect_to_voters(
         &self,
         inquirer: Option<&Inquirer>,
@@ -88,9 +88,12 @@ impl Member {
             .clone()
             .filter(is_running)
             .filter(|line| line.member.name != own && !line.member.is_record());
-        let tried = join_all(others.map(|line| connect(inquirer, line, cluster))).await;
-        let (failed, count) = (Vec::from_iter(tried.into_iter().flatten()), voters.count());
-        failed.first().filter(|_| count - failed.len() <= count / 2).cloned()
+        let tried = join_all(others.clone().map(|line| connect(inquirer, line, cluster))).await;
+        let is_leader =
+            |line: &MemberView| view.leader.as_ref().is_some_and(|it| it.name == line.member.name);
+        let connected = others.zip(&tried).filter(|(line, problem)| problem.is_none() && !is_leader(line));
+        let votes = 1 + connected.count() + voters.clone().filter(|line| line.member.is_record()).count();
+        tried.into_iter().flatten().next().filter(|_| votes <= voters.count() / 2)
     }
 
     /// Reports a problem only once another member has posted meanwhile, since no failover cures a shared outage.

@@ -3,7 +3,7 @@
 use crate::hosts::{Host, Role};
 use crate::year::Year;
 
-/// A member loses its disk, and then its machine. After the preparation, the operator only reinstalls the disk.
+/// A member loses its disk, and then its machine. After the preparation, only the unit's commands run.
 pub async fn self_repair(year: &mut Year) {
     let lost = year.any_member();
     let spare = Host { number: year.voters.last().expect("a voter").number + 1, role: Role::Member };
@@ -14,7 +14,7 @@ pub async fn self_repair(year: &mut Year) {
 
     year.wait(lost, "can-stop").await;
     year.destroy(&[lost]).await;
-    year.deploy(lost).await;
+    year.sh.run(&format!("{} --if-empty", Year::install_sh(lost))).await;
     year.start(&[lost]);
     let audit = format!("grep -r --include 'audit-events*' 'remove the lost disk of {lost} ' .");
     year.until("the new disk to vote", async || year.sh.attempt(&audit).await.code == Some(0)).await;
