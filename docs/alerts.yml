@@ -44,6 +44,13 @@ groups:
           runbook: "docs/operate/failures.md#the-chain-makes-no-blocks"
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
+      - alert: BatonInMaintenance
+        expr: max by (chain_id) (evnode_roster_maintenance) == 1
+        for: 4h
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/roster.md#self-repair"
+          summary: "Chain {{ $labels.chain_id }} replaces no lost voter until `baton cluster roster maintenance off`"
       - alert: BatonTwoHeaders
         expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0 or evnode_failover_forked == 1
         labels: { severity: page }

@@ -131,7 +131,7 @@ fn another_run_keeps_every_key_and_adds_the_new_host() {
     assert!(shown.contains("new        out/hosts/c") && shown.contains("changed    out/hosts/a"), "{shown}");
     let second = site.files("out");
     for (name, bytes) in &first {
-        let is_derived = [".yaml", ".yml", ".cfg", "/env"].iter().any(|end| name.ends_with(end));
+        let is_derived = [".yaml", ".yml", ".cfg", "/env", "/roster"].iter().any(|end| name.ends_with(end));
         assert!(is_derived || second[name] == *bytes, "{name} changed");
     }
     assert_eq!(second["out/hosts/c/home/config/signer.json"], first["out/hosts/a/home/config/signer.json"]);
@@ -413,6 +413,6 @@ fn a_foreign_comment_in_the_access_file_is_reported() {
     site.install("w", "w", &[]).unwrap();
     fs::write(site.path("w/config/control-access"), "admin alice // was bob\n").unwrap();
     let check = |flags: &str| site.run("sh", &["-c", &format!("baton config check --home w {flags}")]);
-    assert!(check("2>&1").unwrap().contains("only # starts a comment"));
-    assert!(check("--control.strict_access").unwrap_err().contains("only # starts a comment"));
+    assert!(check("--control.strict_access=false 2>&1").unwrap().contains("only # starts a comment"));
+    assert!(check("").unwrap_err().contains("only # starts a comment"));
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
@@ -198,11 +199,12 @@ impl EncodeMetric for Deadlines {
 }
 
 baton_ports::metrics! {
-    /// The list as a metric.
+    /// The metrics of the periodic checks.
     #[non_exhaustive]
     pub struct Metrics {
         prefix "" {
             pub list: Deadlines => "deadline_seconds", "Time until something expires or fills up, by kind, subject and urgency";
+            pub maintenance: Gauge => "roster_maintenance", "1 while the roster suspends repairs";
         }
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use actix_rt::Arbiter;
 use baton_actors::world::World;
 use baton_ports::health::Check;
-use baton_web::deadlines::{Deadline, Deadlines, Kind};
+use baton_web::deadlines::{Deadline, Kind, Metrics};
 use futures::future::{OptionFuture, join_all};
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -31,7 +31,7 @@ const MAX_READ_INTERVAL_SECS: i64 = 60;
 /// The longest interval while a source fails or a deadline is near, so that a repair shows soon.
 const RETRY_INTERVAL_SECS: i64 = 10;
 
-pub(super) fn start(config: Config, list: Deadlines, disk: GrowthMetrics, member: Option<Member>) {
+pub(super) fn start(config: Config, metrics: Metrics, disk: GrowthMetrics, member: Option<Member>) {
     Arbiter::new().spawn_fn(move || {
         actix_rt::spawn(async move {
             let world = match &member {
@@ -43,7 +43,7 @@ pub(super) fn start(config: Config, list: Deadlines, disk: GrowthMetrics, member
             let checks = Checks { world, known };
             futures::join!(
                 join_all(sources.into_iter().enumerate().map(|(index, source)| checks.follow(index, source))),
-                checks.publish(&list, &disk, member.as_ref()),
+                checks.publish(&metrics, &disk, member.as_ref()),
                 OptionFuture::from(member.as_ref().map(|member| member.check(&config))),
             );
         });
@@ -84,7 +84,7 @@ impl Checks {
         }
     }
 
-    async fn publish(&self, list: &Deadlines, disk: &GrowthMetrics, member: Option<&Member>) {
+    async fn publish(&self, metrics: &Metrics, disk: &GrowthMetrics, member: Option<&Member>) {
         let (mut balance, mut funds) = (Trend::default(), None);
         loop {
             let (now, mut all) = (unix_time(&self.world), self.known.borrow().concat());
@@ -100,9 +100,10 @@ impl Checks {
                     .or(funds.filter(|_| spending.balance_unknown.is_some()));
             }
             all.extend(funds.clone());
-            let near = list.update(all, now);
+            let near = metrics.list.update(all, now);
             if let Some(member) = member {
                 member.report(Check::Deadline, near);
+                metrics.maintenance.set(member.reader.roster().is_some_and(|it| it.in_maintenance).into());
             }
             sleep(TICK).await;
         }

@@ -208,7 +208,7 @@ impl Resources {
         let has_engine = has_engine(&config);
         let deadlines = deadlines::Metrics::default();
         deadlines.register(registry.registry());
-        checks::start(config.clone(), deadlines.list.clone(), self.disk_growth.clone(), self.member);
+        checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
             chain: rpc::Chain {

@@ -148,7 +148,9 @@ impl AdminService {
                 let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
                 // A failing store must not hide the status, which reports that failure.
                 let signing = self.links.keys.as_ref().and_then(|keys| keys.signing().ok());
-                Ok(Answer::Status(Box::new(Status { pool, spending, signing, ..status(&self.node, &found) })))
+                let maintenance = self.roster().is_some_and(|roster| roster.in_maintenance);
+                let status = Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
+                Ok(Answer::Status(Box::new(status)))
             }
             Command::Keys => {
                 // After `Unavailable`, a remote client tries the next member.

@@ -127,6 +127,8 @@ enum Note {
     Waits { node: String, what: String },
     #[error("production is paused: {0} (`baton resume` ends the pause)")]
     Paused(String),
+    #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
+    Maintenance,
     #[error("{node} produces no blocks: {reason}")]
     Idle { node: String, reason: String },
     #[error("{node} cannot take over: {reasons}")]
@@ -191,6 +193,7 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    notes.extend(status.maintenance.then_some(Note::Maintenance));
     // A needed key is already among the member's reasons.
     notes.extend(status.failing_keys.iter().filter(|key| !key.needed).filter_map(|key| {
         Some(Note::SpareKey {

@@ -52,6 +52,9 @@ pub struct Status {
     /// The operator's reason for pausing production. The pause applies to every leader.
     #[serde(default)]
     pub paused: Option<String>,
+    /// Whether the roster suspends repairs. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub maintenance: bool,
     /// Number of reachable voters that can fail without stopping the chain. `None` if there is no quorum.
     #[serde(default)]
     pub spare_voters: Option<usize>,
@@ -237,6 +240,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         history: status.history.clone(),
         histories: Histories::new(),
         differences: vec![],
+        maintenance: false,
         pool: None,
         spending: None,
         signing: None,
