@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
 use baton_messages::follow::{
-    DaGapChanged, ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
+    ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
     RetrievalChanged, RotationSuspected,
 };
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
@@ -31,7 +31,6 @@ enum Part {
     Execution,
     Disk,
     Proposer,
-    DaGap,
 }
 
 #[derive(Debug)]
@@ -124,14 +123,6 @@ impl Handler<DiskHealthChanged> for Observer {
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
         self.health(Part::Disk, message.trouble);
-    }
-}
-
-impl Handler<DaGapChanged> for Observer {
-    type Result = ();
-
-    fn handle(&mut self, DaGapChanged(trouble): DaGapChanged, _: &mut Context<Self>) {
-        self.health(Part::DaGap, trouble);
     }
 }
 

@@ -26,7 +26,6 @@ mod proposing;
 mod quorum_log;
 mod requests;
 pub mod retention;
-mod roster;
 mod serve;
 mod settings_record;
 mod succession;

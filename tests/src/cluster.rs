@@ -29,7 +29,6 @@ mod observe;
 mod proposals;
 mod readers;
 mod relay;
-mod roster;
 mod shared_runtime;
 mod tcp;
 

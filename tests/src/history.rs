@@ -37,7 +37,6 @@ pub(crate) mod panics;
 mod plots;
 mod record;
 mod recovery;
-mod repair;
 mod rewind;
 mod rollout;
 mod trials;

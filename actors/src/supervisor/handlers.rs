@@ -277,7 +277,6 @@ impl Handler<MembersChanged> for Supervisor {
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
-        self.roster.members = message.clone();
         self.peers.changed(message);
         self.metrics.heard.clear();
         self.review_settings(ctx);
@@ -435,7 +434,7 @@ impl Handler<GetSupervisorView> for Supervisor {
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
-            eligibility: Eligibility { reasons: self.verdict() },
+            eligibility: Eligibility { reasons: self.plan.reasons() },
             pause,
             paused: self.plan.pause().map(str::to_owned),
             lease_lapsed: self.lease_lapsed(),

@@ -5,6 +5,5 @@ pub mod cluster;
 pub mod control;
 pub mod inquiry;
 pub mod p2p;
-pub mod validity;
 
 use baton_base::exit;

@@ -2,7 +2,6 @@
 
 pub mod admin;
 pub mod control;
-pub mod deadlines;
 pub mod explorer;
 pub mod kv_http;
 pub mod metrics;

@@ -301,8 +301,7 @@ async fn shown(
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }
             Err(error) => {
-                // All older blocks are pruned too.
-                unread = if matches!(error, DaError::Pruned(_)) { MAX_UNREADABLE } else { unread + 1 };
+                unread += u32::from(!matches!(error, DaError::Pruned(_)));
                 shown.unread.get_or_insert(Gap::Unreadable { height, error });
                 if unread == MAX_UNREADABLE {
                     break;

@@ -119,8 +119,8 @@ fn failed_in_tls<S: Wire + 'static>((error, stream): (io::Error, S)) -> Failure 
 pub(super) enum Accepted {
     /// A connection from a node with an identity.
     Calls(Box<Connection>),
-    /// A connection for [inquiries](crate::inquiry), with the labels of the peer's certificate.
-    Inquiries(Box<(Reader, Writer, Vec<String>)>),
+    /// A connection for [inquiries](crate::inquiry).
+    Inquiries(Box<(Reader, Writer)>),
 }
 
 /// A handshake in progress.
@@ -137,8 +137,6 @@ struct Halves {
     liveness: Arc<Liveness>,
     /// The DNS names in the peer's certificate, or `None` without TLS.
     certified: Option<Vec<String>>,
-    /// The names and the fingerprint of the peer's certificate.
-    labels: Vec<String>,
 }
 
 impl Halves {
@@ -150,7 +148,6 @@ impl Halves {
             writer: Counted::new(write, liveness.clone()),
             liveness,
             certified,
-            labels: vec![],
         }
     }
 
@@ -212,9 +209,6 @@ impl Handshake<'_> {
         };
         self.peer_info.name = Some(peer.name.clone());
         self.peer_info.storage = Some(peer.storage);
-        if let Some(refusal) = self.gate.revocation(&halves.labels) {
-            return Err(halves.refuse(refusal));
-        }
         let expected = Expected {
             own: &own,
             certified: halves.certified.as_deref(),
@@ -224,7 +218,7 @@ impl Handshake<'_> {
         if let Err(refusal) = expected.check(&peer) {
             return Err(halves.refuse(refusal));
         }
-        let admission = match self.gate.admit(&peer, &halves.liveness, &halves.labels).await {
+        let admission = match self.gate.admit(&peer, &halves.liveness).await {
             Ok(admission) => admission,
             Err(refusal) => return Err(halves.refuse(refusal)),
         };
@@ -247,11 +241,8 @@ impl Handshake<'_> {
         };
         self.peer_info.name = Some(peer.name.clone());
         self.peer_info.storage = Some(peer.storage);
-        if let Some(refusal) = self.gate.revocation(&halves.labels) {
-            return Err(halves.refuse(refusal));
-        }
         if peer.class == inquiry::CLASS {
-            return Ok(Accepted::Inquiries(Box::new((halves.reader, halves.writer, halves.labels))));
+            return Ok(Accepted::Inquiries(Box::new((halves.reader, halves.writer))));
         }
         let Some(class) = peer.class() else {
             return Err(halves.refuse(Refusal::new(Cause::Malformed, "unknown connection class")));
@@ -270,7 +261,7 @@ impl Handshake<'_> {
                     .refuse(Refusal::new(Cause::Malformed, "the frame after the hello is not a welcome")));
             }
         }
-        match self.gate.admit(&peer, &halves.liveness, &halves.labels).await {
+        match self.gate.admit(&peer, &halves.liveness).await {
             Ok(admission) => Ok(Accepted::Calls(Box::new(self.begin(halves, &peer, &own, admission)))),
             Err(refusal) => Err(halves.refuse(refusal)),
         }
@@ -306,8 +297,7 @@ fn secured<S: Wire + 'static>(stream: TlsStream<S>) -> Result<Halves, Failure> {
         .ok_or_else(|| refused("the peer presents no certificate".to_owned()))?;
     let certificate_info = read_certificate(certificate)
         .map_err(|error| refused(format!("cannot read the peer's certificate: {error}")))?;
-    let labels = tls::labels(certificate);
-    Ok(Halves { labels, ..Halves::of(Box::new(stream), Some(certificate_info.names)) })
+    Ok(Halves::of(Box::new(stream), Some(certificate_info.names)))
 }
 
 /// Returns the refusal for a plaintext connection with a non-loopback address.

@@ -102,10 +102,8 @@ async fn handle_connection<N: Net>(
         }
         Ok(Ok(Accepted::Inquiries(halves))) => {
             place.keep();
-            let (reader, writer, labels) = *halves;
-            let answering = inquiry::answer_all(reader, writer, shared.responder.get().cloned(), || {
-                gate.revocation(&labels).is_some()
-            });
+            let (reader, writer) = *halves;
+            let answering = inquiry::answer_all(reader, writer, shared.responder.get().cloned());
             gate.closing.run_until_cancelled(answering).await;
             return;
         }

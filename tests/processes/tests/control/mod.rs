@@ -5,7 +5,6 @@ mod backup;
 mod blue_green;
 mod clients;
 mod cluster;
-mod roster;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -9,7 +9,6 @@ mod health;
 mod pausing;
 mod producers;
 mod settings;
-mod verdict;
 
 use baton_actors::supervisor::peers::Unfit;
 use baton_actors::supervisor::plan::Halt;
