@@ -6,10 +6,12 @@ umask 077
 
 usage() {
     cat >&2 <<'END'
-usage: sh install.sh [--new-chain] [--home DIR] [--restore BACKUP --others-are-gone]
+usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
+  --certificates    only replace the certificates in an existing home
+  --if-empty        only make the home again, if its disk was lost; with repair_after, the unit runs this
   --home DIR        only make the home DIR, as the current user, without systemd
-  --restore BACKUP  every member is lost: make the home with `baton backup restore`
+  --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
 END
     exit 64
 }
@@ -22,12 +24,16 @@ has_systemd() { [ -d /run/systemd/system ]; }
 
 from=$(cd "$(dirname "$0")" && pwd)
 home=/var/lib/baton
+# A copy of this directory that outlives the home's disk.
+kept=/etc/baton.host
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
-system=yes backup='' confirmed='' new_chain=''
+system=yes backup='' confirmed='' new_chain='' certificates='' if_empty=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
+        --certificates) certificates=yes ;;
+        --if-empty) if_empty=yes ;;
         --others-are-gone) confirmed=$1 ;;
         --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
         --restore) [ -n "${2:-}" ] || usage; backup=$2; shift ;;
@@ -36,6 +42,8 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
+[ -z "$certificates$if_empty" ] || [ -z "$new_chain$backup" ] || usage
+if [ -n "$if_empty" ] && [ -e "$home/data/baton" ]; then exit 0; fi
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 
@@ -52,9 +60,22 @@ else
     as_node() { "$@"; }
 fi
 
+put() { # source, path in the home
+    # shellcheck disable=SC2016  # the inner shell expands $1
+    as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
+}
+
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
 for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+if [ -n "$certificates" ]; then
+    [ -d "$home/config/tls" ] || die "$home has no certificates yet: install this host first"
+    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem; do
+        put "$from/home/config/$name" "config/$name"
+        if [ -n "$system" ] && [ -d "$kept" ]; then cp "$from/home/config/$name" "$kept/home/config/$name"; fi
+    done
+    exit 0
+fi
 # With an external signer or after a rotation, the node compares the keys itself.
 [ -e "$from/home/config/signer.pub" ] || same "$home/config/signer.json" "$from/home/config/signer.json"
 if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
@@ -67,15 +88,23 @@ for key in "$home"/config/keys/*; do
     [ -e "$key/signer.yaml" ] || grep -qiF "${key##*/}" "$settings" || in_use "$key/signer.json"
 done
 
-if [ -n "$system" ]; then
+if [ -n "$system" ] && [ -z "$if_empty" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
     if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
+    if grep -q '^ *roster:.*repair-after [0-9]' "$settings"; then
+        rm -rf "$kept.new" && cp -R "$from" "$kept.new" && rm -rf "$kept" && mv "$kept.new" "$kept"
+        sed -i "/^ExecStart=/i ExecStartPre=+/bin/sh $kept/install.sh --if-empty" /etc/systemd/system/baton.service
+    else
+        rm -rf "$kept"
+    fi
     if has_systemd; then systemctl daemon-reload; fi
-    # The commands below need the node's DA token and file limit.
-    token=$(sed -n 's/^BATON_DA_AUTH_TOKEN=//p' /etc/baton.env 2>/dev/null || true)
-    if [ -n "$token" ]; then export BATON_DA_AUTH_TOKEN="$token"; fi
+    # The commands below need the node's secrets and file limit.
+    for name in BATON_DA_AUTH_TOKEN $(grep -soE '^(AWS|VAULT_CLIENT|BATON_ARCHIVE)_[A-Z0-9_]+' /etc/baton.env || true); do
+        secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
+        if [ -n "$secret" ]; then export "$name=$secret"; fi
+    done
     # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
     ulimit -n 65536 2>/dev/null || true
 fi
@@ -90,10 +119,10 @@ is_half_restored() { [ -e "$home/data/restored" ] && has_store && [ ! -e "$home/
 if [ -n "$backup" ] && [ -n "$confirmed" ] && is_half_restored; then
     echo "$home has a restored store already: keeping it, and adding the plan's files"
 elif [ -n "$backup" ]; then
-    if [ -e "$from/passphrase" ]; then
-        set -- --signer.passphrase_file "$passphrase"
-        # A backup without --with-key, such as any from the control API, gets the plan's keys.
-        find "$backup/config" -name signer.json | grep -q . || set -- "$@" --signer-from "$from/home/config"
+    if [ -e "$from/passphrase" ]; then set -- --signer.passphrase_file "$passphrase"; fi
+    # An archive gets the plan's keys and settings. A backup without --with-key gets its key files.
+    if [ ! -d "$backup/config" ] || { [ -e "$from/passphrase" ] && ! find "$backup/config" -name signer.json | grep -q .; }; then
+        set -- "$@" --signer-from "$from/home/config"
     fi
     "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
 fi
@@ -102,10 +131,6 @@ if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chown -R baton:baton "$home"
 fi
 
-put() { # source, path in the home
-    # shellcheck disable=SC2016  # the inner shell expands $1
-    as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
-}
 for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}
@@ -131,6 +156,7 @@ if ! has_store; then
     output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
 fi
 
+[ -z "$if_empty" ] || exit 0
 if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
 if [ -e "$from/passphrase" ]; then
     as_node "$baton" "$@" --home "$home" --signer.passphrase_file - <"$passphrase"

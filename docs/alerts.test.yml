@@ -96,25 +96,26 @@ tests:
               runbook: "docs/operate/failures.md#the-vote-record-fails"
               summary: "b cannot use the vote record"
               description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
-  - name: DA funds alert when they are low or fall fast, but not when they are ample or unknown
+  - name: a deadline alerts, becomes urgent, and ends with a renewal
     interval: 1m
     input_series:
-      - { series: 'evnode_spending_da_days_left{instance="low"}', values: 6x8 stale 6x20 }
-      - { series: 'evnode_spending_da_days_left{instance="falling"}', values: 40x30 }
-      - { series: 'evnode_spending_da_balance_tia{instance="falling"}', values: 100-0.02x30 }
-      - { series: 'evnode_spending_da_days_left{instance="ample"}', values: 40x30 }
-      - { series: 'evnode_spending_da_balance_tia{instance="ample"}', values: 100-0.002x30 }
-      - { series: 'evnode_spending_da_tia_per_day{instance="unknown"}', values: 2.5x30 }
+      - { series: 'evnode_deadline_seconds{instance="a", kind="token", subject="signer", urgency="none"}', values: 150 stale _ 600 }
+      - { series: 'evnode_deadline_seconds{instance="a", kind="token", subject="signer", urgency="ticket"}', values: _ 90 stale }
+      - { series: 'evnode_deadline_seconds{instance="a", kind="token", subject="signer", urgency="page"}', values: _ _ 30 stale }
     alert_rule_test:
-      - { eval_time: 10m, alertname: BatonDaFundsLow }
-      - eval_time: 20m
-        alertname: BatonDaFundsLow
+      - { eval_time: 0m, alertname: BatonDeadline }
+      - eval_time: 1m
+        alertname: BatonDeadline
         exp_alerts:
-          - exp_labels: { instance: low, severity: ticket }
+          - exp_labels: { instance: a, kind: token, subject: signer, urgency: ticket, severity: ticket }
             exp_annotations:
-              runbook: "docs/operate/celestia.md#watch-the-spending"
-              summary: "low: the DA funds last for less than a week"
-          - exp_labels: { instance: falling, severity: ticket }
+              runbook: "docs/operate/monitor.md#deadlines"
+              summary: "a: 1m 30s left for the token of signer"
+      - eval_time: 2m
+        alertname: BatonDeadline
+        exp_alerts:
+          - exp_labels: { instance: a, kind: token, subject: signer, urgency: page, severity: page }
             exp_annotations:
-              runbook: "docs/operate/celestia.md#watch-the-spending"
-              summary: "falling: the DA funds last for less than a week"
+              runbook: "docs/operate/monitor.md#deadlines"
+              summary: "a: 30s left for the token of signer"
+      - { eval_time: 3m, alertname: BatonDeadline }

@@ -44,6 +44,13 @@ groups:
           runbook: "docs/operate/failures.md#the-chain-makes-no-blocks"
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
+      - alert: BatonInMaintenance
+        expr: max by (chain_id) (evnode_roster_maintenance) == 1
+        for: 4h
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/roster.md#self-repair"
+          summary: "Chain {{ $labels.chain_id }} replaces no lost voter until `baton cluster roster maintenance off`"
       - alert: BatonTwoHeaders
         expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0 or evnode_failover_forked == 1
         labels: { severity: page }
@@ -167,12 +174,13 @@ groups:
           runbook: "docs/operate/failures.md#the-vote-record-fails"
           summary: "{{ $labels.instance }} cannot use the vote record"
           description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
-      - alert: BatonCertificateRunsOut
-        expr: evnode_cluster_certificate_expiry_seconds != 0 and evnode_cluster_certificate_expiry_seconds < 14 * 86400
-        labels: { severity: ticket }
+      - alert: BatonDeadline
+        # The node raises the urgency from none to ticket, and then to page.
+        expr: evnode_deadline_seconds{urgency!="none"}
+        labels: { severity: "{{ $labels.urgency }}" }
         annotations:
-          runbook: "docs/operate/failures.md#a-member-cannot-connect"
-          summary: "{{ $labels.instance }}: the cluster certificate expires in less than two weeks"
+          runbook: "docs/operate/monitor.md#deadlines"
+          summary: "{{ $labels.instance }}: {{ $value | humanizeDuration }} left for the {{ $labels.kind }} of {{ $labels.subject }}"
       - alert: BatonEventsNotRecorded
         expr: increase(evnode_journal_failed_total[10m]) > 0
         labels: { severity: ticket }
@@ -188,20 +196,6 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-disk-fills-up"
           summary: "{{ $labels.instance }}: little disk space is left; production stops at disk.min_free"
-      - alert: BatonDiskWillBeFull
-        expr: predict_linear(evnode_disk_free_bytes[6h], 14 * 86400) < 0
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          runbook: "docs/operate/failures.md#a-disk-fills-up"
-          summary: "{{ $labels.instance }}: at this rate the disk is full within two weeks; add space, or remove old blocks with node.keep_blocks"
-      - alert: BatonDiskFillsFast
-        expr: evnode_disk_days_left < 2
-        for: 30m
-        labels: { severity: page }
-        annotations:
-          runbook: "docs/operate/failures.md#a-disk-fills-up"
-          summary: "{{ $labels.instance }}: at this rate production stops within two days; add space, or lower the gas limit"
       - alert: BatonStoreFailed
         expr: evnode_node_store_trouble == 1 or increase(evnode_raft_reopened_total[10m]) > 0
         labels: { severity: page }
@@ -246,16 +240,6 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: the DA layer fails; see `da_trouble` in /status"
-      - alert: BatonDaFundsLow
-        # The second condition needs no gas price, so it also holds when the DA node pays more than Baton assumes.
-        expr: >-
-          last_over_time(evnode_spending_da_days_left[10m]) < 7
-          or predict_linear(evnode_spending_da_balance_tia[1h], 7 * 86400) < 0
-        for: 15m
-        labels: { severity: ticket }
-        annotations:
-          runbook: "docs/operate/celestia.md#watch-the-spending"
-          summary: "{{ $labels.instance }}: the DA funds last for less than a week"
       - alert: BatonForcedInclusionBehind
         expr: evnode_forced_inclusion_behind == 1
         for: 1m
@@ -263,6 +247,26 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: forced transactions may be due and cannot be read; production pauses"
+      - alert: BatonForcedInclusionLate
+        expr: max by (chain_id) (evnode_forced_inclusion_grace_used_percent) >= 50
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/failures.md#da-fails"
+          summary: "Chain {{ $labels.chain_id }}: a forced transaction has used half of its grace; full nodes object when it ends"
+      - alert: BatonArchiveFallsBehind
+        expr: evnode_archive_lag_seconds > 120 and on (instance) evnode_node_leader == 1
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }}: the archive is more than two minutes behind"
+      - alert: BatonArchiveFails
+        expr: evnode_archive_failing == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }} cannot use the archive"
       - alert: BatonForcedInclusionLeftOut
         expr: evnode_sequencer_forced_inclusion_txs_malicious_total > 0
         labels: { severity: page }

@@ -2,7 +2,7 @@
 # Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
 # at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
 # app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease signers production upgrade
-# year packages tarball deb image compose chart.
+# celestia archive ev-reth year packages tarball deb image compose chart.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -57,12 +57,21 @@ real_signers() {
     run processes signers:: --include-ignored --test-threads 1
 }
 night signers real_signers
+# These three take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
+night archive run processes backup::bucket
+night celestia run processes real_celestia --include-ignored --test-threads 1
+BATON_SEEDS=${SEEDS:-50} night ev-reth run processes ev_reth:: --test-threads 1
 night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
 night year scripts/year.sh pairs
 # The four steps after this one test its output.
 night packages scripts/packages.sh
 for kind in tarball deb image compose; do night "$kind" "tests/packages/$kind.sh"; done
-night chart scripts/chart.sh
+chart() {
+    local from=${CHART_FROM:-e4200db2} old=${BATON_OLD:-}
+    [ -n "$old" ] || old=$(scripts/upgrade.sh "$from" --build-only) || return
+    CHART_FROM=$from BATON_OLD=$old scripts/chart.sh
+}
+night chart chart
 night ethereum scripts/ethereum-tests.sh
 night fuzz scripts/fuzz.sh
 BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \

@@ -78,9 +78,13 @@ has_capability() {
         haproxy) command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] ;;
         ev-node) [ -x "${BATON_EVNODE:-}" ] ;;
         ev-node-evm) [ -x "${BATON_EVNODE_EVM:-}" ] ;;
+        celestia) [ -x "${BATON_CELESTIA:-}" ] && [ -x "${BATON_CELESTIA_APPD:-}" ] ;;
+        seaweedfs) [ -x "${BATON_WEED:-}" ] ;;
+        ev-reth) [ -x "${BATON_EV_RETH:-}" ] ;;
         geth) [ -x "${BATON_GETH:-}" ] ;;
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;
         python-engine) [ -x "${BATON_PYTHON_ENGINE:-}" ] ;;
+        otelcol) [ -x "${BATON_OTELCOL:-}" ] ;;
         porcupine) [ -x "${BATON_PORCUPINE:-}" ] ;;
         ev-client) [ -x "${BATON_EV_CLIENT:-}" ] ;;
         your-app) [ -n "${BATON_YOUR_APP:-}" ] ;;

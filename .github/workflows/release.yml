@@ -27,6 +27,10 @@ jobs:
         run: |
           rustup toolchain install stable --profile minimal
           rustup default stable
+      - name: Check RustSec advisories
+        run: |
+          micromamba create --yes --prefix "$RUNNER_TEMP/deny" --channel conda-forge cargo-deny
+          "$RUNNER_TEMP/deny/bin/cargo-deny" --locked check advisories
       - run: make packages
       - name: Install and run each package
         run: |

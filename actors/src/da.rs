@@ -11,7 +11,9 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, Context, Handler, ResponseActFuture, ResponseFuture, WrapFuture};
-use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
+use baton_messages::da::{
+    AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, HasMempool, SubmitBlobs,
+};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Grant, Term};
 pub use baton_ports::da::{DaLayer, Proof, credentials, json};
@@ -235,6 +237,23 @@ impl Handler<GetDaHead> for Da {
             }
             head
         }))
+    }
+}
+
+impl Handler<GetDaHeader> for Da {
+    type Result = ResponseFuture<Result<DaHead, DaError>>;
+
+    fn handle(&mut self, GetDaHeader(height): GetDaHeader, _: &mut Context<Self>) -> Self::Result {
+        let layer = Rc::clone(&self.layer);
+        self.run("head", &self.heads, async move { layer.header(height).await })
+    }
+}
+
+impl Handler<HasMempool> for Da {
+    type Result = bool;
+
+    fn handle(&mut self, _: HasMempool, _: &mut Context<Self>) -> bool {
+        self.layer.has_mempool()
     }
 }
 

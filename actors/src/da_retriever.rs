@@ -7,6 +7,7 @@
 //! - At the DA head, it waits for the next block announcement. If the DA layer has no announcements, it polls
 //!   the head.
 //! - If a peer reports the DA height of a block (`DaHint`), it reads that height out of order.
+//! - If the DA node has pruned the next height, it tells the syncer (`DaPruned`), and continues at the oldest block.
 //! - After a failure, or if the DA head moved backwards, it checks that DA still has the newest header found
 //!   so far. If not, DA was reset or rolled back, and the retriever reads the chain again from the start.
 //!
@@ -19,8 +20,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
-use baton_messages::da::{AwaitDaBlock, Blob, DaError, GetBlobs, GetDaHead, Namespace};
-use baton_messages::follow::{Candidate, DaHint, DaRead, Offer, Origin, Piece, RetrievalChanged};
+use baton_messages::da::{AwaitDaBlock, Blob, DaError, GetBlobs, GetDaHead, GetDaHeader, Namespace};
+use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
 use baton_messages::types::{DaHeight, Hash};
 use futures::StreamExt;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -31,6 +32,7 @@ use tracing::{debug, info, warn};
 
 use decode::{Decoder, Found};
 
+use crate::da_tail;
 use crate::timer::Timer;
 
 /// Settings of the DA retriever.
@@ -176,7 +178,11 @@ pub struct DaRetriever {
     /// `Some` if the retriever must check that DA still has the header in `held`. A failure or a decrease of
     /// the DA head triggers this check. The value counts the checks that did not find the header.
     recheck: Option<u32>,
+    skip: Option<Skip>,
 }
+
+/// The links for continuing above pruned blocks.
+type Skip = (Recipient<GetDaHeader>, Recipient<DaPruned>);
 
 impl DaRetriever {
     /// Creates the actor. It begins to read when it is started.
@@ -204,6 +210,7 @@ impl DaRetriever {
             first,
             held: None,
             recheck: None,
+            skip: None,
         }
     }
 
@@ -211,7 +218,8 @@ impl DaRetriever {
     /// first checks that this header is still there.
     #[must_use]
     pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
-        self.first = first;
+        // Celestia refuses to read height 0.
+        self.first = if first.0 == 0 { DaHeight(1) } else { first };
         self.held = held;
         self.recheck = Some(0);
         self
@@ -223,6 +231,13 @@ impl DaRetriever {
     pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
         self.decoder = self.decoder.remember(height);
         self
+    }
+
+    /// Continues above the blocks that the DA node has pruned, instead of waiting for them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skipping_pruned(self, header: Recipient<GetDaHeader>, pruned: Recipient<DaPruned>) -> Self {
+        Self { skip: Some((header, pruned)), ..self }
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
@@ -241,6 +256,7 @@ impl DaRetriever {
             metrics: self.metrics.clone(),
             decoder: self.decoder.clone(),
             held: self.held,
+            skip: self.skip.clone(),
         };
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> = match self.head {
             _ if self.recheck.is_some() && self.held.is_some() => Box::pin(reading.check()),
@@ -481,6 +497,7 @@ struct Reading {
     metrics: Metrics,
     decoder: Decoder,
     held: Option<Held>,
+    skip: Option<Skip>,
 }
 
 impl Reading {
@@ -548,6 +565,17 @@ impl Reading {
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
                     return Ok(Round::Short { next, decoder: self.decoder, held: self.held });
                 }
+                Err(Error::Da(DaError::Pruned(_))) if self.skip.is_some() => {
+                    drop(all);
+                    let next = self.skip_pruned(next, head).await?;
+                    return Ok(Round::Read {
+                        next,
+                        decoder: self.decoder,
+                        reread: false,
+                        large,
+                        held: self.held,
+                    });
+                }
                 // Occasional failures are expected in a long read, so keep the progress made.
                 Err(error) if next > from => {
                     return Ok(Round::Broken { next, decoder: self.decoder, held: self.held, error });
@@ -573,6 +601,25 @@ impl Reading {
             }
         }
         Ok(Round::Read { next, decoder: self.decoder, reread: false, large, held: self.held })
+    }
+
+    /// Returns the DA node's oldest height, once the syncer knows it.
+    async fn skip_pruned(&self, pruned: DaHeight, head: DaHeight) -> Result<DaHeight, Error> {
+        let (Some((header, syncer)), within) = (&self.skip, self.config.reply_within) else {
+            return Ok(pruned);
+        };
+        let mut height = da_tail::ask(&self.links.get, pruned, head, within).await?;
+        let tail = loop {
+            let tail = header.send(GetDaHeader(height)).timeout(within).await;
+            match tail.map_err(|source| Error::NoReply { callee: "DA layer", source })? {
+                // The tail moves during the search.
+                Err(DaError::Pruned(_)) if height < head => height.0 += 1,
+                tail => break tail?,
+            }
+        };
+        let told = syncer.send(DaPruned(tail)).timeout(self.config.taken_within).await;
+        told.map_err(|source| Error::NoReply { callee: SYNCER, source })?;
+        Ok(height)
     }
 
     async fn blobs(&self, height: DaHeight) -> Result<Vec<Blob>, Error> {

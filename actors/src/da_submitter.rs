@@ -21,6 +21,7 @@ mod last_blob;
 mod outage;
 pub mod posting;
 mod searching;
+mod spans;
 mod unconfirmed;
 
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ use std::time::Duration;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
-use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, Namespace, SubmitBlobs};
+use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
 use baton_messages::engine::GetPosition;
 use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
@@ -177,6 +178,8 @@ pub struct DaSubmitter {
     last_blob: last_blob::LastBlob,
     signatures: blobs::SignatureCache,
     patience: Patience,
+    mempool: Option<Recipient<HasMempool>>,
+    has_mempool: bool,
 }
 
 impl DaSubmitter {
@@ -210,6 +213,8 @@ impl DaSubmitter {
             last_blob,
             signatures,
             patience: Patience::default(),
+            mempool: None,
+            has_mempool: false,
         }
     }
 
@@ -218,6 +223,13 @@ impl DaSubmitter {
     #[must_use]
     pub fn with_patience(self, patience: Patience) -> Self {
         Self { patience, ..self }
+    }
+
+    /// Lets the submitter tell a halted network from a server that makes blocks only for submissions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_mempool(self, mempool: Option<Recipient<HasMempool>>) -> Self {
+        Self { mempool, ..self }
     }
 
     fn look_for_work(&mut self, ctx: &mut Context<Self>) {
@@ -338,16 +350,22 @@ impl DaSubmitter {
             patience: self.patience.clone(),
         };
         self.lane(lane).began = Instant::now();
+        let (mempool, within) = (self.mempool.clone(), self.config.reply_within);
         let posted = async move {
-            match step {
+            let posted = match step {
                 Step::Search(began) => posting.search(began, searched).await,
                 Step::Verify(check) => posting.verify(check).await,
                 Step::Post => posting.post().await,
+            };
+            match mempool.filter(|_| matches!(posted, Ok(Posted::Searched { missing: true, .. }))) {
+                Some(mempool) => (posted, mempool.send(HasMempool).timeout(within).await.ok()),
+                None => (posted, None),
             }
         };
-        ctx.spawn(
-            posted.into_actor(self).map(move |posted, this, ctx| this.end_posting(lane, what, posted, ctx)),
-        );
+        ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
+            this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
+            this.end_posting(lane, what, posted, ctx);
+        }));
     }
 
     fn end_posting(
@@ -378,12 +396,15 @@ impl DaSubmitter {
                     self.metrics.found.inc_by(found);
                 }
                 self.head = Some((head, Instant::now()));
-                let block_time = self.config.da_block_time;
+                let (block_time, has_mempool) = (self.config.da_block_time, self.has_mempool);
                 let progress = self.lane(lane);
                 let has_advanced = to > std::mem::replace(&mut progress.searched, to);
                 if let Some(open) = progress.open.as_mut().filter(|_| missing) {
                     let longest = progress.copies.longest(head, block_time);
                     let is_new = open.is_new();
+                    if has_mempool {
+                        open.in_mempool(head);
+                    }
                     if !open.is_over(head, to, longest, block_time) {
                         if is_new {
                             info!(%lane, da_height = head.0,
@@ -542,8 +563,7 @@ impl DaSubmitter {
         let takes = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
         let trouble = format!(
             "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{takes}: it and all later blocks cannot \
-             reach DA. Set da.address to a DA node that accepts it, and remove any gas from da.submit_options. \
-             New blocks have at most {max_block} bytes; set \
+             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block} bytes; set \
              block.max_bytes to that",
             sent.first, sent.bytes
         );

@@ -18,6 +18,7 @@ mod pausing;
 mod phase;
 mod proposing;
 mod publish_queue;
+mod signable;
 mod signing;
 
 use std::sync::Arc;
@@ -55,6 +56,7 @@ pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
 use phase::Phase;
 use publish_queue::PublishQueue;
+pub use signable::KeyLimits;
 use signing::Signatures;
 
 /// Block production settings.
@@ -221,6 +223,7 @@ pub struct Executor {
     patience: Patience,
     info: Option<Recipient<GetExecutionInfo>>,
     backlog: Option<Backlog>,
+    key_limits: KeyLimits,
 }
 
 impl Executor {
@@ -269,6 +272,7 @@ impl Executor {
             pile: PendingSizes::default(),
             patience: Patience::default(),
             info: None,
+            key_limits: KeyLimits::default(),
             backlog: None,
         }
     }
@@ -278,6 +282,13 @@ impl Executor {
     #[must_use]
     pub fn with_engine(self, patience: Patience, info: Option<Recipient<GetExecutionInfo>>) -> Self {
         Self { patience, info, ..self }
+    }
+
+    /// Keeps blocks small enough for these keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_key_limits(self, key_limits: KeyLimits) -> Self {
+        Self { key_limits, ..self }
     }
 
     /// Waits until any proposal from a previous executor is decided, then checks the guard.
@@ -393,6 +404,7 @@ impl Executor {
             keys: self.keys.clone(),
             patience: self.patience.clone(),
             info: self.info.clone(),
+            key_limits: self.key_limits.clone(),
             backlog: self.backlog,
             executed: self.executed.clone(),
             may_be_empty: self.may_be_empty(),
@@ -475,6 +487,11 @@ impl Executor {
         }
         match built {
             Ok(Some(proposal)) => {
+                baton_ports::step!(
+                    "block.build",
+                    [Trace::Block(proposal.block.height())],
+                    self.round_began.elapsed()
+                );
                 self.pause(self.pause.clone(), true);
                 if self.round_began.saturating_duration_since(self.slot)
                     > self.config.block_time + MAX_TIMER_SLIP

@@ -5,11 +5,13 @@
 //! Every member reads ahead from that position, so a new leader continues exactly where the previous one
 //! stopped (hazards E7, I8).
 //!
-//! An unreadable DA height is retried, never skipped. When an epoch ends, blocks may omit its transactions
+//! An unreadable DA height is retried, and skipped only if it is gone for good (`pruned`). When an epoch ends, blocks may omit its transactions
 //! for another half epoch. After that time the epoch is *due*. Full nodes enforce a later deadline, which
 //! leaves time for the block with those transactions to reach DA. While a due epoch is unread, this node puts
 //! only forced transactions into blocks.
 
+mod owed;
+mod pruned;
 pub mod stream;
 
 use std::time::Duration;
@@ -34,6 +36,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::da_pace::Pace;
+use crate::da_tail;
 use crate::timer::Timer;
 use crate::world::World;
 use stream::Stream;
@@ -91,6 +94,8 @@ crate::metrics! {
             /// The value is also 1 if an unread epoch may be due, according to the estimated DA height. While
             /// the value is 1, blocks contain only forced transactions.
             pub behind: Gauge => "behind", "1 while an epoch is due that this node has not read";
+            pub grace_used: Gauge
+                => "grace_used_percent", "Share of its grace that the oldest forced transaction has used without its block reaching DA";
         }
     }
 }
@@ -111,6 +116,8 @@ enum Round {
     Read(Vec<(DaHeight, Vec<Bytes>)>, Option<Error>),
     /// The current DA head.
     Head(DaHead),
+    /// The next height is pruned, and this is the DA node's oldest.
+    Pruned(DaHeight),
 }
 
 /// The newest DA block known.
@@ -135,6 +142,11 @@ pub struct Inbox {
     stream: Stream,
     /// The position after the last batch given to the executor.
     shown: ForcedPosition,
+    /// A position in the log whose DA blocks are pruned, and the position that replaces it.
+    skipped: Option<(ForcedPosition, ForcedPosition)>,
+    /// The operator has given up the pruned DA heights below this one.
+    start: DaHeight,
+    owed: owed::Owed,
     head: Option<Head>,
     pace: Pace,
     /// Upper bound on how far the local clock is ahead of the DA layer's clock. Whenever a DA head arrives,
@@ -164,6 +176,9 @@ impl Inbox {
             epochs,
             stream,
             shown: ForcedPosition::default(),
+            skipped: None,
+            start: DaHeight(0),
+            owed: owed::Owed::default(),
             head: None,
             pace: Pace::default(),
             clock_lead: MAX_CLOCK_LEAD,
@@ -178,7 +193,8 @@ impl Inbox {
 
     /// Returns the forced inclusion position from the log, which is the only source of truth.
     fn position(&self) -> ForcedPosition {
-        if planted(Mutation::LocalForcedPosition) { self.shown } else { self.reader.forced() }
+        let logged = if planted(Mutation::LocalForcedPosition) { self.shown } else { self.reader.forced() };
+        self.skipped.filter(|(pruned, _)| *pruned == logged).map_or(logged, |(_, next)| next)
     }
 
     /// Drops buffered transactions that the log records as consumed.
@@ -236,6 +252,7 @@ impl Inbox {
                 self.follow_head(head);
                 None
             }
+            Ok(Round::Pruned(tail)) => self.skip_pruned(tail),
             Err(error) => Some(error),
         };
         match error {
@@ -302,6 +319,7 @@ impl Inbox {
         let (count, skipped) = (blobs.len(), self.stream.push(blobs));
         if count > 0 {
             info!(da_height = height.0, blobs = count, "read forced transactions");
+            self.owed.add(self.epochs.at(height).end);
         }
         if skipped > 0 {
             let limit = self.config.max_tx_bytes;
@@ -360,13 +378,17 @@ impl Inbox {
         })
     }
 
-    fn update_metrics(&self) {
+    fn update_metrics(&mut self) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.position.set(whole(self.epochs.position(self.position()).da_height.0));
         self.metrics.next.set(whole(self.stream.next().0));
         self.metrics.head.set(whole(self.head.map_or(0, |head| head.height.0)));
         self.metrics.waiting.set(whole(self.stream.len() as u64));
         self.metrics.waiting_bytes.set(whole(self.stream.bytes() as u64));
+        let (position, included) = (self.position().da_height, self.reader.da_progress().included);
+        let oldest = self.owed.oldest(position, self.reader.tip().height, included).zip(self.head);
+        let late = oldest.map_or(0, |(end, head)| head.height.0.saturating_sub(end.0));
+        self.metrics.grace_used.set(whole(late.saturating_mul(100) / self.epochs.size().max(1)));
         self.metrics.behind.set(i64::from(self.behind().is_some()));
     }
 }
@@ -442,6 +464,10 @@ async fn read(
     while let Some(answer) = answers.next().await {
         let (height, blobs): (DaHeight, Vec<Bytes>) = match answer {
             Ok(answer) => answer,
+            Err(Error::Da(DaError::Pruned(_))) if read.is_empty() => {
+                let head = links.head.send(GetDaHead).timeout(config.reply_within).await??.height;
+                return Ok(Round::Pruned(da_tail::ask(&links.get, from, head, config.reply_within).await?));
+            }
             Err(error) => return Ok(Round::Read(read, Some(error))),
         };
         bytes += blobs.iter().map(Bytes::len).sum::<usize>();

@@ -4,6 +4,12 @@
 //! messages in `baton-messages`, using `actix::Recipient`s that the node's wiring provides. Code that
 //! several actors need is in a module without an actor, such as `rules`. `tests/tests/layering.rs` checks this.
 
+#[doc(hidden)]
+pub mod archive;
+#[doc(hidden)]
+pub mod archive_source;
+#[doc(hidden)]
+pub mod archiver;
 pub mod barrier;
 mod blocking;
 pub mod checker;
@@ -15,6 +21,8 @@ pub mod da_cost;
 pub mod da_pace;
 pub mod da_retriever;
 pub mod da_submitter;
+#[doc(hidden)]
+pub mod da_tail;
 pub mod engine;
 pub mod executor;
 pub mod history;

@@ -44,7 +44,7 @@ fn is_same(one: &str, other: &str) -> bool {
     // A reason that is nothing but a hash names its subject, such as a key.
     let is_sentence = one.contains(' ');
     let is_number = |word: &str| {
-        (word.starts_with(|first: char| first.is_ascii_digit()) && !word.contains(':'))
+        (word.starts_with(|first: char| first.is_ascii_digit()) && !word.trim_end_matches(':').contains(':'))
             || (is_sentence && is_hash(word))
     };
     let (mut one, mut other) = (one.split(' '), other.split(' '));
@@ -81,5 +81,16 @@ mod tests {
             quiet.should_log("no answer from 10.0.0.1:5001")
                 && quiet.should_log("no answer from 10.0.0.2:5001")
         );
+    }
+
+    #[test]
+    fn celestias_refusals_for_an_empty_account_are_one_reason() {
+        let refusal = |hash: &str, fee| {
+            format!(
+                "broadcast tx error: hash {} error: spendable balance 67utia is smaller than {fee}utia: insufficient funds",
+                hash.repeat(32)
+            )
+        };
+        assert!(is_same(&refusal("17", 512), &refusal("B0", 684)));
     }
 }

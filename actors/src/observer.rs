@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
 use baton_messages::follow::{
-    ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
+    DaGapChanged, ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
     RetrievalChanged, RotationSuspected,
 };
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
@@ -31,6 +31,7 @@ enum Part {
     Execution,
     Disk,
     Proposer,
+    DaGap,
 }
 
 #[derive(Debug)]
@@ -123,6 +124,14 @@ impl Handler<DiskHealthChanged> for Observer {
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
         self.health(Part::Disk, message.trouble);
+    }
+}
+
+impl Handler<DaGapChanged> for Observer {
+    type Result = ();
+
+    fn handle(&mut self, DaGapChanged(trouble): DaGapChanged, _: &mut Context<Self>) {
+        self.health(Part::DaGap, trouble);
     }
 }
 

@@ -26,6 +26,7 @@ mod proposing;
 mod quorum_log;
 mod requests;
 pub mod retention;
+mod roster;
 mod serve;
 mod settings_record;
 mod succession;

@@ -347,6 +347,12 @@ impl Relay {
     ) {
         let (mut done, mut again, mut failure) = (Vec::with_capacity(results.len()), Vec::new(), None);
         for (waiting, result) in self.take_front(results.len()).into_iter().zip(results) {
+            baton_ports::step!(
+                "tx.relay",
+                waiting.post.txs.iter().map(|tx| Trace::Tx(tx.hash())),
+                (waiting.deadline - self.config.within).elapsed(),
+                error = result.as_ref().err().map(tracing::field::display)
+            );
             match result {
                 Err(SubmitError::NotReady(reason)) if may_retry => {
                     failure = Some(reason);

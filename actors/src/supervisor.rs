@@ -18,14 +18,19 @@ mod leading;
 mod metrics;
 pub mod peers;
 pub mod plan;
+mod repair;
+mod roster;
 mod settings;
+mod spans;
 mod takeover;
 pub mod timeline;
+mod verdict;
 pub mod watchdog;
 
 #[doc(hidden)]
 pub use self::eligibility_log as outlook;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
@@ -40,7 +45,7 @@ use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, LeadershipAudited, StartProducing};
 use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Grant, Hash, Height, LogIndex, MemberId, Role, Term, Timestamp};
-pub use baton_ports::health::NOT_A_VOTER;
+pub use baton_ports::health::{Check, Checked, NOT_A_VOTER};
 use baton_storage::{Reader, Store};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -207,6 +212,8 @@ pub struct Supervisor {
     running: Vec<Child>,
     began: Instant,
     plan: Plan,
+    /// The reasons that each periodic check has last found.
+    checks: BTreeMap<Check, Vec<String>>,
     peers: Peers,
     gate: Gate,
     storage: StorageWatch,
@@ -214,6 +221,7 @@ pub struct Supervisor {
     abdication: Abdication,
     da: DaWatch,
     turns: da::Turns,
+    roster: roster::Upkeep,
     silence: HeartbeatPause,
     /// The disk space that the disk watch last reported.
     space: baton_messages::cluster::DiskSpace,
@@ -317,6 +325,7 @@ impl Supervisor {
             running: Vec::new(),
             began: Instant::now(),
             plan,
+            checks: BTreeMap::new(),
             peers: Peers::default(),
             gate: Gate::new(times),
             storage: StorageWatch::new(config.disk_limit),
@@ -324,6 +333,7 @@ impl Supervisor {
             abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
             turns: da::Turns::default(),
+            roster: roster::Upkeep::default(),
             silence: HeartbeatPause::new(times),
             space: baton_messages::cluster::DiskSpace::Enough,
             timeline: Timeline::default(),
@@ -557,6 +567,7 @@ impl Supervisor {
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
         self.review_da(ctx);
+        self.review_roster(ctx);
         self.review(ctx);
         self.report_status();
     }
@@ -595,7 +606,7 @@ impl Supervisor {
         // Report only log entries that survive a power loss. Other members remember the reported end of the
         // log. They treat a shorter log in a later report as proof that this node's disk was rolled back.
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
-        let mut reasons = self.plan.reasons();
+        let mut reasons = self.reasons();
         reasons.truncate(MAX_REASONS);
         for reason in &mut reasons {
             let end =
@@ -633,7 +644,7 @@ impl Supervisor {
         let position = self.position();
         let is_caught_up = leader_stopped && self.plan.executed() == position.tip;
         StatusSummary {
-            eligible: self.plan.reasons().is_empty(),
+            eligible: self.reasons().is_empty(),
             producing: self.plan.grant().is_some(),
             closing: self.closing,
             silent: self.silence.is_on(),

@@ -277,6 +277,8 @@ pub struct Syncer {
     proofs: Option<proofs::Proofs>,
     /// Whether a pruning task is running.
     pruning: bool,
+    /// The highest block that the archive lets pruning remove.
+    prune_limit: Option<Height>,
     /// Timer for the next retry after a failure.
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
@@ -311,6 +313,7 @@ impl Syncer {
             snapshot: snapshots::State::default(),
             proofs: None,
             pruning: false,
+            prune_limit: None,
             retry: None,
             follow: None,
             closing: None,

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates a chain's key, genesis and certificates in a directory, once, and stores them in Kubernetes for the chart.
-# Run again, it uploads the same key with the directory's current genesis files and certificate.
+# Run again, it uploads the directory's current keys, genesis files and certificate.
 set -eu
 umask 077
 
@@ -22,11 +22,15 @@ for flag; do
     case $flag in *da.auth_token*) die 64 'the token would be stored in a ConfigMap: export BATON_DA_AUTH_TOKEN instead' ;; esac
 done
 
+genesis=$(kubectl get --namespace "$namespace" configmap "$name-chain" --ignore-not-found --output 'jsonpath={.data.genesis\.json}')
 if [ -e "$config/genesis.json" ]; then
+    [ -z "$genesis" ] || [ "$genesis" = "$(cat "$config/genesis.json")" ] ||
+        die 78 "configmap/$name-chain has another genesis.json than $directory: nothing was changed"
     echo "keeping the chain in $directory${1:+; the flags are ignored}" >&2
 else
     existing=$(kubectl get --namespace "$namespace" secret "$name-key" --ignore-not-found --output name)
     [ -z "$existing" ] || die 78 "$existing holds a key, but $directory has no chain: name the directory of the first run"
+    [ -z "$genesis" ] || die 78 "configmap/$name-chain holds a chain, but $directory has none: name the directory of the first run"
     [ $# -gt 0 ] || die 64 "$directory has no chain: to create one, add flags such as --chain_id my-chain"
     # A refused flag leaves no new directory behind. Nothing in it has been uploaded yet.
     mkdir -p "$(dirname "$directory")"
@@ -35,6 +39,8 @@ else
         trap 'rm -r "$directory"' EXIT
     fi
     [ -e "$directory/passphrase" ] || head -c 32 /dev/urandom | base64 >"$directory/passphrase"
+    # All members share one certificate, so a name proves nothing.
+    export BATON_RAFT_ROSTER="${BATON_RAFT_ROSTER:-}"
     quietly baton init --home "$directory" --signer.passphrase_file "$directory/passphrase" "$@"
     trap - EXIT
     # With a store and a guard, this directory could be started as a second sequencer.
@@ -63,10 +69,14 @@ for file in "$config"/keys/*/signer.*; do
     if [ -e "$file" ]; then set -- "$@" --from-file "$(basename "${file%/*}").${file##*/}=$file"; fi
 done
 case $* in *signer.json*) set -- "$@" --from-file "$directory/passphrase" ;; esac
+# A kubelet caches an immutable Secret by name, even after its deletion, so each later set of keys gets a new name.
+secret=$name-key
+if [ -d "$config/keys" ]; then
+    secret=$secret-$(manifest secret generic keys "$@" | grep '^  [^ ]*signer\.' | cksum | cut -d ' ' -f 1)
+fi
 # The API server refuses another key for an immutable Secret. The key goes first, so that nothing else changes then.
-object=$(manifest secret generic "$name-key" "$@")
-apply "$object" 'immutable: true' ||
-    die 78 "the keys were not uploaded; if you have added or retired one in $directory, delete the Secret $name-key first"
+object=$(manifest secret generic "$secret" "$@")
+apply "$object" 'immutable: true' || die 78 "the keys of $directory were not uploaded to the Secret $secret"
 
 object=$(manifest secret generic "$name-tls" --type kubernetes.io/tls --from-file "ca.crt=$directory/tls/ca.pem" \
     --from-file "tls.crt=$directory/tls/node.pem" --from-file "tls.key=$directory/tls/node.key")
@@ -81,3 +91,5 @@ elif [ -e "$ethereum" ]; then
 fi
 object=$(manifest configmap "$name-chain" "$@")
 apply "$object"
+
+[ "$secret" = "$name-key" ] || echo "the members get these keys with the Helm value existing.key=$secret"

@@ -159,7 +159,7 @@ pub struct QueueEntry {
 ///
 /// A new kind of entry, or a new meaning for an existing kind, gets the next number. Such entries are
 /// proposed only after [`Command::Activate`] with that number has been applied (hazard A25).
-pub const COMMAND_VERSION: u8 = 4;
+pub const COMMAND_VERSION: u8 = 5;
 
 /// The command version with which every chain starts.
 pub const FIRST_COMMAND_VERSION: u8 = 1;
@@ -173,6 +173,10 @@ pub const FORCED_VERSION: u8 = 3;
 
 /// The first command version with a replicated queue, a record of the cluster's settings and consistent reads.
 pub const SHARED_VERSION: u8 = 4;
+
+/// The first command version with a roster. Only the first roster activates it, so a cluster without one can return
+/// to the previous release.
+pub const ROSTER_VERSION: u8 = 5;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.
 pub const MAX_PAUSE_REASON: usize = 256;

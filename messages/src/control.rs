@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::app_calls::AppHandler;
 use crate::cluster::{ChangeError, HandOff, HandOffError, HandedOff};
+use crate::roster::{ROSTER_KEY, Roster};
 use crate::types::{Hash, LogIndex, MemberId, Term};
 
 /// Number of idempotency keys that the cluster remembers.
@@ -135,6 +136,8 @@ impl Options {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyEntry {
     /// Adds a key before its command runs. Refused if the table has the key.
+    ///
+    /// With [`ROSTER_KEY`], replaces the roster by its next revision. That requires command version 5.
     Claim(Hash, Bytes),
     /// Replaces the value of a key with the command's result.
     Settle(Hash, Bytes),
@@ -142,7 +145,16 @@ pub enum KeyEntry {
     Release(Hash),
 }
 
-/// The last [`MAX_KEYS`] idempotency keys with their values, oldest first.
+impl KeyEntry {
+    /// Creates the entry that stores `roster` as the revision after its own.
+    #[must_use]
+    pub fn next_roster(mut roster: Roster) -> Self {
+        roster.revision = roster.revision.saturating_add(1);
+        Self::Claim(ROSTER_KEY, crate::codec::encode(&roster).into())
+    }
+}
+
+/// The roster, if there is one, and then the last [`MAX_KEYS`] idempotency keys with their values, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyTable(VecDeque<(Hash, Bytes)>);
 
@@ -151,6 +163,17 @@ impl KeyTable {
     #[must_use]
     pub fn get(&self, key: &Hash) -> Option<&Bytes> {
         self.0.iter().find(|(known, _)| known == key).map(|(_, value)| value)
+    }
+
+    /// Returns the roster.
+    #[must_use]
+    pub fn roster(&self) -> Option<Roster> {
+        Roster::decode(&self.0.front().filter(|(key, _)| *key == ROSTER_KEY)?.1)
+    }
+
+    /// Returns the position of the oldest idempotency key.
+    fn oldest(&self) -> usize {
+        usize::from(self.roster().is_some())
     }
 
     /// Returns whether the table has no keys.
@@ -162,16 +185,27 @@ impl KeyTable {
     /// Returns whether the table is within [`MAX_KEYS`] and [`MAX_KEY_VALUE_BYTES`].
     #[must_use]
     pub fn is_bounded(&self) -> bool {
-        self.0.len() <= MAX_KEYS && self.0.iter().all(|(_, value)| value.len() <= MAX_KEY_VALUE_BYTES)
+        let mut keys = self.0.range(self.oldest()..);
+        keys.len() <= MAX_KEYS && keys.all(|(_, value)| value.len() <= MAX_KEY_VALUE_BYTES)
     }
 
     /// Applies an entry, and returns whether the table changed.
     pub fn apply(&mut self, entry: &KeyEntry) -> bool {
         let (KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _) | KeyEntry::Release(key)) = entry;
         match (entry, self.0.iter().position(|(known, _)| known == key)) {
+            (KeyEntry::Claim(ROSTER_KEY, value), _) => {
+                let next = self.roster().map_or(1, |roster| roster.revision.saturating_add(1));
+                if Roster::decode(value).is_none_or(|roster| roster.revision != next) {
+                    return false;
+                }
+                self.0.retain(|(known, _)| known != key);
+                self.0.push_front((*key, value.clone()));
+            }
+            _ if *key == ROSTER_KEY => return false,
             (KeyEntry::Claim(_, value), None) if value.len() <= MAX_KEY_VALUE_BYTES => {
-                if self.0.len() >= MAX_KEYS {
-                    self.0.pop_front();
+                let oldest = self.oldest();
+                if self.0.len() >= oldest + MAX_KEYS {
+                    self.0.remove(oldest);
                 }
                 self.0.push_back((*key, value.clone()));
             }

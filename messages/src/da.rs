@@ -88,6 +88,16 @@ pub struct GetBlobs {
 #[rtype(result = "Result<DaHead, DaError>")]
 pub struct GetDaHead;
 
+/// Get the time of a DA block.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<DaHead, DaError>")]
+pub struct GetDaHeader(pub DaHeight);
+
+/// Ask whether the DA layer is known to keep submissions in a mempool, where they expire by height and not by time.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct HasMempool;
+
 /// Subscribe to a namespace, and wait until the DA layer announces a block on that subscription.
 ///
 /// The reply is the block's height and time. The block may have no blobs in the namespace. It may also be

@@ -149,6 +149,18 @@ pub use self::PieceStatus as Judged;
 #[rtype(result = "()")]
 pub struct DaHint(pub DaHeight);
 
+/// The DA node has pruned the next height, so reading continues at this block, its oldest.
+///
+/// Sent by the DA retriever to the syncer, before it offers any later piece. A duplicate is harmless.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct DaPruned(pub crate::da::DaHead);
+
+/// The chain has not been found above DA's pruned blocks, or now has (`None`). Sent by the syncer to the observer.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct DaGapChanged(pub Option<String>);
+
 /// Reading from DA started to fail or recovered. Sent by the DA retriever to the observer.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]

@@ -5,6 +5,7 @@
 //! in `docs/internals/hazards.md` (such as A6).
 
 pub mod app_calls;
+pub mod archive;
 pub mod chain;
 pub mod clock;
 pub mod cluster;
@@ -26,7 +27,9 @@ pub mod p2p;
 pub mod raft;
 pub mod reads;
 pub mod relay;
+pub mod repair;
 pub mod report;
+pub mod roster;
 pub mod sequencer;
 pub mod settings;
 pub mod signer;

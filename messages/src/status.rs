@@ -50,4 +50,6 @@ pub struct NodeStatus {
     pub follow: Option<FollowView>,
     /// The extent of the engine's history. `None` if the engine keeps none.
     pub history: Option<HistoryView>,
+    /// The progress of the archive. `None` if this node writes none.
+    pub archive: Option<crate::archive::ArchiveView>,
 }

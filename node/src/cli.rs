@@ -12,6 +12,7 @@ mod profile;
 pub mod queue;
 mod remote;
 mod remote_backup;
+mod roster;
 pub mod rotation;
 mod running;
 pub mod snapshot;
@@ -45,11 +46,14 @@ use crate::{
 #[must_use]
 pub fn main() -> ExitCode {
     let matches = help::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
-    let (cli, matches) = match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
-        Ok(parsed) => parsed,
+    let ended = matches.and_then(|matches| match roster::args(&matches) {
+        Some(args) => Ok(run_client(roster::run(args))),
+        None => Ok(run(Cli::from_arg_matches(&matches)?, &matches)),
+    });
+    let ended = match ended {
+        Ok(ended) => ended,
         Err(error) => return refuse(&error),
     };
-    let ended = run(cli, &matches);
     logging::end();
     match ended {
         Ok(()) => ExitCode::Clean,
@@ -159,7 +163,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         Command::Da(DaArgs { command: Some(DaCommand::Move { yes, node }), .. }) => {
             da::move_chain(yes, &with_home(*node))
         }
-        Command::Da(args) => serve_da(args),
+        Command::Da(args) => serve_da(args, matches),
         Command::Devnet(args) => {
             log_from_env()?;
             block_on(devnet::run(args, &crate::app::names()))
@@ -209,7 +213,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Completions { shell } => {
             let mut script = vec![];
-            clap_complete::generate(shell, &mut Cli::command(), "baton", &mut script);
+            clap_complete::generate(shell, &mut roster::add_to(Cli::command()), "baton", &mut script);
             print(&String::from_utf8_lossy(&script))
         }
     }
@@ -269,11 +273,13 @@ fn log_from_env() -> Result<(), ExitError> {
     logging::start(&settings.log())
 }
 
-fn serve_da(args: DaArgs) -> Result<(), ExitError> {
+fn serve_da(args: DaArgs, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+    let flags = matches.subcommand_matches("da").expect("the command is `da`");
+    let mode = dev_da::StrictConfig::from_arg_matches(flags).map_err(ExitError::usage)?;
     log_from_env()?;
     block_on(async {
         let stop = stop_signal()?;
-        let server = dev_da::bind(args.into()).await?;
+        let server = dev_da::bind_with(args.into(), mode).await?;
         server.serve(stop).await;
         Ok(())
     })

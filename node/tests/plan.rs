@@ -131,7 +131,7 @@ fn another_run_keeps_every_key_and_adds_the_new_host() {
     assert!(shown.contains("new        out/hosts/c") && shown.contains("changed    out/hosts/a"), "{shown}");
     let second = site.files("out");
     for (name, bytes) in &first {
-        let is_derived = [".yaml", ".yml", ".cfg", "/env"].iter().any(|end| name.ends_with(end));
+        let is_derived = [".yaml", ".yml", ".cfg", "/env", "/roster"].iter().any(|end| name.ends_with(end));
         assert!(is_derived || second[name] == *bytes, "{name} changed");
     }
     assert_eq!(second["out/hosts/c/home/config/signer.json"], first["out/hosts/a/home/config/signer.json"]);
@@ -375,4 +375,44 @@ fn installing_again_completes_an_interrupted_store() {
         site.install("a", "a", &[]).unwrap();
         assert!(site.path("a/data/baton/CURRENT").exists() && !site.path("a/data/baton/UNFINISHED").exists());
     }
+}
+
+#[test]
+fn a_spare_is_named_but_does_not_found_the_cluster() {
+    let plan = format!("{HEAD}{HOSTS}  s: {{ address: 10.0.0.4, spare: true, priority: 2 }}\n");
+    assert!(Site::new().plan(&plan).unwrap_err().contains("repair_after"));
+    let site = Site::planned(&format!("{plan}repair_after: 10m\n"));
+    for host in ["a", "s"] {
+        site.install(host, host, &["--new-chain"]).unwrap();
+        assert!(!site.setting(host, "raft.peers").contains("s@"));
+        assert!(
+            site.setting(host, "raft.roster").contains("named; members a=0 b=0 w=0 s=2; repair-after 10m")
+        );
+    }
+}
+
+#[test]
+fn only_an_existing_chain_keeps_a_misread_namespace() {
+    let with = |namespace: &str| {
+        format!("{HEAD}{HOSTS}").replace("namespace: ns", &format!("namespace: {namespace}"))
+    };
+    let site = Site::new();
+    assert!(site.plan(&with("0x00000abc")).unwrap_err().contains("number 2748"));
+    site.plan(&with("2748")).unwrap();
+    site.plan(&with("0x00000abc")).unwrap();
+    assert_eq!(site.setting("out/hosts/a/home", "da.namespace"), "2748");
+
+    fs::create_dir_all(site.path("new/config")).unwrap();
+    fs::write(config_file(&site.path("new")), "node.aggregator: true\nda:\n  namespace: 0x0abc\n").unwrap();
+    assert!(site.run(BATON, &["init", "--home", "new"]).unwrap_err().contains("number 2748"));
+}
+
+#[test]
+fn a_foreign_comment_in_the_access_file_is_reported() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    site.install("w", "w", &[]).unwrap();
+    fs::write(site.path("w/config/control-access"), "admin alice // was bob\n").unwrap();
+    let check = |flags: &str| site.run("sh", &["-c", &format!("baton config check --home w {flags}")]);
+    assert!(check("--control.strict_access=false 2>&1").unwrap().contains("only # starts a comment"));
+    assert!(check("").unwrap_err().contains("only # starts a comment"));
 }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # A Kubernetes cluster on one machine: control plane, kube-proxy, CoreDNS, and nodes with a kubelet and containerd each.
-# Source this file in new network, mount and PID namespaces, with $work set to an empty directory.
+# Source this file in new network, mount, PID and cgroup namespaces, with $work set to a directory that has sandbox.tar.
 #
 # The nodes share one bridge and one address, and differ in name and kubelet port. Volumes are local to a node.
 
@@ -20,13 +20,14 @@ eventually() { # description, command...
     local deadline=$((SECONDS + 300))
     until "${@:2}" >"$work/last-attempt" 2>&1; do
         ((SECONDS < deadline)) || die "timed out waiting until $1: $(tail -n 5 "$work/last-attempt")"
-        sleep 1
+        sleep 2
     done
 }
 
 isolate() {
     local path
     mount -t tmpfs tmpfs /run
+    remount_cgroups
     # The kubelet sets kernel parameters of the whole machine. It gets copies of those, and cannot change any other.
     for path in /proc/sys/kernel /proc/sys/vm; do mount --bind -o ro "$path" "$path"; done
     for path in vm/{overcommit_memory,panic_on_oom} kernel/{panic,panic_on_oops,keys/root_maxkeys,keys/root_maxbytes}; do
@@ -80,18 +81,6 @@ END
 }
 END
     daemon dns coredns -conf "$work/Corefile"
-}
-
-# Writes the image of a pod's sandbox, whose only job is to keep running.
-make_sandbox_image() {
-    local image=$work/sandbox
-    mkdir -p "$image/root"
-    install -m 755 "$(command -v busybox)" "$image/root/sleep"
-    tar -C "$image/root" -cf "$image/layer.tar" sleep
-    jq -n --arg layer "sha256:$(sha256sum <"$image/layer.tar" | cut -d ' ' -f 1)" '{os: "linux", architecture: "amd64",
-        config: {Entrypoint: ["/sleep", "86400"]}, rootfs: {type: "layers", diff_ids: [$layer]}}' >"$image/config.json"
-    echo '[{"Config": "config.json", "Layers": ["layer.tar"]}]' >"$image/manifest.json"
-    tar -C "$image" -cf "$work/sandbox.tar" manifest.json config.json layer.tar
 }
 
 configure_node() { # name, kubelet port
@@ -196,18 +185,6 @@ END
         work=$work daemon "$node" unshare --mount bash -ec "$(declare -f run_node); run_node $node $gateway"
         add_volumes "$node"
     done
-    make_sandbox_image
     import_image "$work/sandbox.tar" localhost/sandbox:1
     eventually "the nodes are ready" kubectl wait --for condition=Ready --timeout 0 "${nodes[@]/#/node/}"
-}
-
-# Removes all containers. The end of the PID namespace would end their processes, but leave their cgroups.
-stop_kubernetes() {
-    local node container
-    for node in "${nodes[@]}"; do
-        [ -S "/run/$node.sock" ] || continue
-        for container in $(ctr --address "/run/$node.sock" --namespace k8s.io tasks list --quiet); do
-            ctr --address "/run/$node.sock" --namespace k8s.io tasks delete --force "$container" >/dev/null 2>&1 || true
-        done
-    done
 }

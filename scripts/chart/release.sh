@@ -14,7 +14,7 @@ new_namespace() { # name, flags of `baton init`...
     secrets "$work/chain-$namespace" --chain_id "$namespace" --da.address "$da" --da.namespace "$namespace" \
         --da.block_time 1s --da.mempool_ttl 1 "${@:2}"
 }
-secrets() { sh "$root/contrib/helm/secrets.sh" "$namespace" baton "$@"; }
+secrets() { sh "$chart/../secrets.sh" "$namespace" baton "$@"; }
 
 install_chart() { # flags of helm...
     helm install baton "$chart" --set "image.repository=localhost/baton,settings.da.address=$da" \
@@ -103,4 +103,22 @@ kill_node() { # pod that has never restarted
 transfer() { # Service, duration
     baton load --eth "$(service_url "$1")" --for "${2:-2s}" --rate 5 --connections 1 --json |
         jq -ce 'select(.mined > 0 and .mined == .sent and .refused == 0)'
+}
+
+# Sends requests to the members' Service until `no_request_failed`.
+start_client() {
+    local url
+    url=$(service_url baton)
+    touch "$work/client-runs"
+    while [ -e "$work/client-runs" ]; do
+        fetch --json '{"jsonrpc":"2.0","id":1,"method":"eth_blockNumber"}' "$url" | grep '"result":"0x' || echo failed
+        sleep 0.2
+    done >"$work/answers" &
+    client=$!
+}
+no_request_failed() {
+    rm "$work/client-runs"
+    wait "$client"
+    say "$(wc -l <"$work/answers") requests meanwhile"
+    ! grep -q failed "$work/answers" || die "$(grep -c failed "$work/answers") requests failed"
 }

@@ -1,11 +1,12 @@
 # shellcheck shell=bash
-# The chart's trials. Each continues with the release that the previous one left.
+# The chart's trials. Within a series, each continues with the release that the previous one left.
 
 : "${work:?}" "${chart:?}"
 
 # shellcheck disable=SC2034  # used by scripts/chart.sh
-trials=(
+declare -A series=([values]='
     bad_values_are_refused
+' [three]='
     three_members_start_once
     the_full_node_follows
     the_monitor_selects_every_pod
@@ -21,11 +22,20 @@ trials=(
     a_reinstallation_continues_the_chain
     empty_volumes_start_no_second_chain
     the_chain_is_restored_into_a_pod
+' [two]='
     two_members_fail_over_with_a_lease
     the_lease_outlives_the_release
     a_damaged_store_is_not_started_again
     one_of_two_loses_its_volume
-)
+' [upgrade]='
+    the_previous_release_starts
+    a_new_release_fails_no_request
+    a_bad_upgrade_is_rolled_back
+    the_leaders_node_is_drained
+    the_key_is_rotated
+    the_old_key_leaves_the_cluster
+    an_empty_volume_gets_the_new_key
+')
 
 bad_values_are_refused() {
     SOURCE_DATE_EPOCH=0 "${root:?}/scripts/packages/chart.sh" "$work/baton.tgz"
@@ -93,6 +103,7 @@ END
     kubectl create secret generic da --from-literal token=the-token-of-da
     install_chart --set fullNodes.replicas=1,serviceMonitor.enabled=true,existing.daToken=da
     no_chain_starts
+    kubectl wait pod/baton-0 --for 'jsonpath={.status.initContainerStatuses[?(@.name=="prepare")].state.running}'
     new_chain
     await_voters 3
     prints "node1 node2 node3" members_nodes
@@ -166,24 +177,16 @@ leads_instead_of() { # former leader, pod to ask
 }
 
 an_upgrade_fails_no_request() {
-    local url client generation
+    local generation
     generation=$(field statefulset/baton .metadata.generation)
     refused BATON_NODE_BLOCK_TIME upgrade_chart --set settings.node.block_time=0s
     prints "$generation" field statefulset/baton .metadata.generation
 
-    url=$(service_url baton)
-    until [ -e "$work/upgraded" ]; do
-        rpc "$url" eth_blockNumber || echo failed
-        sleep 0.2
-    done >"$work/answers" &
-    client=$!
+    start_client
     # Five members on three nodes, further down, need `preferred`.
     upgrade_chart --set settings.node.block_time=null,settings.eth.sender_txs=77,members.antiAffinity=preferred
     await_voters 3
-    touch "$work/upgraded"
-    wait "$client"
-    say "$(wc -l <"$work/answers") requests during the upgrade"
-    ! grep -q failed "$work/answers" || die "requests failed during the upgrade"
+    no_request_failed
     mentions 'eth.sender_txs: "77"' in_pod baton-0 baton config show
     mentions '"cause":"hand-off"' in_pod baton-0 cat /var/lib/baton/audit-events.jsonl
 }
@@ -367,4 +370,5 @@ one_of_two_loses_its_volume() {
     lose_volume baton-1
     readmit baton-1 baton-0 3
     eventually "a transaction is executed" post executed colour=green
+    uninstall_chart
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Assembles the root file system of the image without Baton: glibc, BusyBox, CA certificates and the user `baton`.
+# Assembles the root file system of the image without Baton: system libraries, BusyBox, CA certificates and the user `baton`.
 #
 #   base.sh ARCH DIRECTORY [PACKAGE...]    writes DIRECTORY/base, and the archive DIRECTORY/base.tar
 #
@@ -25,7 +25,8 @@ options=(-qq -o "Dir::State=$apt" -o Dir::State::status=/dev/null -o "Dir::Cache
     -o Dir::Etc::SourceParts=/dev/null -o "APT::Architecture=$(debian_arch "$arch")" -o "APT::Architectures=$(debian_arch "$arch")"
     -o "APT::Sandbox::User=$(id -un)" -o Acquire::Languages=none -o APT::Update::Error-Mode=any)
 apt-get "${options[@]}" update
-(cd "$debs" && apt-get "${options[@]}" download libc6 busybox ca-certificates "$@")
+# PKCS#11 modules, such as SoftHSM, need the C++ runtime and OpenSSL.
+(cd "$debs" && apt-get "${options[@]}" download libc6 busybox ca-certificates gcc-12-base libgcc-s1 libstdc++6 libssl3 "$@")
 
 mkdir -p "$base"/{etc/ssl/certs,var/lib/dpkg/status.d,var/lib/baton,usr/local/bin,tmp,proc,sys,dev,run}
 for deb in "$debs"/*.deb; do
@@ -41,7 +42,7 @@ find usr/share/doc -type f ! -name copyright -delete
 find usr/share/doc -type d -empty -delete
 # Debian's copyright files refer to these texts.
 mkdir usr/share/common-licenses
-cp /usr/share/common-licenses/{GPL-2,GPL-3,LGPL-2.1} usr/share/common-licenses
+cp /usr/share/common-licenses/{Apache-2.0,GPL-2,GPL-3,LGPL-2.1} usr/share/common-licenses
 
 mapfile -t run < <(command_on "$arch" "$base")
 applets=$("${run[@]}" bin/busybox --list)

@@ -201,6 +201,9 @@ impl Store {
         for HeaderSignature { height, hash, signature } in signatures {
             put_signature(&mut batch, height, hash, signature);
         }
+        if let Some(roster) = reader.roster() {
+            batch.put(Family::Meta, meta::RESTORED_ROSTER, encode(&roster));
+        }
         self.accepted()?.replace_queue(&mut batch);
         if reader.follow().is_none() {
             let (tip, da) = (reader.tip(), reader.da_progress());

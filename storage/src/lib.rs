@@ -32,6 +32,7 @@ mod recover;
 mod replicated;
 mod restore;
 pub mod rocks;
+mod roster;
 pub mod runtime;
 mod shared_queue;
 mod signers;

@@ -98,6 +98,8 @@ pub(crate) mod meta {
     pub(crate) const SIGNERS: &[u8] = b"signers";
     /// A `RestorePoint`, from a restore until its takeover. Older versions ignore this key.
     pub(crate) const RESTORE_POINT: &[u8] = b"restore_point";
+    /// The roster of a restored backup. Older versions ignore this key.
+    pub(crate) const RESTORED_ROSTER: &[u8] = b"restored_roster";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

@@ -160,6 +160,8 @@ pub(crate) struct Inner {
     pub(crate) known: AtomicU8,
     /// The cluster this store belongs to.
     pub(crate) cluster: Mutex<Option<Uuid>>,
+    /// The roster that is in force until the log has one.
+    pub(crate) first_roster: std::sync::OnceLock<baton_messages::roster::Roster>,
     /// Set by a takeover, which converts a full node's store into a cluster member's. `Writer::follow` fails
     /// afterwards.
     pub(crate) taken_over: AtomicBool,
@@ -363,6 +365,7 @@ impl Store {
             maintenance_lock,
             known,
             cluster,
+            first_roster: std::sync::OnceLock::new(),
             taken_over: AtomicBool::default(),
             engine_generation: AtomicU64::default(),
             path,

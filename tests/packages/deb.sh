@@ -100,12 +100,17 @@ ok "removal and purge keep the chain, the key and the guard"
 shell 'systemctl disable --now baton && rm -r /etc/baton.passphrase /var/lib/baton/*' 2>>apt.log
 cat >system/root/cluster.yaml <<END
 chain: { id: planned }
+repair_after: 10m
 da: { address: "http://127.0.0.1:26658", namespace: planned }
 hosts: { node1: 127.0.0.1, node2: 127.0.0.2, node3: { address: 127.0.0.3, role: witness } }
 END
 shell 'cd /root && baton cluster plan cluster.yaml && sh cluster/hosts/node1/install.sh --new-chain
     systemctl enable --now baton' >plan.log 2>&1
 equal "the planned node" "$(curl -fsS http://127.0.0.1:7331/raft/node | jq -r .node_id)" node1
+shell 'rm -r /var/lib/baton/* && systemctl kill --signal KILL baton'
+until_true test -e system/var/lib/baton/data/baton
+until_true curl -fsS http://127.0.0.1:7331/raft/node
+ok "with repair_after, the service makes a home on an empty disk"
 on apt-get remove --yes baton >>apt.log 2>&1
 equal "the planned service after the removal" "$(on systemctl is-active baton)" inactive
 ok "install.sh of a plan uses the package's program"

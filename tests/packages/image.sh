@@ -22,6 +22,8 @@ container() { # name, volume, arguments...
 }
 
 grep -q 'BEGIN CERTIFICATE' image/etc/ssl/certs/ca-certificates.crt || die "the image has no CA certificates"
+cp "${BATON_SOFTHSM:-$("$root/scripts/signers.sh" softhsm)}" image/tmp/module.so
+chroot image sh -c '/lib/*/ld-linux-*.so.? --list /tmp/module.so' >/dev/null || die "the image cannot load SoftHSM"
 devnet_mines_a_transfer 3 container devnet devnet
 ok "a devnet mines a transfer"
 

@@ -29,6 +29,7 @@ mod observe;
 mod proposals;
 mod readers;
 mod relay;
+mod roster;
 mod shared_runtime;
 mod tcp;
 

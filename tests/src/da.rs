@@ -1,5 +1,9 @@
 //! An in-memory DA layer that panics on protocol violations. It can simulate outages, delays and *false
 //! errors*, in which a submission returns an error although its blobs are included.
+//!
+//! By default it makes a block for each submission. `mempool` makes it behave like Celestia.
+
+mod mempool;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,9 +64,16 @@ struct Inner {
     late: Duration,
     false_error: bool,
     false_errors: u64,
+    mempool: Option<mempool::Mempool>,
+    /// The lowest height that is not pruned, and its time.
+    tail: DaHead,
 }
 
 impl Inner {
+    fn keeps(&self, height: DaHeight) -> Result<(), DaError> {
+        if height < self.tail.height { Err(DaError::Pruned(height.to_string())) } else { Ok(()) }
+    }
+
     /// Returns each block with its index, except those from `append_forged`.
     fn genuine_blocks(&self) -> impl Iterator<Item = (usize, &Vec<Blob>)> {
         self.blocks.iter().enumerate().filter(|(index, _)| !self.forged.contains(index))
@@ -143,6 +154,17 @@ impl Ledger {
     pub fn make_block_at(&self, time: Timestamp) {
         self.make_block();
         self.lock().time = time;
+    }
+
+    /// Returns the height of the newest DA block.
+    #[must_use]
+    pub fn head(&self) -> DaHeight {
+        DaHeight(self.lock().blocks.len() as u64)
+    }
+
+    /// Hides the blocks below `height` from the nodes. `time` is that block's, or zero if the layer reports none.
+    pub fn prune(&self, height: DaHeight, time: Timestamp) {
+        self.lock().tail = DaHead { height, time };
     }
 
     /// Sets whether the DA layer is unavailable.
@@ -355,6 +377,9 @@ impl DaLayer for FakeDa {
         if !self.power.effect("da.submit") {
             return Err(DaError::Unavailable("no power".to_owned()));
         }
+        if self.has_mempool() {
+            return self.ledger.broadcast(self.poster, blobs).await;
+        }
         let (number, late, report_error) = {
             let mut inner = self.ledger.lock();
             inner.submissions += 1;
@@ -390,6 +415,7 @@ impl DaLayer for FakeDa {
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.round_trip().await?;
         let inner = self.ledger.lock();
+        inner.keeps(height)?;
         let index = usize::try_from(height.0).ok().and_then(|height| height.checked_sub(1));
         let block = index.and_then(|index| inner.blocks.get(index));
         let block = block.ok_or_else(|| DaError::FromTheFuture(height.to_string()))?;
@@ -430,7 +456,13 @@ impl DaLayer for FakeDa {
     }
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
-        Ok(DaHead { height, ..self.head().await? })
+        let (head, inner) = (self.head().await?, self.ledger.lock());
+        inner.keeps(height)?;
+        Ok(if height == inner.tail.height { inner.tail } else { DaHead { height, ..head } })
+    }
+
+    fn has_mempool(&self) -> bool {
+        self.ledger.lock().mempool.is_some()
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

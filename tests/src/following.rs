@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
+use baton_actors::archive_source::Purpose;
 use baton_actors::da::DaLayer;
 use baton_actors::syncer::candidates::Limits;
 use baton_actors::syncer::{self, follow, forced};
@@ -19,7 +20,9 @@ use baton_messages::p2p::PeerId;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::{Height, Timestamp, Tip};
 use baton_storage::{Reader, Snapshots, Store};
-use baton_wiring::following::{Following, FullNode, Metrics, OnOmission, Parts, PeerPorts, Settings};
+use baton_wiring::following::{
+    Following, FullNode, Metrics, OnOmission, Parts, PeerPorts, ReadArchive, Settings,
+};
 use baton_wiring::wiring::{Make, Threads};
 
 use crate::P2pNet;
@@ -180,7 +183,12 @@ impl FollowingNode {
         };
         adjust(&mut following);
         let metrics = following.metrics.clone();
-        match following.start_with(on_omission).await {
+        let archive = machine.archiver().map(|it| ReadArchive {
+            archive: it.archive,
+            purpose: Purpose::Follow,
+            needs_peer: true,
+        });
+        match following.start_reading(on_omission, archive).await {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {
                 assert!(plan.power.is_off(), "{error}");

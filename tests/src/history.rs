@@ -37,6 +37,7 @@ pub(crate) mod panics;
 mod plots;
 mod record;
 mod recovery;
+mod repair;
 mod rewind;
 mod rollout;
 mod trials;

@@ -41,6 +41,7 @@
 mod ahead;
 mod alone;
 mod app;
+mod bucket;
 pub mod campaign;
 mod client;
 mod cluster;
@@ -77,6 +78,7 @@ mod worked;
 pub use ahead::sign_ahead;
 pub use alone::is_alone;
 pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
+pub use bucket::{Bucket, Contents as BucketContents};
 pub use client::{Ack, Oracle};
 pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Readers, Reading, Sources, Way, address, cluster_run,

@@ -11,7 +11,6 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Recipient};
 use baton_actors::da::DaLayer;
 use baton_actors::engine::Execution;
-use baton_actors::lookout;
 use baton_actors::raft::transport::{NoTransport, Transport};
 use baton_actors::signer::audit::{Event, MemoryAudit};
 use baton_actors::signer::guard::{Guard, Progress};
@@ -19,7 +18,9 @@ use baton_actors::signer::key::Key;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::signer::{self, MemoryGuard};
 use baton_actors::world::{Clock, World};
-use baton_actors::{da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, supervisor, syncer};
+use baton_actors::{
+    archiver, da, da_submitter, engine, executor, inbox, lookout, raft, reaper, sequencer, supervisor, syncer,
+};
 use baton_messages::chain::Signer;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::da::Namespace;
@@ -32,7 +33,7 @@ use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::Vote;
 use baton_storage::snapshots::MemoryFiles;
 use baton_storage::{Completion, OpenError, OpenOptions, Reader, Snapshots, Stats, Store};
-use baton_wiring::wiring::{self, Parts, Settings, Threads, Wiring};
+use baton_wiring::wiring::{self, Extras, Parts, Settings, Threads, Wiring};
 use bytes::Bytes;
 
 use crate::app::ChainApp;
@@ -78,6 +79,7 @@ pub struct Machine {
     key: SimKey,
     /// Shared by all machines of the chain.
     lookout: Arc<Mutex<Option<lookout::Setup>>>,
+    archiver: Arc<Mutex<Option<archiver::Setup>>>,
 }
 
 impl Machine {
@@ -110,6 +112,7 @@ impl Machine {
             seed,
             key,
             lookout: Arc::default(),
+            archiver: Arc::default(),
         }
     }
 
@@ -118,6 +121,15 @@ impl Machine {
         let mut setup = lookout::Setup::default();
         (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
         *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+    }
+
+    /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
+    pub fn use_archive(&self, setup: archiver::Setup) {
+        *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+    }
+
+    pub(crate) fn archiver(&self) -> Option<archiver::Setup> {
+        self.archiver.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Gives a new chain the keys of `plan`. Its genesis must be complete, because it determines the data key.
@@ -435,7 +447,10 @@ impl Node {
             adjust(&mut wiring);
         }
         let announced = std::cell::RefCell::default();
-        let wired = wiring.start_with(machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let mut extras = Extras::default();
+        extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
+        let (wired, _) = wiring.start_with_extras(extras);
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 mod browser;
 mod child;
 mod counter;
+mod da_network;
 mod da_scan;
 mod devnet;
 #[cfg(feature = "evm")]
@@ -40,6 +41,7 @@ mod verify;
 pub use browser::Browser;
 pub use child::{Child, baton, free_ports};
 pub use counter::Counter;
+pub use da_network::DaNetwork;
 pub use devnet::{Devnet, pid};
 #[cfg(feature = "evm")]
 pub use eth::{Eth, EthError, EthSocket, quantity};

@@ -58,6 +58,12 @@ pub trait DaLayer {
     async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
         Err(DaError::Other(format!("this DA layer does not announce blocks of {namespace}")))
     }
+
+    /// Returns whether the last head came from a network that makes blocks by itself, and keeps submissions in a
+    /// mempool while it halts. A development server may make a block only for a submission.
+    fn has_mempool(&self) -> bool {
+        false
+    }
 }
 
 /// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.

@@ -8,6 +8,9 @@ pub const UTIA_PER_TIA: f64 = 1e6;
 /// Celestia's default minimum gas price, in utia.
 pub const DEFAULT_GAS_PRICE: f64 = 0.004;
 
+/// Celestia's limit on a transaction, less room for what surrounds a blob.
+pub const MAX_CELESTIA_BLOB_BYTES: usize = (8 << 20) - 4_096;
+
 const GAS_PER_SUBMISSION: u64 = 75_000;
 /// Gas for a blob's entry in the transaction: 70 bytes at 10 gas.
 const GAS_PER_BLOB: u64 = 700;

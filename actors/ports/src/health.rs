@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use actix::Message;
+
 /// Lower bound for the time without a message after which a member is silent.
 pub const MIN_SILENCE: Duration = Duration::from_secs(1);
 
@@ -106,8 +108,69 @@ impl Part {
 /// Returns whether an ineligibility reason is only advisory.
 ///
 /// Differing settings are advisory, because they are normal during a rolling settings change. A member with
-/// differing settings is not preferred as leader, but can still take over (hazard D11).
+/// differing settings is not preferred as leader, but can still take over (hazard D11). So can a member with a deadline.
 #[must_use]
 pub fn is_advisory(reason: &str) -> bool {
-    Part::of_reason(reason) == Some(Part::Settings)
+    Part::of_reason(reason) == Some(Part::Settings) || Check::of_reason(reason) == Some(Check::Deadline)
+}
+
+/// Returns whether an ineligibility reason usually lasts until something is repaired, unlike a lag.
+#[must_use]
+pub fn needs_repair(reason: &str) -> bool {
+    matches!(Part::of_reason(reason), Some(Part::Engine | Part::Disk | Part::Signer | Part::Key))
+        || matches!(Check::of_reason(reason), Some(Check::Connections | Check::Da))
+}
+
+/// A periodic test of something that a takeover needs, but that a follower does not use (ADR 60).
+///
+/// Unlike a [`Part`], it never ends a grant or affects readiness, because all members may fail it together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Check {
+    /// New connections to the other voters.
+    Connections,
+    /// This member's DA node and account.
+    Da,
+    /// The time until something expires or fills up.
+    Deadline,
+}
+
+impl Check {
+    /// Returns the label with which the check's reasons begin.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Connections => "connections",
+            Self::Da => "da",
+            Self::Deadline => "deadline",
+        }
+    }
+
+    /// Decodes the check of a reason, like [`Part::of_reason`].
+    #[must_use]
+    pub fn of_reason(reason: &str) -> Option<Self> {
+        let name = reason.split(':').next()?;
+        [Self::Connections, Self::Da, Self::Deadline].into_iter().find(|check| check.name() == name)
+    }
+
+    /// Returns whether one of a member's reasons comes from this check.
+    #[must_use]
+    pub fn is_among(self, reasons: &[String]) -> bool {
+        reasons.iter().any(|reason| Self::of_reason(reason) == Some(self))
+    }
+
+    /// Returns the result of one run, which has passed if there are no `problems`.
+    pub fn found(self, problems: impl IntoIterator<Item = String>) -> Checked {
+        let reasons = problems.into_iter().map(|problem| format!("{}: {problem}", self.name()));
+        Checked { check: self, reasons: reasons.collect() }
+    }
+}
+
+/// A check has run. Sent to the supervisor, where it replaces the check's previous result.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct Checked {
+    pub check: Check,
+    pub reasons: Vec<String>,
 }

@@ -7,6 +7,7 @@ use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use ed25519_dalek::{Signer as _, SigningKey};
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 /// A failure of the key or of the service that holds it.
@@ -67,6 +68,11 @@ pub trait Key: Send + 'static {
     /// Returns whether a service or a device holds the key. The signer actor tests such a key with [`chain_probe`].
     fn is_external(&self) -> bool {
         false
+    }
+
+    /// Returns when a cheaper test than a signature last showed that the key still signs. A recent one replaces a probe.
+    fn confirmed_at(&self) -> Option<Instant> {
+        None
     }
 
     /// Returns the size of the largest message that the key signs, if there is a limit.

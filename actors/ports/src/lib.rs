@@ -3,6 +3,7 @@
 //! Engines, transports, signers and servers depend on this crate, never on the actors, so a change in an actor does
 //! not rebuild them. `baton-actors` re-exports these items beside the actors that use them.
 
+pub mod archive;
 pub mod barrier;
 pub mod build;
 pub mod da;
@@ -18,6 +19,8 @@ pub mod p2p;
 #[doc(hidden)]
 pub mod serde_formats;
 pub mod signer;
+#[doc(hidden)]
+pub mod spans;
 pub mod transport;
 pub mod vote_store;
 pub mod world;

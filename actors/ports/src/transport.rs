@@ -142,6 +142,12 @@ pub trait Transport: Send + Sync + 'static {
     /// leaves its connections open.
     fn watch(&self, _: Option<Gone>) {}
 
+    /// Returns the names and fingerprints of this node's certificate and of those on open connections, each with its
+    /// node's storage UUID.
+    fn certificates(&self) -> Vec<(Uuid, String)> {
+        vec![]
+    }
+
     /// Sets this node's cluster, which is sent in handshakes. Nodes of other clusters are refused from then
     /// on.
     fn belongs_to(&self, cluster: Uuid);

@@ -7,7 +7,7 @@
 mod balance;
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -106,6 +106,7 @@ pub struct Celestia {
     funds: balance::Funds,
     max_answer: usize,
     last_id: AtomicU64,
+    has_mempool: AtomicBool,
     /// The subscription to new DA blocks. Opened by the first call to `announced`.
     announcements: tokio::sync::Mutex<Option<(Namespace, Subscription)>>,
 }
@@ -156,6 +157,7 @@ impl Celestia {
             ),
             max_answer: config.max_answer,
             last_id: AtomicU64::new(0),
+            has_mempool: AtomicBool::new(false),
             announcements: tokio::sync::Mutex::default(),
         })
     }
@@ -349,8 +351,19 @@ impl DaLayer for Celestia {
         if let Some(payer) = &payer {
             options.signer_address.clone_from(&payer.address);
         }
-        let taken = self.send_blobs(blobs.to_vec(), options).await.map(DaHeight);
-        let taken = taken.map_err(|error| match error {
+        let mut taken = self.send_blobs(blobs.to_vec(), options.clone()).await;
+        // A single blob cannot be split, and every later block waits for it.
+        if blobs.len() == 1
+            && options.gas > 0
+            && matches!(&taken, Err(DaError::Other(text)) if rpc::lacks_gas(text))
+        {
+            tracing::warn!(
+                bytes = blobs[0].data.len(),
+                "one blob needs more than the gas in da.submit_options: posting it with the DA node's estimate"
+            );
+            taken = self.send_blobs(blobs.to_vec(), SubmitOptions { gas: 0, ..options }).await;
+        }
+        let taken = taken.map(DaHeight).map_err(|error| match error {
             // A fixed gas limit is a limit on the size, so a smaller batch may fit.
             DaError::Other(text) if self.submit_options.gas > 0 && rpc::lacks_gas(&text) => {
                 DaError::TooBig(format!("{text}; raise or remove gas in da.submit_options"))
@@ -426,7 +439,12 @@ impl DaLayer for Celestia {
 
     async fn head(&self) -> Result<DaHead, DaError> {
         let header: HeaderJson = self.call("header.NetworkHead", &[(); 0], Repeat::Freely).await?;
+        self.has_mempool.store(header.has_commit(), Ordering::Relaxed);
         Ok(header.head())
+    }
+
+    fn has_mempool(&self) -> bool {
+        self.has_mempool.load(Ordering::Relaxed)
     }
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {

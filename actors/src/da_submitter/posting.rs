@@ -201,6 +201,7 @@ impl Posting {
         let bytes = blobs.iter().map(|blob| blob.data.len()).sum();
         let commitments = if self.links.report.is_some() { commitments(&blobs) } else { vec![] };
         let before = self.reader.da_height(self.lane, self.done())?;
+        let began = tokio::time::Instant::now();
         let mut sent = None;
         let da_height = match blobs.is_empty() {
             true => self.reader.da_progress().da_height,
@@ -218,6 +219,7 @@ impl Posting {
         };
         fail::fail_point!("da.after_submit");
         let range = Submitted { lane: self.lane, from, to, da_height };
+        super::spans::submitted(range, count, began);
         if planted(Mutation::NoDaReceipt) {
             return Ok(Posted::Nothing);
         }
@@ -308,6 +310,7 @@ impl Posting {
         let both = progress.headers.min(progress.data);
         if both > progress.included {
             self.record(Command::Included(both)).await?;
+            super::spans::included(progress.included.next(), both);
         }
         Ok(())
     }

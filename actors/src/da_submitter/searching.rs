@@ -15,6 +15,7 @@ use tracing::{debug, warn};
 
 use super::lane::LossCheck;
 use super::posting::{Error, Failed, Item, Posted, Posting};
+use crate::da_tail;
 
 /// Number of DA blocks fetched concurrently in a search. The lane posts nothing until the search ends.
 const IN_FLIGHT: usize = 16;
@@ -50,9 +51,18 @@ impl Posting {
             debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
         }
         let heights = (from.0..=last).map(DaHeight);
-        let mut answers = pin!(futures::stream::iter(heights).map(fetch).buffered(IN_FLIGHT));
+        let mut answers = pin!(futures::stream::iter(heights).map(&fetch).buffered(IN_FLIGHT));
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
+            if let Err(Error::Da(error @ DaError::Pruned(_))) = &blobs {
+                let tail = da_tail::ask(&self.links.get, da_height, head, self.config.submit_within).await;
+                let tail = tail.map_err(Error::Da)?;
+                debug!(%da_height, %tail, %error, "skipping pruned DA blocks: their blobs may be posted twice");
+                let ahead = (tail.0..=head.0.min(tail.0.saturating_add(MAX_SEARCH_BLOCKS))).map(DaHeight);
+                answers.set(futures::stream::iter(ahead).map(&fetch).buffered(IN_FLIGHT));
+                to = DaHeight(tail.0 - 1);
+                continue;
+            }
             // Stop if the DA node does not have this block yet. This can happen behind a load balancer, where
             // the head and the block come from different DA nodes. A later search covers the remaining
             // heights.
@@ -96,11 +106,7 @@ impl Posting {
             match blobs.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })? {
                 Ok(blobs) => return Ok(Some(blobs)),
                 Err(DaError::FromTheFuture(_)) => return Ok(None),
-                // Log at debug level: after a long downtime, many blocks may have been pruned.
-                Err(error @ DaError::Pruned(_)) => {
-                    debug!(%height, %error, "skipping a DA block: its blobs may be posted twice");
-                    return Ok(Some(Vec::new()));
-                }
+                Err(error @ DaError::Pruned(_)) => return Err(Error::Da(error)),
                 // Skip the block, because otherwise one unreadable DA block would stop all submissions. If
                 // the block did hold the blobs, they are posted twice. Baton's full nodes ignore such
                 // duplicates.

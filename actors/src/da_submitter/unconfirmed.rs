@@ -24,12 +24,24 @@ pub(super) struct Unconfirmed {
     over_at: Option<DaHeight>,
     /// The latest DA head, and the time when it was first observed.
     head: Option<(DaHeight, Instant)>,
+    expires_by_height: bool,
 }
 
 impl Unconfirmed {
     pub(super) fn new(what: Target, began: Option<DaHeight>, pool_blocks: u64) -> Self {
         let over_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
-        Self { what, began, pool_blocks, over_at, head: None }
+        Self { what, began, pool_blocks, over_at, head: None, expires_by_height: false }
+    }
+
+    /// Records that the layer has a mempool, which keeps the submission through a halt of any length.
+    pub(super) fn in_mempool(&mut self, head: DaHeight) {
+        // Until the request ends, celestia-node broadcasts an evicted transaction again.
+        if !std::mem::replace(&mut self.expires_by_height, true)
+            && let Some(over_at) = &mut self.over_at
+        {
+            let latest = over_at.0.saturating_add(self.pool_blocks);
+            over_at.0 = head.0.saturating_add(self.pool_blocks).clamp(over_at.0, latest);
+        }
     }
 
     /// Returns whether no search has missed the blobs yet.
@@ -39,7 +51,7 @@ impl Unconfirmed {
 
     /// Returns whether the wait is over, because the submission can no longer be included.
     ///
-    /// A DA layer that produces no empty blocks may never reach the expiry height. The wait therefore also
+    /// A DA layer without a mempool may make no empty blocks, and never reach the expiry height. There the wait also
     /// ends if the DA head has not changed for the duration `longest`.
     pub(super) fn is_over(
         &mut self,
@@ -52,7 +64,8 @@ impl Unconfirmed {
         // A head below `began` suggests that DA was reset. DA may then need years to reach the expiry height,
         // so only the timeout can end the wait. The timeout counts from `since`. Therefore keep `since`
         // unchanged while the head advances below `began`.
-        let below = |at: DaHeight| self.began.is_some_and(|began| at < began);
+        let lag = if self.expires_by_height { self.pool_blocks } else { 0 };
+        let below = |at: DaHeight| self.began.is_some_and(|began| at.0.saturating_add(lag) < began.0);
         let since = match self.head {
             Some((known, since)) if known == head || (below(known) && below(head)) => since,
             Some(_) | None => Instant::now(),
@@ -60,7 +73,8 @@ impl Unconfirmed {
         self.head = Some((head, since));
         let pool = block_time * u32::try_from(self.pool_blocks).unwrap_or(u32::MAX);
         let longest = if below(head) { longest.max(pool) } else { longest };
-        searched >= over_at || (searched >= head && since.elapsed() >= longest)
+        let times_out = below(head) || !self.expires_by_height;
+        searched >= over_at || (times_out && searched >= head && since.elapsed() >= longest)
     }
 }
 
@@ -120,6 +134,27 @@ mod tests {
         assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(Duration::from_secs(1)).await;
         assert!(open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn with_a_mempool_only_a_reset_ends_the_wait_by_time() {
+        for (head, is_over) in [(1_000, false), (998, false), (3, true)] {
+            let (mut open, head) =
+                (Unconfirmed::new(Target::Next, Some(DaHeight(1_000)), 36), DaHeight(head));
+            open.in_mempool(head);
+            assert!(!open.is_over(head, head, LONG, BLOCK));
+            tokio::time::advance(LONG * 1_000).await;
+            assert_eq!(open.is_over(head, head, LONG, BLOCK), is_over, "{head}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_mempool_counts_from_the_end_of_the_request() {
+        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(100)), 36);
+        for (head, is_over) in [(123, false), (158, false), (159, true)] {
+            open.in_mempool(DaHeight(head));
+            assert_eq!(open.is_over(DaHeight(head), DaHeight(head), LONG, BLOCK), is_over, "{head}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ use baton_messages::hint::HintShared;
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::types::Role;
 use baton_ports::engine::{HintOutcome, Sharing};
+use baton_ports::step;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::debug;
@@ -73,6 +74,7 @@ impl Engine {
             }
             answer
         };
+        let block = message.block.clone();
         let call = move |mut engine: Box<dyn Execution>| async move {
             call.began.set(Instant::now());
             let answer = match call.sharing.take() {
@@ -89,6 +91,10 @@ impl Engine {
             if let (Ok(_), Some(end)) = (answer, ended.end.get()) {
                 this.metrics.count(end);
             }
+            let (took, height) = (ended.began.get().elapsed(), block.height());
+            let error = answer.as_ref().err().map(tracing::field::display);
+            step!("block.execute", [Trace::Block(height)], took, error);
+            step!("tx.execute", block.txs().iter().map(|tx| Trace::Tx(tx.hash())), took, error);
             this.end_execute(ctx, ended.began.get(), answer);
         };
         self.queue_call(ctx, "execute_block", lookup, call, end)

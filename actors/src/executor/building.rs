@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::backlog::{self, Backlog};
-use super::{Config, Error, Links, Metrics, Proposal, build};
+use super::{Config, Error, Links, Metrics, Proposal, build, signable};
 use crate::patience::Patience;
 use crate::world::World;
 
@@ -45,6 +45,7 @@ pub(super) struct BlockBuilder {
     pub(super) patience: Patience,
     pub(super) info: Option<Recipient<GetExecutionInfo>>,
     pub(super) backlog: Option<Backlog>,
+    pub(super) key_limits: signable::KeyLimits,
 }
 
 impl BlockBuilder {
@@ -59,8 +60,9 @@ impl BlockBuilder {
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
         let proposer = self.proposer_after(parent.as_deref()).await?;
+        let room = self.key_limits.room(&proposer, height, self.reader.chain_id());
         let Batch { txs, forced, advances_forced, time, backlog } =
-            self.batch(height, parent.as_deref()).await?;
+            self.batch(height, parent.as_deref(), room).await?;
         if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() {
             return Ok(None);
         }
@@ -135,10 +137,11 @@ impl BlockBuilder {
         Ok(position.root)
     }
 
-    /// Selects the block's transactions: first forced ones, then queued ones.
-    async fn batch(&self, height: Height, parent: Option<&Block>) -> Result<Batch, Error> {
+    /// Selects the block's transactions: first forced ones, then queued ones. Together they never exceed `room`.
+    async fn batch(&self, height: Height, parent: Option<&Block>, room: usize) -> Result<Batch, Error> {
         let began = Instant::now();
         let mut forced = self.forced().await?;
+        signable::shorten(&mut forced, room);
         let made_way = self.make_way(height, &mut forced).await?;
         let made_way = made_way.or(self.narrow(&mut forced).await?);
         // A backlog outlasts a block that happens to be small, or its sender could restart the time for the surplus.
@@ -146,7 +149,7 @@ impl BlockBuilder {
         let lasting = made_way.or(self.backlog.filter(|_| is_in_epoch));
         let reply_within = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
-        let mut max_bytes = self.max_bytes.max(bytes);
+        let mut max_bytes = self.max_bytes.min(room).max(bytes);
         let mut batch = self.next_queued(height, max_bytes - bytes).await?;
         if batch.txs.is_empty() && bytes == 0 && self.max_bytes < self.config.max_bytes {
             // The size limit was lowered because DA refused a block. The next queued transaction may exceed
@@ -161,6 +164,7 @@ impl BlockBuilder {
         }
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
         queued.truncate(MAX_TXS.saturating_sub(forced.txs.len()));
+        queued.truncate(signable::fitting(queued.iter(), room.saturating_sub(bytes)));
         let txs = build::batch(&forced, queued);
         self.metrics.took("block_choose", began);
         if txs.is_empty() {

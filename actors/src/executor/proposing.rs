@@ -8,6 +8,7 @@ use baton_messages::engine::{EngineError, ExecuteBlock, Executed};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError};
 use baton_messages::signer::SignHeader;
+use baton_ports::step;
 use tokio::time::Instant;
 use tracing::trace;
 
@@ -35,6 +36,8 @@ impl Executor {
         let proposed = self.links.propose.send(propose).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(proposed.map(move |reply, this, ctx| {
             this.metrics.commit.observe(began.elapsed().as_secs_f64());
+            let error = (!matches!(reply, Ok(Ok(_)))).then_some("no commit was confirmed");
+            step!("block.replicate", [Trace::Block(proposal.block.height())], began.elapsed(), error);
             this.end_proposal(&proposal, reply, ctx);
         }));
     }
@@ -98,6 +101,7 @@ impl Executor {
         self.in_doubt = None;
         self.last_block_at = Some(self.round_began);
         self.count(block);
+        self.trace_roots(block);
         self.signatures.committed_to = block.height();
         fail::fail_point!("executor.after_commit_before_execute");
         self.begin_recording(ctx);
@@ -137,6 +141,20 @@ impl Executor {
             Ok(Err(error)) => self.end_in_failure(&Error::Engine(error), ctx),
             Err(source) => self.end_in_failure(&Error::NoReply { callee: "engine", source }, ctx),
         }
+    }
+
+    /// Records the root spans of a committed block and its transactions.
+    fn trace_roots(&self, block: &Block) {
+        let (height, term, began) = (block.height().0, self.grant.term.0, self.round_began);
+        step!(
+            "block",
+            [Trace::Block(block.height())],
+            began.elapsed(),
+            height,
+            term,
+            txs = block.txs().len()
+        );
+        step!("transaction", block.txs().iter().map(|tx| Trace::Tx(tx.hash())), began.elapsed(), height);
     }
 
     fn count(&mut self, block: &Block) {

@@ -270,6 +270,11 @@ impl Executor {
         match reply {
             Ok(Ok(signature)) => {
                 debug!(height = block.height().0, "signed");
+                baton_ports::step!(
+                    "block.sign",
+                    [Trace::Block(block.height())],
+                    self.signatures.since.elapsed()
+                );
                 self.signatures.unsigned.pop_front();
                 self.signatures.error = None;
                 let (height, hash) = (block.height(), block.hash());

@@ -53,7 +53,9 @@ pub(super) enum Doubt {
     Applying,
     #[error("the vote record is ahead of this node: start the other machine, or restore the chain")]
     Record,
-    #[error("{0} has block {1}, which this node lacks: start a member that has it, or restore the chain")]
+    #[error(
+        "{0} has block {1}, which this node lacks: start or join a member that has it; if none is left, restore the chain"
+    )]
     Behind(&'static str, Height),
     #[error("{0} has another block {1} than this node: find out which chain is right")]
     Conflict(&'static str, Height),

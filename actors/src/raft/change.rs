@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
 use baton_messages::command::SHARED_VERSION;
+use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
 use baton_storage::raft_types::TypeConfig;
 use openraft::ChangeMembers;
@@ -101,15 +102,49 @@ pub(crate) async fn carry_out(
     let Prepared { raft, view, change: planned } =
         prepare(shared, change, expected, force, identified).await?;
     let current = shared::version(&view);
-    let Some(Change { change: planned, retain }) = planned else { return Ok(current) };
+    let Some(planned) = planned else { return Ok(current) };
     info!(version = current.0, "changing the membership: {change}");
+    commit(shared, &raft, &view, planned).await
+}
+
+/// Validates and executes a step of a repair, and returns the new config version.
+pub(crate) async fn repair(shared: &ClusterState, order: RepairMembers) -> Result<LogIndex, ChangeError> {
+    let mut found = None;
+    if let Repair::Readmit(id) = order.step
+        && let Some(member) = shared.reader().member(id)
+    {
+        // The name selects an address in `raft.dial`. A dead machine must not hold up the next step for long.
+        let anew = Member { name: member.name, ..shared::unidentified(&member.address) };
+        found = shared.ask(&anew, &question::identify().within(shared.silent_after())).await.ok();
+    }
+    let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
+    let (raft, view) = leading(shared)?;
+    let (current, expected) = (shared::version(&view), order.version);
+    if current != expected {
+        return Err(ChangeError::Version { current, expected });
+    }
+    let is_wanted =
+        shared.reader().roster().is_some_and(|it| it.repair_after.is_some() && !it.in_maintenance);
+    match situation(shared, &view).plan_repair(order.step, found.as_ref())? {
+        Some(planned) if is_wanted => commit(shared, &raft, &view, planned).await,
+        _ => Err(ChangeError::Refused("the member replies, or repairs are off".to_owned())),
+    }
+}
+
+/// Commits a change, unless the membership differs from that in `view`.
+async fn commit(
+    shared: &ClusterState,
+    raft: &Openraft,
+    view: &View,
+    planned: Change,
+) -> Result<LogIndex, ChangeError> {
     let unchanged =
         Precondition::LastMembershipLogId { last_membership_log_id: *view.membership_config.log_id() };
-    let changed = raft.change_membership_if(planned, retain, [unchanged]).await;
+    let changed = raft.change_membership_if(planned.change, planned.retain, [unchanged]).await;
     let version = changed.map(|written| LogIndex(written.log_id.index));
     let version = version.map_err(|error| change_error(shared, error))?;
     debug!(version = version.0, "changed the membership");
-    wait_until_visible(shared, &raft, version).await;
+    wait_until_visible(shared, raft, version).await;
     Ok(version)
 }
 
@@ -203,7 +238,9 @@ fn situation(shared: &ClusterState, view: &View) -> Situation {
 async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
-    let (id, member) = membership.nodes().find(|(_, member)| member.name == name)?;
+    // Of two disks under one name, an operator means the lost one.
+    let (named, reachable) = (membership.nodes().filter(|(_, it)| it.name == name), reachable(shared, &view));
+    let (id, member) = named.min_by_key(|(id, _)| reachable.contains(id))?;
     if *id == shared.id() || member.is_record() {
         return None;
     }
@@ -293,7 +330,10 @@ pub(crate) async fn finish(shared: Arc<ClusterState>) {
     let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
     let unchanged =
         Precondition::LastMembershipLogId { last_membership_log_id: *view.membership_config.log_id() };
-    match raft.change_membership_if(nothing, !replaces_another(&view, shared.id()), [unchanged]).await {
+    // The change may be a repair, whose outgoing voter must be able to return with its accepted transactions (P3).
+    let may_be_repair = shared.reader().roster().is_some_and(|roster| roster.repair_after.is_some());
+    let retain = may_be_repair || !replaces_another(&view, shared.id());
+    match raft.change_membership_if(nothing, retain, [unchanged]).await {
         Ok(written) => info!(version = written.log_id.index, "completed the change of the membership"),
         Err(error) => warn!(%error, "cannot complete the change of the membership yet: retrying"),
     }

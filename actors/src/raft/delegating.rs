@@ -12,6 +12,7 @@ use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
 use baton_messages::relay::SendToLeader;
+use baton_messages::repair::RepairMembers;
 use baton_messages::report::DaReport;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
@@ -55,6 +56,7 @@ delegate! { async:
     // Requests that end in a log entry.
     ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
     PlanChange => |shared, it| change::plan(&shared, &it.0);
+    RepairMembers => |shared, it| change::repair(&shared, it);
     Pause => |shared, it| pausing::send(&shared, Some(it.reason));
     PauseInTerm => |shared, it| pausing::record(&shared, Some(it.term), it.reason);
     Resume => |shared, _| pausing::send(&shared, None);

@@ -183,22 +183,24 @@ impl Raft {
 
     /// On the leader, activates a newer command version once every voter can apply it (hazard A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
+        // The first roster activates its own version.
+        let known = self.store.known_command_version().min(SHARED_VERSION);
         let term = Term(view.current_term);
         if view.state != ServerState::Leader
             || self.notified_term != Some(term)
             || self.maintenance.activating
-            || self.shared.reader().command_version() >= self.store.known_command_version()
+            || self.shared.reader().command_version() >= known
         {
             return;
         }
         let conditions = self.shared.conditions();
-        let (own, known) = (self.shared.id(), self.store.known_command_version());
+        let own = self.shared.id();
         let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
         // The vote record applies no entries.
         let record = super::third_vote::record_of(view).map(|record| MemberId::of(record.storage));
         let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
             _ if id == own || Some(id) == record => Some(known),
-            Some((condition, age)) if *age < fresh => Some(condition.command_version),
+            Some((condition, age)) if *age < fresh => Some(condition.command_version.min(SHARED_VERSION)),
             Some(_) | None => self.shared.reader().voters_support_sharing().then_some(SHARED_VERSION),
         });
         let Some(version) = common_version(voters) else { return };

@@ -6,6 +6,7 @@
 
 mod checks;
 mod refusal;
+mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -134,11 +135,11 @@ impl Situation {
         force: bool,
         identified: Option<&Identity>,
     ) -> Result<Option<Change>, Refusal> {
-        if self.membership.get_joint_config().len() > 1 {
+        if self.membership.get_joint_config().len() > 1 || self.promotes_namesake(change) {
             return Err(Refusal::InProgress);
         }
         match change {
-            MemberChange::Add { name, address } => self.add(name, address, identified),
+            MemberChange::Add { name, address } => self.add(name, address, identified, None),
             MemberChange::Promote(names) => self.promote(names, force),
             MemberChange::Demote(name) => {
                 let id = self.id(name)?;
@@ -158,11 +159,13 @@ impl Situation {
         }
     }
 
+    /// Adds a learner, which may have the name of the member `lost`.
     fn add(
         &self,
         name: &str,
         address: &str,
         identified: Option<&Identity>,
+        lost: Option<MemberId>,
     ) -> Result<Option<Change>, Refusal> {
         if is_record_address(address) {
             return Err(Refusal::RecordAddress(address.to_owned()));
@@ -186,7 +189,7 @@ impl Situation {
             let change = ChangeMembers::SetNodes(BTreeMap::from([(id, member)]));
             return Ok(Some(Change { change, retain: true }));
         }
-        if self.membership.nodes().any(|(_, known)| known.name == name) {
+        if self.membership.nodes().any(|(id, known)| known.name == name && Some(*id) != lost) {
             return Err(Refusal::OtherStorage(name.to_owned()));
         }
         match found.cluster {
@@ -247,9 +250,12 @@ impl Situation {
     }
 
     fn replace(&self, old: &str, new: &str, force: bool) -> Result<Option<Change>, Refusal> {
-        // The replacement is already done. This is a retry after the leader failed before replying.
-        if self.id(new).is_ok_and(|id| self.is_voter(id)) && self.id(old).is_err() {
-            return Ok(None);
+        // The replacement is already done. This is a retry after the leader failed before replying, or a repair
+        // was first and has left `old` as a learner.
+        let votes = |name| self.id(name).is_ok_and(|id| self.is_voter(id));
+        let is_gone = !self.id(old).is_ok_and(|id| self.reachable.contains(&id));
+        if votes(new) && !votes(old) && is_gone {
+            return self.remove(old, force);
         }
         let (out, into) = (self.voter(old)?, self.learner(new)?);
         self.not_the_leader(out, old)?;
@@ -269,7 +275,9 @@ impl Situation {
     }
 
     fn id(&self, name: &str) -> Result<MemberId, Refusal> {
-        let found = self.membership.nodes().find(|(_, member)| member.name == name);
+        // During a repair, a name can have two disks. An operator then means the lost one.
+        let found = self.membership.nodes().filter(|(_, member)| member.name == name);
+        let found = found.min_by_key(|(id, _)| self.reachable.contains(id));
         found.map(|(id, _)| *id).ok_or_else(|| Refusal::Unknown(name.to_owned()))
     }
 

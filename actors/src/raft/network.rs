@@ -241,6 +241,9 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         let reply = self.voter.pre_vote(ballot, option.hard_ttl()).await;
         let mut answer = self.counted(reply)?;
         answer.vote_granted &= !self.network.pledges.has_yielded(&ballot);
+        // openraft compares a refusal's vote with this flag, but adopts it without. Each refusal that names the same
+        // leader would thus end the round and reset the election timer (ADR 1).
+        answer.vote.committed = false;
         Ok(answer)
     }
 

@@ -17,7 +17,7 @@ use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 use super::requests::{pausing, read_index, relaying};
-use super::settings_record;
+use super::{roster, settings_record};
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::services::{
     Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
@@ -110,6 +110,13 @@ async fn answer(
     let member = member.filter(|member| !member.address.is_empty());
     admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
     admit_disk(shared, caller, caller_status, &request, view.as_ref())?;
+    if let Some(reason) = roster::refusal(shared, view.as_ref(), caller, &request) {
+        shared.metrics.deny(Denial::Stranger);
+        return match request {
+            Request::Join { .. } => Ok(Answer::Join(Err(JoinRefusal::Refused(reason)))),
+            _ => Err(Refusal { denial: None, reason }),
+        };
+    }
     shared.metrics.record_contact(&caller.name);
     match request {
         Request::Raft(call) => {

@@ -299,8 +299,13 @@ impl Handler<AwaitTx> for Sequencer {
         self.gauge();
         // The timeout ends this future even if the caller has gone away.
         let waiting = tokio::time::timeout(self.config.longest_wait, outcome);
+        let began = baton_ports::spans::is_enabled().then(tokio::time::Instant::now);
         Box::pin(async move {
-            match waiting.await {
+            let outcome = waiting.await;
+            if let (Some(began), Ok(Ok(Ok(_)))) = (began, &outcome) {
+                baton_ports::step!("tx.receipt", [Trace::Tx(message.hash)], began.elapsed());
+            }
+            match outcome {
                 Ok(outcome) => outcome.unwrap_or(Err(AwaitError::Unknown)),
                 Err(_) => Err(AwaitError::TooLong),
             }

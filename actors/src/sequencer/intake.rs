@@ -341,6 +341,8 @@ impl Sequencer {
 
     /// Replies to a submission whose transactions are all durable.
     fn acknowledge(&self, mut submission: Submission) {
+        let hashes = submission.txs.iter().map(|(hash, _)| *hash);
+        baton_ports::step!("tx.accept", hashes.map(Trace::Tx), submission.arrived.elapsed());
         let posts = std::mem::take(&mut submission.posts).into_iter();
         let mut receipts = submission.txs.iter().map(|(hash, _)| match self.place_of(&submission, hash) {
             Some(place) => Receipt::InChain(*hash, place),

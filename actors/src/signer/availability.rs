@@ -36,6 +36,16 @@ impl Availability {
         self.extend(requested + PROBE_VALIDITY);
     }
 
+    /// Counts a recent confirmation as a probe, and returns whether it did. Only a signature ends an outage.
+    pub(super) fn confirm(&mut self, at: Instant, now: Instant) -> bool {
+        let counts =
+            now < at + PROBE_VALIDITY / 2 && self.last_error.is_none() && self.trouble(now).is_none();
+        if counts {
+            self.extend(at + PROBE_VALIDITY);
+        }
+        counts
+    }
+
     fn extend(&mut self, until: Instant) {
         self.valid_until = self.valid_until.max(Some(until));
         self.last_error.take_if(|_| !self.is_recovering);

@@ -37,6 +37,14 @@ impl HeldKey {
         })
     }
 
+    /// Returns whether the key must be probed now, after taking its own confirmation into account.
+    pub(super) fn needs_probe(&mut self, now: Instant) -> bool {
+        self.availability.as_mut().is_some_and(|availability| {
+            availability.needs_probe(now)
+                && !self.key.confirmed_at().is_some_and(|at| availability.confirm(at, now))
+        })
+    }
+
     /// Returns the key's state. Only the key tracker can tell that the chain does not need the key.
     pub(super) fn view(&self) -> KeyView {
         let trouble =

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use actix::fut::wrap_future;
 use actix::{ActorFutureExt, ActorResponse, AsyncContext, Context, Handler, WrapFuture};
 use baton_messages::chain::Block;
 use baton_messages::signer::{SignAgain, SignData, SignEnvelope, SignError, SignHeader};
@@ -118,12 +119,12 @@ impl Signer {
         let guarded = self.guard.as_ref().map_or(self.progress.last_block, |guard| guard.record().height);
         let message = chain_probe(&self.config.chain.name, guarded.next());
         let mut unavailable = 0;
-        for (index, key) in self.keys.iter().enumerate() {
+        for (index, key) in self.keys.iter_mut().enumerate() {
             let Some(availability) = &key.availability else { continue };
             unavailable += i64::from(availability.trouble(now).is_some());
-            if availability.needs_probe(now) {
+            if key.needs_probe(now) {
                 let signing = key.sign(message.clone(), Urgency::Header);
-                let probe = tokio::time::timeout(PROBE_VALIDITY, signing).into_actor(self);
+                let probe = wrap_future::<_, Self>(tokio::time::timeout(PROBE_VALIDITY, signing));
                 ctx.spawn(probe.map(move |signed, this, _| {
                     let late = |_| Err(KeyFailure(format!("no reply within {PROBE_VALIDITY:?}")));
                     this.end_probe(index, now, signed.unwrap_or_else(late));

@@ -14,7 +14,7 @@
 //!   may be the leader's account or token, and only a submission tests another member's.
 //!
 //! If the outage affects all members, the leader stays (hazards L3, S5). DA health does not affect
-//! eligibility, so the leader keeps its grant throughout.
+//! a leader's eligibility, so it keeps its grant throughout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

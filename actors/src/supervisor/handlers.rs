@@ -277,6 +277,7 @@ impl Handler<MembersChanged> for Supervisor {
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
+        self.roster.members = message.clone();
         self.peers.changed(message);
         self.metrics.heard.clear();
         self.review_settings(ctx);
@@ -434,7 +435,7 @@ impl Handler<GetSupervisorView> for Supervisor {
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
-            eligibility: Eligibility { reasons: self.plan.reasons() },
+            eligibility: Eligibility { reasons: self.verdict() },
             pause,
             paused: self.plan.pause().map(str::to_owned),
             lease_lapsed: self.lease_lapsed(),

@@ -29,7 +29,7 @@ impl Supervisor {
         let view = election::View {
             now: self.now(),
             peers: &self.peers,
-            eligible: self.plan.reasons().is_empty(),
+            eligible: self.reasons().is_empty(),
             // A sole voter's election replaces no other member's entries.
             closing: self.closing || (self.doubt.abstains && !self.peers.is_sole_voter()),
             role,
@@ -405,6 +405,7 @@ impl Supervisor {
     pub(super) fn end_stage(&self, ended: impl IntoIterator<Item = Ended>) {
         for ended in ended {
             self.metrics.ended(&ended);
+            self.trace_stage(ended);
             let (stage, cause) = (ended.stage.name(), ended.cause.name());
             debug!(stage, cause, term = ended.term.0, took = ?ended.took, "failover");
         }

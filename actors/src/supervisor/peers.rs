@@ -6,6 +6,7 @@ use std::time::Duration;
 use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
+use baton_ports::health::Check;
 
 use super::plan::{Part, is_advisory};
 use crate::tally::Tally;
@@ -45,6 +46,11 @@ pub struct Position {
 }
 
 impl Position {
+    /// Returns whether the reporting member lacks only a few log entries.
+    pub(super) const fn is_near(&self, condition: &Condition) -> bool {
+        self.last_log.1.0.saturating_sub(condition.last_log.0) <= MAX_CAUGHT_UP_LAG
+    }
+
     /// Returns whether the reporting member's log is at least as recent as this node's.
     #[must_use]
     pub fn is_matched_by(&self, condition: &Condition) -> bool {
@@ -109,6 +115,8 @@ pub struct Peers {
     cooling: BTreeMap<MemberId, Moment>,
     /// Target of the most recent hand-off.
     last_target: Option<MemberId>,
+    /// The priorities in the roster, by lower-case name.
+    pub(super) priorities: BTreeMap<String, u8>,
 }
 
 impl Peers {
@@ -352,16 +360,17 @@ impl Peers {
                 && !is_lost_leader
                 && !report.silent
                 && !hangs(report)
+                && !Check::Connections.is_among(&report.reasons)
                 && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
         let left = self.recent_voters(now, within).filter(is_available).count();
         if left < quorum {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
+        let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
+        let has_successor = others.any(|report| report.reasons.iter().all(|reason| is_advisory(reason)));
         match self.best(position, cluster_config, now, within) {
-            Err(reasons) if is_eligible && self.best_with_other_settings(position, now, within).is_none() => {
-                Err(StopRefused::NobodyProduces(reasons))
-            }
+            Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -371,8 +380,9 @@ impl Peers {
     /// The criteria, in order of priority, are:
     ///
     /// 1. No hand-off to the voter has failed recently.
-    /// 2. The voter is caught up.
-    /// 3. The voter is next in round-robin order.
+    /// 2. The voter has the highest priority in the roster, and is not far behind.
+    /// 3. The voter is caught up.
+    /// 4. The voter is next in round-robin order.
     ///
     /// # Errors
     ///
@@ -412,7 +422,9 @@ impl Peers {
         let order = |id: &MemberId| {
             let cooling = self.is_cooling(*id, now);
             let behind = !self.recent(*id, now, within).is_some_and(|report| position.is_matched_by(report));
-            (cooling, behind, in_turn(*id))
+            let is_near = self.recent(*id, now, within).is_some_and(|report| position.is_near(report));
+            let priority = self.priorities.get(&self.name(*id).to_lowercase()).filter(|_| is_near);
+            (cooling, std::cmp::Reverse(priority.copied().unwrap_or(0)), behind, in_turn(*id))
         };
         match fit.into_iter().min_by_key(order) {
             Some(best) => Ok(best),
@@ -442,10 +454,11 @@ impl Peers {
 /// or two heartbeat intervals.
 const MAX_CAUGHT_UP_LAG: u64 = 64;
 
-/// Returns whether a member is eligible apart from its settings.
+/// Returns whether a member is eligible apart from its settings and its periodic checks. It is a last resort.
 #[must_use]
 pub fn differs_in_settings_only(condition: &Condition) -> bool {
-    !condition.witness && !condition.closing && condition.reasons.iter().all(|reason| is_advisory(reason))
+    let can_produce = |reason: &String| is_advisory(reason) || Check::of_reason(reason).is_some();
+    !condition.witness && !condition.closing && condition.reasons.iter().all(can_produce)
 }
 
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.

@@ -94,6 +94,11 @@ impl Timeline {
         }
     }
 
+    /// Returns the time of the last leader activity before the failover in progress.
+    pub(super) const fn last_sign(&self) -> Moment {
+        self.sign
+    }
+
     /// Returns the last known leader and its term.
     #[must_use]
     pub const fn known(&self) -> Option<(Term, MemberId)> {

@@ -137,6 +137,11 @@ pub struct Candidates {
 }
 
 impl Candidates {
+    /// Returns the lowest DA height of a piece that was dropped for lack of room, and will be read again.
+    pub(super) fn dropped_da(&self) -> Option<DaHeight> {
+        self.dropped.map(|dropped| dropped.da)
+    }
+
     /// Creates an empty buffer.
     #[must_use]
     pub const fn new(limits: Limits) -> Self {

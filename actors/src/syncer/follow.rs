@@ -12,12 +12,14 @@
 //! - `storing` stores blocks. On a light node, `headers` stores headers instead.
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
+//! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `progress` reports the sync state.
 
 mod cursor;
 pub mod forks;
+mod gap;
 mod headers;
 mod metrics;
 mod offers;
@@ -30,7 +32,7 @@ mod validation;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
-use baton_messages::follow::{DaHint, DaRead, ForkFound, RotationSuspected};
+use baton_messages::follow::{DaGapChanged, DaHint, DaRead, ForkFound, RotationSuspected};
 use baton_messages::p2p::ReportPeer;
 use baton_messages::raft::Applied;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tip};
@@ -155,6 +157,9 @@ pub struct Following {
     /// the snapshot is then rejected, those blocks are needed after all, so DA is read again from the saved
     /// height.
     held: Option<DaHeight>,
+    gap: Option<gap::Gap>,
+    gap_observer: Option<Recipient<DaGapChanged>>,
+    has_archive: bool,
 }
 
 baton_ports::debug_with!(Following { record });
@@ -215,6 +220,9 @@ impl Following {
             check: None,
             links_proven: false,
             held: None,
+            gap: None,
+            gap_observer: None,
+            has_archive: false,
         })
     }
 
@@ -239,6 +247,20 @@ impl Following {
         if let Some(check) = &mut self.check {
             check.wait_for_late(included);
         }
+    }
+
+    /// Sets whether an archive is among the node's sources.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_archive(self, has_archive: bool) -> Self {
+        Self { has_archive, ..self }
+    }
+
+    /// Returns whether a snapshot may skip blocks that the check of forced inclusion would read: if DA has pruned
+    /// their epochs, or if a new node starts from an archive. It never skips a known omission.
+    pub(super) fn may_skip_blocks(&self, is_new: bool) -> bool {
+        let is_needed = self.gap.is_some() || (self.has_archive && is_new);
+        self.check.is_none() || (is_needed && self.store.reader().held_by().is_none())
     }
 
     pub(super) fn count_left_out(&self, txs: u64) {

@@ -26,7 +26,8 @@ use tracing::{debug, error, info, warn};
 
 use super::Syncer;
 use super::follow::forks::persist_evidence;
-use super::inclusion::Inclusion;
+use super::inclusion::{Inclusion, UNKNOWN};
+use crate::da_tail;
 use crate::log_throttle::LogThrottle;
 
 /// Settings for the forced inclusion check.
@@ -212,6 +213,11 @@ impl Check {
         self.left_out
     }
 
+    /// Returns whether forced transactions are known to be missing.
+    pub(super) const fn holds_finality(&self) -> bool {
+        self.left_out || self.awaited.is_some()
+    }
+
     /// Returns the highest block, at most `up_to`, that may become final.
     pub(super) fn up_to(&mut self, inclusion: &Inclusion, included: Height, up_to: Height) -> Height {
         match self.left_out {
@@ -229,6 +235,8 @@ enum Judgement {
     Later(DaHeight),
     /// These transactions are missing after the end of the grace period.
     LeftOut(Vec<Hash>),
+    /// The DA node has no block below this height.
+    Pruned(DaHeight),
 }
 
 /// The reason why an epoch could not be checked.
@@ -244,6 +252,8 @@ enum Error {
     Store(#[from] StoreError),
     #[error("block {0} is not stored yet")]
     NoBlock(Height),
+    #[error("the chain begins at a snapshot, or after pruned DA blocks")]
+    NoPlace,
 }
 
 /// A task that checks one epoch. Owns copies of its inputs so that the future does not borrow the actor.
@@ -258,7 +268,14 @@ struct EpochCheck {
 
 impl EpochCheck {
     async fn judge(self) -> Result<Judgement, Error> {
-        let mut missing = self.forced().await?;
+        let mut missing = match self.forced().await {
+            Err(Error::Da(DaError::Pruned(_))) => {
+                let PendingCheck { epoch, da, .. } = self.wanted;
+                let tail = da_tail::ask(&self.links.get, epoch.start, da, self.config.reply_within).await?;
+                return Ok(Judgement::Pruned(tail));
+            }
+            forced => forced?,
+        };
         if missing.is_empty() {
             return Ok(Judgement::Complete);
         }
@@ -269,6 +286,10 @@ impl EpochCheck {
                     to = self.wanted.epoch.end.0,
                     "forced inclusion is not checked for an epoch whose blocks are pruned"
                 );
+                return Ok(Judgement::Complete);
+            }
+            Err(error @ Error::NoPlace) => {
+                info!(to = self.wanted.epoch.end.0, "forced inclusion is not checked for an epoch: {error}");
                 return Ok(Judgement::Complete);
             }
             scanned => scanned?,
@@ -320,6 +341,7 @@ impl EpochCheck {
     async fn scan_chain(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
         let PendingCheck { epoch, height: from, da } = self.wanted;
         let (mut height, mut below, mut bytes, mut turn) = (from, 0, 0_u64, 0);
+        let mut earliest = da;
         while height >= self.reader.initial_height() && below < OUT_OF_ORDER && !missing.is_empty() {
             let at = match self.recent.get(&height) {
                 _ if height == from => Some(da),
@@ -327,7 +349,7 @@ impl EpochCheck {
                 None => self.reader.da_heights(height)?.map(|(header, data)| header.max(data)),
             };
             if at.is_some_and(|at| at >= epoch.start) {
-                below = 0;
+                (below, earliest) = (0, at.unwrap_or(earliest));
                 let block = self.reader.block(height)?.ok_or(Error::NoBlock(height))?;
                 if at.is_some_and(|at| at <= epoch.end) {
                     bytes += block.tx_bytes() as u64;
@@ -335,6 +357,9 @@ impl EpochCheck {
                 for tx in block.txs() {
                     missing.remove(&tx.hash());
                 }
+            } else if below == 0 && at.is_none_or(|at| at == UNKNOWN) {
+                // Whatever this epoch owes is in blocks that were made after its end.
+                return if earliest < epoch.end { Ok(bytes) } else { Err(Error::NoPlace) };
             } else {
                 below += 1;
             }
@@ -389,6 +414,18 @@ impl Syncer {
                 );
                 check.throttle.is_over();
                 check.progress.judged = Some(epoch.end);
+            }
+            Ok(Judgement::Pruned(tail)) => {
+                check.await_recorded(&self.reader, tail);
+                if check.awaited.is_none() {
+                    let to = DaHeight(da_tail::first_whole_epoch(check.progress.epochs, tail).0 - 1);
+                    warn!(
+                        from = epoch.start.0,
+                        to = to.0,
+                        "forced inclusion is not checked for epochs that DA has pruned"
+                    );
+                    check.progress.judged = Some(to);
+                }
             }
             Ok(Judgement::Later(until)) => {
                 info!(

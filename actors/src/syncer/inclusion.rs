@@ -86,6 +86,46 @@ impl Inclusion {
         commands
     }
 
+    /// Gives up on the next blobs if DA has pruned them. Every blob below `unread` has been seen, and `is_old` tells
+    /// whether a block can have been posted in the pruned range.
+    ///
+    /// Returns the commands for the blocks below the first header that was seen. If there are none, marks pruned data.
+    pub(super) fn presume(
+        &mut self,
+        progress: &DaProgress,
+        first: Height,
+        unread: DaHeight,
+        is_old: impl Fn(Height) -> bool,
+    ) -> Vec<Command> {
+        let unread = self.refused.map_or(unread, |refused| refused.min(unread));
+        let (next, is_read) =
+            (progress.included.next().max(first), |at: DaHeight| at > UNKNOWN && at < unread);
+        let header = self.seen.range(next..).find(|(_, places)| places.header.is_some_and(is_read));
+        let Some(to) = header.map(|(height, _)| height.previous()) else { return vec![] };
+        if to >= next {
+            let lanes = [(Lane::Header, progress.headers), (Lane::Data, progress.data)].into_iter();
+            let ranges = lanes.filter(|(_, done)| *done < to).map(|(lane, done)| {
+                Command::Submitted(Submitted { lane, from: done.next().max(first), to, da_height: UNKNOWN })
+            });
+            return if is_old(to) { ranges.chain([Command::Included(to)]).collect() } else { vec![] };
+        }
+        // Data is posted in order, so later data shows that none is on its way.
+        let later =
+            self.seen.range(next..).take(SCAN_LIMIT).find(|(_, places)| places.data.is_some_and(is_read));
+        let later = later.map(|(height, _)| *height);
+        for (height, places) in self.seen.range_mut(next..).take(SCAN_LIMIT) {
+            if places.data.is_none() && !places.empty {
+                let is_overdue =
+                    places.header.is_some_and(|at| at.0.saturating_add(DATA_DELAY_BLOCKS) < unread.0);
+                if !((is_overdue || later > Some(*height)) && is_old(*height)) {
+                    break;
+                }
+                places.data = Some(UNKNOWN);
+            }
+        }
+        vec![]
+    }
+
     /// Returns the DA height at which a block is complete, or `None` if its header or data has not been seen.
     #[must_use]
     pub fn place(&self, height: Height) -> Option<DaHeight> {
@@ -105,7 +145,13 @@ impl Inclusion {
     pub fn lowest_da(&self) -> Option<DaHeight> {
         // Blocks are roughly in order on DA, so checking the first entries is enough.
         let places = |places: &SeenAt| places.header.into_iter().chain(places.data);
-        self.seen.values().take(SCAN_LIMIT).flat_map(places).chain(self.refused).min()
+        self.seen
+            .values()
+            .take(SCAN_LIMIT)
+            .flat_map(places)
+            .filter(|at| *at > UNKNOWN)
+            .chain(self.refused)
+            .min()
     }
 
     /// Returns the DA height from which to reread skipped blobs, once the tracker is at most half full.
@@ -113,6 +159,12 @@ impl Inclusion {
         self.refused.take_if(|_| self.seen.len() <= self.most / 2)
     }
 }
+
+/// The DA height of a blob that was pruned before this node could see it.
+pub(super) const UNKNOWN: DaHeight = DaHeight(0);
+
+/// Number of DA blocks after a header at which its data is no longer expected. A mempool keeps it for 36.
+const DATA_DELAY_BLOCKS: u64 = 48;
 
 /// Number of tracked blocks that `lowest_da` examines, starting at the lowest block. The result is exact
 /// unless a higher block reached DA before all examined blocks.

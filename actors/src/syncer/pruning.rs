@@ -1,6 +1,7 @@
 //! Pruning of old block bodies when `node.keep_blocks` is set.
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
+use baton_messages::archive::LimitPruning;
 use baton_messages::command::Lane;
 use baton_messages::engine::Prune;
 use baton_messages::types::Height;
@@ -53,7 +54,25 @@ fn prune_to(keep: u64, now: &Watermarks) -> Option<Height> {
     (to.0 >= now.pruned.0.saturating_add(worth)).then_some(to)
 }
 
+impl Handler<LimitPruning> for Syncer {
+    type Result = ();
+
+    fn handle(&mut self, LimitPruning(limit): LimitPruning, ctx: &mut Context<Self>) {
+        // With a full disk no block becomes final, so nothing else would start the pruning.
+        if std::mem::replace(&mut self.prune_limit, limit).is_some() && limit.is_none() {
+            self.begin_pruning(ctx);
+        }
+    }
+}
+
 impl Syncer {
+    /// Makes pruning wait for the first `LimitPruning`, if the member has an archive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_archive(self, has_archive: bool) -> Self {
+        Self { prune_limit: has_archive.then_some(Height(0)), ..self }
+    }
+
     /// Prunes blocks beyond the retention limit. Called when the final height advances.
     pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
         let Some(links) = self.links.pruning.clone().filter(|_| !self.pruning) else { return };
@@ -76,6 +95,9 @@ impl Syncer {
         // Keep blocks that DA has lost, because they must be posted again.
         let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
         let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
+        // A new member closes its gap by pruning, and cannot keep for the archive what it never had.
+        let never_had = self.reader.complete_from();
+        let included = self.prune_limit.map_or(included, |limit| included.min(limit.next().max(never_had)));
         // A witness must close its gap, however small.
         let done = if self.config.executes { pruned } else { Height(0) };
         let now = Watermarks { tip, executed, included, snapshot, pruned: done };

@@ -499,7 +499,10 @@ impl Syncer {
         let history = self.snapshot.history(own_tip);
         let has_history =
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();
-        if writer.is_some() && has_history && self.snapshot.download.is_none() {
+        let is_short = history.0 < source.config.min_gain;
+        let keeps_blocks =
+            self.follow.as_ref().is_some_and(|it| has_history || !it.may_skip_blocks(is_short));
+        if keeps_blocks && self.snapshot.download.is_none() {
             return None;
         }
         source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);

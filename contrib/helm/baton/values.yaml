@@ -19,6 +19,7 @@ existing:
   # A ConfigMap with genesis.json, evnode.yaml and, for Ethereum, eth-genesis.json; empty: NAME-chain.
   chain: ""
   # A Secret with signer.json and passphrase, or with an external signer's signer.pub; empty: NAME-key.
+  # After a key is added or retired, secrets.sh prints a new name.
   key: ""
   # A Secret with ca.crt, tls.crt and tls.key. The certificate names every member; empty: NAME-tls.
   tls: ""
@@ -73,6 +74,7 @@ members:
   # For a cloud identity that may use a KMS key: docs/operate/signers.md.
   serviceAccountAnnotations: {}
   # For an external engine or signer, or further files and variables.
+  # A container with `restartPolicy: Always` starts before the node and ends after it (Kubernetes 1.29).
   extraContainers: []
   extraVolumes: []
   extraVolumeMounts: []

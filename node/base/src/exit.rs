@@ -27,7 +27,7 @@ pub enum ExitCode {
 }
 
 /// Time allowed for the final output, which can block if its reader has stalled.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Flushes stdout and exits the process immediately.
 ///

@@ -12,7 +12,9 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::fmt::Subscriber;
+use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::reload;
 
 use crate::exit::ExitError;
@@ -108,9 +110,25 @@ pub fn directives(log: &Log) -> String {
 ///
 /// Returns a configuration error if the directives cannot be parsed.
 pub fn start(log: &Log) -> Result<(), ExitError> {
+    start_with(log, None)
+}
+
+type Logger = Box<dyn tracing::Subscriber + Send + Sync>;
+
+/// A receiver of spans besides the log.
+#[doc(hidden)]
+pub type SpanLayer = Box<dyn Layer<Logger> + Send + Sync>;
+
+/// Parses directives. Exported spans pass at every log level, and write no log line.
+fn parse(directives: &str) -> Result<EnvFilter, ParseError> {
+    EnvFilter::builder().parse(format!("{directives},{}=info", baton_ports::spans::TARGET))
+}
+
+/// Like [`start`], and passes spans to `layer`.
+#[doc(hidden)]
+pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> {
     let directives = directives(log);
-    let filter = EnvFilter::builder().parse(&directives);
-    let filter = filter.map_err(|error| {
+    let filter = parse(&directives).map_err(|error| {
         ExitError::config(format!("log.level and log.filter are not valid together: {error}"))
     })?;
     let (lines, writer) = NonBlockingBuilder::default()
@@ -121,18 +139,20 @@ pub fn start(log: &Log) -> Result<(), ExitError> {
     let dropped = lines.error_counter();
     let subscriber =
         Subscriber::builder().with_env_filter(filter).with_writer(lines).log_internal_errors(false);
-    // Setting a second global subscriber fails, and the first one stays active.
-    let (started, reload): (_, Reload) = if log.json {
+    let (logger, reload): (Logger, Reload) = if log.json {
         let subscriber = subscriber.json().flatten_event(true).with_filter_reloading();
         let handle = subscriber.reload_handle();
-        let started = tracing::subscriber::set_global_default(subscriber.finish());
-        (started, Box::new(move |filter| handle.reload(filter)))
+        (Box::new(subscriber.finish()), Box::new(move |filter| handle.reload(filter)))
     } else {
         use std::io::IsTerminal;
         let subscriber = subscriber.with_ansi(io::stderr().is_terminal()).with_filter_reloading();
         let handle = subscriber.reload_handle();
-        let started = tracing::subscriber::set_global_default(subscriber.finish());
-        (started, Box::new(move |filter| handle.reload(filter)))
+        (Box::new(subscriber.finish()), Box::new(move |filter| handle.reload(filter)))
+    };
+    // Setting a second global subscriber fails, and the first one stays active.
+    let started = match layer {
+        Some(layer) => tracing::subscriber::set_global_default(logger.with(layer)),
+        None => tracing::subscriber::set_global_default(logger),
     };
     if started.is_ok() {
         *WRITER.lock().unwrap_or_else(PoisonError::into_inner) = Some(writer);
@@ -154,8 +174,7 @@ pub fn change(to: Option<&str>) -> Result<String, String> {
     let mut now = filter.now.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(to) = to {
         let wanted = wanted(&filter.configured, to)?;
-        let parsed = EnvFilter::builder().parse(&wanted);
-        let parsed = parsed.map_err(|error| format!("{to:?} is not valid: {error}"))?;
+        let parsed = parse(&wanted).map_err(|error| format!("{to:?} is not valid: {error}"))?;
         (filter.reload)(parsed).map_err(|error| error.to_string())?;
         *now = wanted;
     }

@@ -2,7 +2,8 @@
 //!
 //! Like ev-node's `local-da`, it accepts HTTP POST and WebSocket requests on any path, without
 //! authentication. Unlike `local-da`, it keeps blocks across restarts, stores each submission atomically,
-//! verifies commitments, charges Celestia's fees, and can inject delays and failures.
+//! verifies commitments, charges Celestia's fees, and can inject delays and failures. In its strict mode, it behaves like
+//! celestia-node instead.
 
 use std::future::Future;
 use std::io;
@@ -16,7 +17,7 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::extract::ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -34,6 +35,8 @@ use self::bank::Bank;
 use self::faults::Faults;
 use self::rpc::{Request, RpcError, response};
 use self::store::Store;
+pub use self::strict::StrictConfig;
+use self::strict::{Permission, Strict};
 use crate::exit::{ExitCode, ExitError};
 
 mod bank;
@@ -43,6 +46,7 @@ mod methods;
 mod rpc;
 mod socket;
 mod store;
+mod strict;
 
 /// The default balance of each account: one million TIA.
 pub const DEFAULT_BALANCE_UTIA: u64 = 1_000_000_000_000;
@@ -56,7 +60,7 @@ const MAX_CONNECTIONS: usize = 256;
 const MAX_WEBSOCKETS: usize = 256;
 /// Maximum total size of the HTTP request bodies in memory, in bytes.
 const MAX_BUFFERED_BODY_BYTES: usize = 4 * MAX_REQUEST;
-/// Maximum number of HTTP requests processed concurrently.
+/// Maximum number of requests processed concurrently.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 /// Grace period for running requests at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -170,6 +174,7 @@ pub struct DevDa {
 /// State shared by all requests.
 struct ServerState {
     store: Store,
+    strict: Option<Arc<Strict>>,
     bank: Bank,
     faults: Faults,
     max_blob_size: usize,
@@ -184,6 +189,12 @@ impl ServerState {
     async fn stopped(&self) {
         // An error means that the server was dropped, which also counts as shutdown.
         let _ = self.stop.clone().wait_for(|stop| *stop).await;
+    }
+
+    /// Runs the work of a request. A request that waits for its body or for a block takes no permit.
+    async fn work<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let _permit = self.requests.acquire().await.expect("the semaphore is never closed");
+        self.off_thread(work).await
     }
 
     /// Runs file I/O on the blocking pool.
@@ -202,6 +213,15 @@ impl ServerState {
 ///
 /// Returns an error if a setting is out of range, if the block file is unusable, or if binding fails.
 pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
+    bind_with(config, StrictConfig::default()).await
+}
+
+/// Like [`bind`], with the settings of the strict mode.
+///
+/// # Errors
+///
+/// Returns the errors of [`bind`].
+pub async fn bind_with(config: DevDaConfig, mode: StrictConfig) -> Result<DevDa, DevDaError> {
     check(&config)?;
     let store = Store::open(config.home.as_deref())?;
     let listen = |source| DevDaError::Listen { address: config.listen, source };
@@ -210,6 +230,7 @@ pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
     let (stop, stopped) = watch::channel(false);
     let shared = Arc::new(ServerState {
         store,
+        strict: mode.strict.then(|| Arc::new(Strict::new(mode, config.balance_utia))),
         bank: Bank::new(config.balance_utia),
         faults: Faults::new(config.latency, config.error_rate, config.seed),
         max_blob_size: config.max_blob_size,
@@ -218,6 +239,10 @@ pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
         sockets: Arc::new(Semaphore::new(MAX_WEBSOCKETS)),
         stop: stopped,
     });
+    // celestia-node always has a head.
+    if shared.strict.is_some() {
+        make_block(&shared).await;
+    }
     Ok(DevDa { listener, address, block_time: config.block_time, shared, stop })
 }
 
@@ -271,7 +296,7 @@ impl DevDa {
             tokio::select! {
                 biased;
                 () = &mut shutdown => break,
-                _ = ticks.tick() => make_empty_block(&self.shared).await,
+                _ = ticks.tick() => make_block(&self.shared).await,
                 Some(_) = connections.join_next() => {}
                 (accepted, permit) = accept => match accepted {
                     Ok((stream, _)) => {
@@ -297,10 +322,13 @@ impl DevDa {
     }
 }
 
-async fn make_empty_block(shared: &Arc<ServerState>) {
-    let store = shared.clone();
-    let made = shared.off_thread(move || store.store.append(now(), &[])).await;
-    if let Err(error) = made {
+async fn make_block(shared: &Arc<ServerState>) {
+    let worker = shared.clone();
+    let made = shared.off_thread(move || match &worker.strict {
+        Some(strict) => strict.make_block(&worker.store),
+        None => worker.store.append(now(), &[]).map(drop),
+    });
+    if let Err(error) = made.await {
         warn!(%error, "cannot make a block");
     }
 }
@@ -329,19 +357,23 @@ async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<ServerStat
 async fn entry(
     State(shared): State<Arc<ServerState>>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+    headers: HeaderMap,
     body: Body,
 ) -> Response {
-    let Ok(upgrade) = upgrade else { return post(&shared, body).await };
+    let permission =
+        shared.strict.as_ref().map_or(Some(Permission::Write), |strict| strict.permission(&headers));
+    let Some(permission) = permission else { return StatusCode::UNAUTHORIZED.into_response() };
+    let Ok(upgrade) = upgrade else { return post(&shared, permission, body).await };
     let Ok(permit) = shared.sockets.clone().try_acquire_owned() else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     upgrade.max_message_size(MAX_REQUEST).max_frame_size(MAX_REQUEST).on_upgrade(move |socket| async move {
-        socket::serve(socket, shared).await;
+        socket::serve(socket, shared, permission).await;
         drop(permit);
     })
 }
 
-async fn post(shared: &Arc<ServerState>, body: Body) -> Response {
+async fn post(shared: &Arc<ServerState>, permission: Permission, body: Body) -> Response {
     let (text, _held) = match shared.bodies.read(body, MAX_REQUEST, READ_TIMEOUT).await {
         Ok(read) => read,
         Err(Unread::TooSlow(_)) => return StatusCode::REQUEST_TIMEOUT.into_response(),
@@ -351,9 +383,7 @@ async fn post(shared: &Arc<ServerState>, body: Body) -> Response {
             return respond(StatusCode::PAYLOAD_TOO_LARGE, response(None, &Err(error)));
         }
     };
-    // Acquire the permit only after reading the body, so that a slow client cannot block other requests.
-    let _permit = shared.requests.acquire().await.expect("the semaphore is never closed");
-    let (id, answer) = answer(shared, text).await;
+    let (id, answer) = answer(shared, permission, text).await;
     let status = answer.as_ref().err().map_or(200, RpcError::status);
     let status = StatusCode::from_u16(status).expect("the statuses of errors are valid");
     if id.is_none() && answer.is_ok() {
@@ -367,12 +397,19 @@ fn respond(status: StatusCode, body: String) -> Response {
 }
 
 /// Executes one request, with any injected delay or failure. Returns the request's id and the JSON result.
-async fn answer(shared: &Arc<ServerState>, text: Bytes) -> (Option<Value>, Result<String, RpcError>) {
+async fn answer(
+    shared: &Arc<ServerState>,
+    permission: Permission,
+    text: Bytes,
+) -> (Option<Value>, Result<String, RpcError>) {
     let request = match Request::read(&text) {
         Ok(request) => request,
         Err(error) => return (None, Err(error)),
     };
     let id = request.id.clone();
+    if let Err(error) = permission.check(&request.method) {
+        return (id, Err(error));
+    }
     let fate = shared.faults.draw(methods::submits(&request.method));
     if !fate.delay.is_zero() {
         sleep(fate.delay).await;
@@ -380,13 +417,15 @@ async fn answer(shared: &Arc<ServerState>, text: Bytes) -> (Option<Value>, Resul
     if let Some(failure) = fate.failure.filter(|failure| !failure.carried_out) {
         return (id, Err(RpcError::application(failure.message)));
     }
-    let worker = shared.clone();
-    let text = text.clone();
-    let done = shared.off_thread(move || {
-        let request = Request::read(&text)?;
+    let (worker, copy) = (shared.clone(), text.clone());
+    let lenient = move || {
+        let request = Request::read(&copy)?;
         methods::call(&worker.store, &worker.bank, worker.max_blob_size, now(), &request)
-    });
-    let answer = done.await;
+    };
+    let answer = match &shared.strict {
+        Some(strict) => strict::call(shared, strict, text).await,
+        None => shared.work(lenient).await,
+    };
     match fate.failure {
         Some(failure) if answer.is_ok() => (id, Err(RpcError::application(failure.message))),
         _ => (id, answer),

@@ -13,7 +13,7 @@ use baton_evm_engine::rules::envelope::{self, Sent};
 use baton_evm_engine::state::records;
 use baton_evm_engine::state::tables::{BlockRecord, Key, ReceiptRecord, damaged};
 use baton_messages::chain::Block as Body;
-use baton_messages::types::Height;
+use baton_messages::types::{Hash, Height};
 use baton_storage::{Family, StoreError};
 
 use super::Api;
@@ -226,11 +226,14 @@ impl Api {
 
     /// Handles `eth_getTransactionReceipt`.
     pub(super) fn transaction_receipt(&self, hash: &B256) -> Result<Option<TransactionReceipt>, RpcError> {
+        let began = tokio::time::Instant::now();
         let is_pending = self.shared.pool.get(hash).is_some();
         let receipt = self.receipt(hash)?;
         if receipt.is_none() && !is_pending {
             self.expect_unknown_tx()?;
         }
+        let raw = || receipt.as_ref().and_then(|_| self.raw(hash).ok()?);
+        baton_ports::step!("tx.receipt", raw().map(|raw| Trace::Tx(Hash::of(&raw))), began.elapsed());
         Ok(receipt)
     }
 

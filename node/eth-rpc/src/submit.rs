@@ -41,6 +41,7 @@ impl Server {
     /// Submits several transactions in order. They share one disk write. An error in `raw` is
     /// returned in its place.
     pub(super) async fn send_all(&self, raw: Vec<Result<Bytes, RpcError>>) -> Vec<Result<B256, RpcError>> {
+        let began = tokio::time::Instant::now();
         let (senders, count) = (self.senders().clone(), raw.len());
         let _waiting = match self.capacity().begin_submission(count) {
             Ok(waiting) => waiting,
@@ -59,14 +60,17 @@ impl Server {
         };
         drop(expected);
         self.refuse_unfunded(&mut txs, &suspects).await;
-        let hashes: Vec<Option<B256>> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| tx.hash)).collect();
+        let hashes: Vec<_> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| (tx.id, tx.hash))).collect();
         let mut answers = self.send_verified(txs).await;
         for (answer, hash) in answers.iter_mut().zip(hashes) {
-            if let (Err(refusal), Some(hash)) = (&*answer, hash)
+            let Some((id, hash)) = hash else { continue };
+            if let Err(refusal) = &*answer
                 && self.was_sent_before(hash, refusal).await
             {
                 *answer = Ok(hash);
             }
+            let error = answer.as_ref().err().map(|error| &*error.message);
+            baton_ports::step!("tx.submit", [Trace::Tx(id)], began.elapsed(), eth.hash = %hash, error);
         }
         answers
     }

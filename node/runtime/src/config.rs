@@ -5,6 +5,8 @@
 
 mod archive;
 #[doc(hidden)]
+pub mod archive_url;
+#[doc(hidden)]
 pub mod celestia;
 pub mod cluster;
 pub mod control;
@@ -487,10 +489,13 @@ impl Config {
             return Ok(());
         }
         if !self.node.aggregator {
-            if self.da.address.is_empty() && self.p2p.peers.is_empty() {
+            if self.da.address.is_empty()
+                && self.p2p.peers.is_empty()
+                && self.settings.archive_url().is_none()
+            {
                 return not_set(
                     table::DA_ADDRESS.name,
-                    "a full node needs a DA node, or p2p.peers, to follow the chain",
+                    "a full node needs a DA node, or p2p.peers, or archive.url, to follow the chain",
                 );
             }
             if self.da.namespace.is_empty() && !self.da.address.is_empty() {

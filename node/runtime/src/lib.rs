@@ -2,12 +2,17 @@
 
 pub mod app;
 #[doc(hidden)]
+pub mod archive;
+#[doc(hidden)]
 pub mod backup;
 #[doc(hidden)]
 pub mod clock;
 pub mod config;
 #[doc(hidden)]
+pub mod deadlines;
+#[doc(hidden)]
 pub mod engines;
+mod expiry;
 #[doc(hidden)]
 pub mod import;
 pub mod init;
@@ -18,6 +23,7 @@ pub mod profile;
 pub mod record;
 pub mod run;
 pub mod start;
+mod traces;
 
 use baton_base::{exit, failpoints, genesis, home, logging};
 use baton_transport::{cluster, p2p};

@@ -7,6 +7,7 @@
 //! The profile is a JSON text, and its SHA-256 is the hash that an operator can pin. Readers ignore unknown fields,
 //! so later versions may add some.
 
+mod archived;
 #[doc(hidden)]
 pub mod fetch;
 #[doc(hidden)]

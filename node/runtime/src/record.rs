@@ -4,6 +4,7 @@
 //! Credentials are read again while the node runs, so they can be renewed without a restart.
 
 mod credentials;
+mod deadlines;
 mod etcd;
 mod failure;
 mod kubernetes;

@@ -4,8 +4,11 @@
 //! command or an integrity error. Only this module ends the process; the actors never do.
 
 mod admin_data;
+mod archive;
+mod blob_limit;
 mod branch;
 mod catch_up;
+mod checks;
 mod cluster_settings;
 mod compared;
 mod control;
@@ -16,6 +19,7 @@ mod members;
 mod newcomer;
 mod ports;
 mod resources;
+mod roster;
 mod settings;
 mod shutdown;
 mod signing;
@@ -36,7 +40,7 @@ use baton_actors::signer::guard::Progress;
 use baton_actors::world::{Clock, World};
 use baton_actors::{lookout, signer};
 use baton_messages::control::Principal;
-use baton_messages::types::{Hash, Height};
+use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::{Reader, Store};
 use control::ControlPort;
 use newcomer::Newcomer;
@@ -61,7 +65,7 @@ use crate::place::open_options;
 use crate::rpc::{self, Limits};
 use crate::start::{self, Start};
 use crate::status::{self, Board};
-use crate::wiring::{Node, Parts, Threads, Wiring};
+use crate::wiring::{Extras, Node, Parts, Threads, Wiring};
 use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2p};
 
 /// Runs the node until it receives a signal or a stop command.
@@ -92,6 +96,7 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     });
     // Dropping the system would wait for threads that may be blocked on a DNS lookup or on the disk.
     let _running = ManuallyDrop::new(system);
+    crate::traces::flush();
     exit::leave_soon(match &ended {
         Ok(false) => ExitCode::Clean,
         // The node has restored its lost store, and restarts below to produce blocks. This exit code applies
@@ -120,7 +125,7 @@ fn fail_stop_on_panic() {
 
 /// Runs a cluster member, which may be the only member.
 async fn serve(start: Start) -> Result<(), ExitError> {
-    let Start { config, genesis, mut keys } = start;
+    let Start { mut config, genesis, mut keys } = start;
     let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let has_engine = !config.raft.witness;
@@ -131,9 +136,13 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         }
         false => None,
     };
+    if let Some(da) = &da {
+        blob_limit::apply(&mut config, da).await;
+    }
     let da = da.map(Rc::new);
     let store = Store::open(open_options(&config.files, &genesis))?;
     let begins_after = check_store(&store, &config).await?;
+    store.begin_roster(crate::config::cluster::first_roster(&config.settings)?)?;
     failpoints::pass("node.store_opened");
     let mut newcomer = Newcomer::member(&config, &genesis, &store)?;
     newcomer.compare().await?;
@@ -188,6 +197,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.metrics.register(outside.registry.registry());
     let lookout = lookout_setup(&config, &journal);
     lookout.metrics.register(outside.registry.registry());
+    let mut extras = Extras::default();
+    (extras.lookout, extras.archiver) = (Some(lookout), archive::writing(&mut outside)?);
+    extras.da_start = DaHeight(config.da.start_height);
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     if let Some(da) = &da {
@@ -200,10 +212,19 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
-    let node = wiring.start_with(Some(lookout));
+    let (node, extra) = wiring.start_with_extras(extras);
+    outside.member = Some(checks::Member {
+        checked: extra.checked,
+        cluster: node.cluster.view.clone(),
+        certificate: certificate_expiry.clone(),
+        da_head: node.da.head.clone(),
+        spending: spending.clone(),
+        reader: store.reader(),
+        world: world.clone(),
+    });
 
     let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
-    let board = board.with_history(node.history.clone()).start();
+    let board = board.with_history(node.history.clone()).with_archive(extra.archive).start();
     let condition = rpc::Condition {
         node_status: board.clone().recipient(),
         // Readiness compares this time with block times, so it needs the same correction.
@@ -232,6 +253,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     };
     let (desk, mut servers) = (Arc::new(desk), Servers::new());
     desk.serve_members();
+    roster::publish(&config, desk.clone());
     servers.add(|closed| socket.serve(desk.clone(), closed));
     let posts_to_engine = config.posts_to_engine();
     let intake = intake(&node, posts_to_engine, &condition);

@@ -22,7 +22,7 @@ use crate::exit::ExitError;
 use crate::keys::Keyring;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
-use crate::{failpoints, genesis, keys, logging};
+use crate::{failpoints, genesis, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,7 +73,7 @@ baton_ports::debug_with!(Start { config, genesis });
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
-    logging::start(&config.log)?;
+    let enable_spans = crate::traces::start(&config)?;
     for warning in warnings {
         warn!("{warning}");
     }
@@ -89,6 +89,7 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     }
     let files = &config.files;
     let genesis = genesis::load(&files.genesis())?;
+    enable_spans(&genesis.chain_id);
     if config.raft.witness || !config.node.aggregator {
         return Ok(Start { config, genesis, keys: vec![] });
     }
@@ -135,9 +136,18 @@ fn check_certificates(config: &Config) -> Result<(), ExitError> {
 /// Returns a configuration error if a setting, a certificate or the access file is invalid.
 pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
     let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
-    AccessList::load(&settings.access).map_err(ExitError::config)?;
+    AccessList::load_as(&settings.access, config.settings.value(crate::config::table::CONTROL_STRICT_ACCESS))
+        .map_err(ExitError::config)?;
     let tls = ServerTls::open(settings.tls.clone())?;
     Ok(Some((settings, tls)))
+}
+
+/// Returns the warning about a doubtful name in the control API's access file.
+#[doc(hidden)]
+#[must_use]
+pub fn access_warning(config: &Config) -> Option<String> {
+    let path = Control::of(&config.settings, config.files.root()).ok()??.access;
+    Some(AccessList::load(&path).ok()?.doubt(&path)?.to_string())
 }
 
 /// Checks the settings and credentials of the node's listeners and clients, without connecting.
@@ -150,6 +160,7 @@ pub fn check_services(config: &Config) -> Result<(), ExitError> {
     check_certificates(config)?;
     config.raft.record.check()?;
     crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    crate::archive::open(&config.settings)?;
     if !config.raft.witness && !config.da.address.is_empty() {
         Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;
     }

@@ -3,6 +3,8 @@
 //! The configured id or alias is resolved once. Later requests name the key's ARN, so a moved alias does not
 //! affect a running node.
 
+mod sources;
+
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,13 +12,14 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use baton_ports::key::Urgency;
 use bytes::Bytes;
 use http::{Request, StatusCode};
-use reqsign_aws_v4::{DefaultCredentialProvider, RequestSigner, SharedConfig};
+use reqsign_aws_v4::{RequestSigner, SharedConfig};
 use reqsign_core::{Context, SignRequest};
 use reqwest::Url;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
+use self::sources::Sources;
 use crate::backend::Backend;
 use crate::cloud::host::Host;
 use crate::cloud::{Credentials, parse_spki};
@@ -33,7 +36,7 @@ pub(crate) struct Client {
     url: Option<Url>,
     config: SharedConfig,
     context: Context,
-    credentials: Credentials<DefaultCredentialProvider>,
+    credentials: Credentials<Sources>,
     regional: OnceCell<(Endpoint, RequestSigner)>,
     arn: OnceCell<String>,
 }
@@ -44,10 +47,9 @@ impl Client {
         if key_id.is_empty() {
             return Err(Error::Settings("set `key_id` to a key id, alias/NAME or an ARN".into()));
         }
-        let (mut config, mut chain) = (SharedConfig::new(), DefaultCredentialProvider::builder());
+        let mut config = SharedConfig::new();
         if let Some(profile) = &settings.profile {
-            // A configured profile takes precedence over keys in the environment.
-            (config, chain) = (config.with_profile(profile), chain.with_profile(profile).no_env());
+            config = config.with_profile(profile);
         }
         let arn_region = key_id.strip_prefix("arn:").and_then(|arn| arn.split(':').nth(2));
         if let Some(region) = settings.region.as_deref().or(arn_region) {
@@ -64,7 +66,7 @@ impl Client {
             url: url.map(|url| parse_url("endpoint", &url)).transpose()?,
             config,
             context: Host::default().context(),
-            credentials: Credentials::new(chain.build(), NO_CREDENTIALS, timeout),
+            credentials: Credentials::new(Sources::new(settings.profile.as_deref()), NO_CREDENTIALS, timeout),
             regional: OnceCell::new(),
             arn: OnceCell::new(),
         })

@@ -7,6 +7,7 @@ use baton_ports::key::{Key, KeyFailure, Signing, Urgency};
 use bytes::Bytes;
 use futures::FutureExt;
 use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::time::Instant;
 
 use crate::backend::Backend;
 use crate::lanes::Lanes;
@@ -81,6 +82,10 @@ impl Key for ExternalKey {
 
     fn is_external(&self) -> bool {
         true
+    }
+
+    fn confirmed_at(&self) -> Option<Instant> {
+        self.worker.client.backend.confirmed_at()
     }
 
     fn max_message_bytes(&self) -> Option<usize> {
@@ -173,7 +178,7 @@ fn about(provider: &Provider, error: Error) -> Error {
 }
 
 /// Validates the settings and creates the client, without contacting the service. Runs inside the key's runtime.
-fn create_backend(settings: &Settings) -> Result<Box<dyn Backend>, Error> {
+pub(crate) fn create_backend(settings: &Settings) -> Result<Box<dyn Backend>, Error> {
     let timeout = settings.limits.timeout;
     Ok(match &settings.provider {
         Provider::Vault(key) => Box::new(vault::Client::new(key, timeout)?),

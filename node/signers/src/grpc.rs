@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::wire::keys::{self, KeyType};
-use baton_ports::key::Urgency;
+use baton_ports::key::{PROBE, Urgency};
+use baton_web::deadlines::Deadline;
 use bytes::Bytes;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use self::connection::{Connection, Target};
 use self::proto::{GET_PUBLIC, GetPublicResponse, SIGN, SignRequest, SignResponse};
@@ -22,10 +24,13 @@ use crate::{Error, Grpc, PublicKey};
 
 /// Maximum time for connecting, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval at which a probe also tests a new connection, because an open one outlives the certificates.
+const HANDSHAKE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct Client {
     target: Target,
     connect_timeout: Duration,
+    handshake_tested: Mutex<Instant>,
     headers: Mutex<Option<Arc<Connection>>>,
     background: Mutex<Option<Arc<Connection>>>,
 }
@@ -36,6 +41,7 @@ impl Client {
         Ok(Self {
             target: Target::new(settings)?,
             connect_timeout: timeout.min(CONNECT_TIMEOUT),
+            handshake_tested: Mutex::new(Instant::now()),
             headers: Mutex::default(),
             background: Mutex::default(),
         })
@@ -48,13 +54,15 @@ impl Client {
         };
         let connection = match current.take().filter(|connection| connection.is_usable()) {
             Some(connection) => connection,
-            None => {
-                let within = self.connect_timeout;
-                let opened = tokio::time::timeout(within, Connection::open(&self.target)).await;
-                Arc::new(opened.map_err(|_| Error::Unavailable(format!("no connection within {within:?}")))??)
-            }
+            None => Arc::new(self.open().await?),
         };
         Ok(current.insert(connection).clone())
+    }
+
+    async fn open(&self) -> Result<Connection, Error> {
+        let within = self.connect_timeout;
+        let opened = tokio::time::timeout(within, Connection::open(&self.target)).await;
+        opened.map_err(|_| Error::Unavailable(format!("no connection within {within:?}")))?
     }
 }
 
@@ -67,9 +75,18 @@ impl Backend for Client {
     }
 
     async fn sign(&self, _: &PublicKey, message: Bytes, urgency: Urgency) -> Result<Bytes, Error> {
+        if message.starts_with(PROBE) && self.handshake_tested.lock().await.elapsed() >= HANDSHAKE_INTERVAL {
+            // The refusal of a client's certificate arrives only with the first reply.
+            let _: GetPublicResponse = self.open().await?.call(GET_PUBLIC, ()).await?;
+            *self.handshake_tested.lock().await = Instant::now();
+        }
         let reply: SignResponse = self.connection(urgency).await?.call(SIGN, SignRequest { message }).await?;
         // A stored signature must not keep the receive buffer alive.
         Ok(Bytes::copy_from_slice(&reply.signature))
+    }
+
+    async fn certificates(&self) -> Result<Vec<Deadline>, Error> {
+        self.target.certificates().await
     }
 }
 

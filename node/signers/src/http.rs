@@ -8,7 +8,7 @@ use baton_ports::http::{Proxy, builder};
 use bytes::Bytes;
 use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response, StatusCode};
-use reqwest::{Certificate, Url};
+use reqwest::{Certificate, Identity, Url};
 use serde_json::Value;
 
 use crate::Error;
@@ -30,15 +30,26 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Creates a client that trusts `roots`, or the system's roots if there are none.
     pub(crate) fn new(url: Url, roots: Vec<Certificate>) -> Result<Self, Error> {
+        Self::with_identity(url, roots, None)
+    }
+
+    /// Like [`Self::new`], with a client certificate.
+    pub(crate) fn with_identity(
+        url: Url,
+        roots: Vec<Certificate>,
+        identity: Option<Identity>,
+    ) -> Result<Self, Error> {
         let is_tls = url.scheme() == "https";
         // Without TLS, a proxy could read the credentials.
         let builder = builder(if is_tls { Proxy::UnlessLocal(&url) } else { Proxy::Never })
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
+            .tls_info(true)
             .tls_built_in_root_certs(is_tls && roots.is_empty());
+        let builder = identity.into_iter().fold(builder, reqwest::ClientBuilder::identity);
         let client = roots.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate).build();
         let client = client
-            .map_err(|error| Error::Settings(format!("cannot load the CA certificates: {}", cause(error))))?;
+            .map_err(|error| Error::Settings(format!("cannot load the certificates: {}", cause(error))))?;
         Ok(Self { url, client, is_failing: AtomicBool::new(false) })
     }
 
@@ -59,11 +70,8 @@ impl Endpoint {
             request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         let lost = |error| {
-            Error::Unavailable(format!(
-                "cannot reach {}: {}; check the address, the network and the CA certificate",
-                self.origin(),
-                cause(error)
-            ))
+            let cause = cause(error);
+            Error::Unavailable(format!("cannot reach {}: {cause}; {}", self.origin(), remedy(&cause)))
         };
         let mut response = self.client.execute(request.try_into().map_err(lost)?).await.map_err(lost)?;
         let status = response.status();
@@ -80,6 +88,7 @@ impl Endpoint {
         let mut reply = Response::new(Bytes::from(body));
         *reply.status_mut() = status;
         *reply.headers_mut() = std::mem::take(response.headers_mut());
+        *reply.extensions_mut() = std::mem::take(response.extensions_mut());
         Ok(reply)
     }
 
@@ -145,6 +154,18 @@ pub(crate) fn decode(text: Option<&str>, field: &str) -> Result<Vec<u8>, Error> 
 
 pub(crate) fn malformed(field: &str) -> Error {
     Error::Refused(format!("the reply has no valid {field}; check the address"))
+}
+
+/// Returns advice for a failed connection. rustls hides the verifier's error type, so only the text shows the cause.
+fn remedy(cause: &str) -> &'static str {
+    if cause.contains("CaUsedAsEndEntity") {
+        "the server presents an authority's certificate, such as the self-signed one of `openssl req -x509`: create it \
+         with `-addext basicConstraints=CA:FALSE`, or issue one from that authority"
+    } else if cause.contains("CertificateRequired") {
+        "the server requires a client certificate: for Vault, set VAULT_CLIENT_CERT and VAULT_CLIENT_KEY"
+    } else {
+        "check the address, the network and the CA certificate"
+    }
 }
 
 /// Returns the innermost cause. The URL is removed, because its query may contain a token.

@@ -13,6 +13,7 @@ mod backend;
 #[cfg(feature = "kms")]
 mod cloud;
 mod error;
+mod expiry;
 mod external;
 #[cfg(feature = "kms")]
 mod gcp;
@@ -28,6 +29,7 @@ mod tests;
 mod vault;
 
 pub use error::Error;
+pub use expiry::Expiry;
 pub use external::ExternalKey;
 pub use settings::{Aws, Gcp, Grpc, Limits, Pkcs11, Provider, Settings, Vault};
 

@@ -3,7 +3,12 @@
 //! Every request names the key version that has the node's public key, so a rotation inside Vault has no effect
 //! on the chain.
 
-use std::path::{Path, PathBuf};
+mod confirmation;
+mod server;
+mod token_expiry;
+
+use std::path::PathBuf;
+use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,16 +17,18 @@ use baton_messages::types::Hash;
 use baton_ports::da::credentials::AuthToken;
 use baton_ports::http::is_local;
 use baton_ports::key::Urgency;
+use baton_web::deadlines::Deadline;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use reqwest::Certificate;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
+use self::confirmation::Confirmation;
+use self::server::Server;
 use crate::backend::Backend;
-use crate::http::{Endpoint, decode, failure, malformed, parse_url, quote, request, secret_header};
+use crate::http::{decode, failure, malformed, parse_url, quote, request, secret_header};
 use crate::input::{self, is_segment, or_env};
 use crate::{Error, PublicKey, Vault};
 
@@ -31,7 +38,10 @@ const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
 
 pub(crate) struct Client {
-    endpoint: Endpoint,
+    server: Server,
+    confirmation: Confirmation,
+    /// The last time to live that a renewal granted in full, in seconds.
+    full_ttl: AtomicI64,
     token: TokenSource,
     namespace: Option<String>,
     key_path: String,
@@ -45,6 +55,8 @@ pub(crate) struct Client {
 enum TokenSource {
     File(PathBuf),
     Fixed(AuthToken),
+    /// The listener of a Vault Agent or Proxy adds its own token.
+    Agent,
 }
 
 impl Client {
@@ -68,15 +80,13 @@ impl Client {
         let token = match (&settings.token_file, or_env(None, &["VAULT_TOKEN", "BAO_TOKEN"])) {
             (Some(path), _) => TokenSource::File(path.clone()),
             (None, Some(token)) => TokenSource::Fixed(AuthToken::new(&token)),
+            (None, None) if is_local(&url) => TokenSource::Agent,
             (None, None) => return Err(invalid("set `token_file` or VAULT_TOKEN")),
         };
-        let ca_file = settings
-            .ca_file
-            .clone()
-            .or_else(|| or_env(None, &["VAULT_CACERT", "BAO_CACERT"]).map(PathBuf::from));
-        let roots = ca_file.as_deref().map(read_roots).transpose()?.unwrap_or_default();
         Ok(Self {
-            endpoint: Endpoint::new(url, roots)?,
+            server: Server::new(url, settings)?,
+            confirmation: Confirmation::default(),
+            full_ttl: AtomicI64::new(0),
             token,
             namespace: or_env(settings.namespace.as_deref(), &["VAULT_NAMESPACE", "BAO_NAMESPACE"]),
             key_path: format!("{mount}/keys/{key}"),
@@ -91,23 +101,27 @@ impl Client {
         match &self.token {
             TokenSource::File(path) => Ok(AuthToken::new(&input::read("token_file", path)?)),
             TokenSource::Fixed(token) => Ok(token.clone()),
+            TokenSource::Agent => Ok(AuthToken::new("")),
         }
     }
 
     async fn call(&self, method: Method, path: &str, body: String) -> Result<Value, Error> {
-        let token = self.token()?;
+        let (token, endpoint) = (self.token()?, self.server.endpoint());
+        let has_token = !matches!(self.token, TokenSource::Agent);
         let capability = if method == Method::GET { "read" } else { "update" };
         let mut builder = Request::builder()
             .method(method)
-            .uri(self.endpoint.at(&format!("v1/{path}")))
+            .uri(endpoint.at(&format!("v1/{path}")))
             .header("content-type", "application/json")
             // The listener of a Vault Agent can require this header.
-            .header("x-vault-request", "true")
-            .header("x-vault-token", secret_header(token.reveal())?);
+            .header("x-vault-request", "true");
+        if has_token {
+            builder = builder.header("x-vault-token", secret_header(token.reveal())?);
+        }
         if let Some(namespace) = &self.namespace {
             builder = builder.header("x-vault-namespace", namespace);
         }
-        let (status, reply) = self.endpoint.json(request(builder, body)?).await?;
+        let (status, reply) = endpoint.json(request(builder, body)?).await?;
         let detail = quote(&reply["errors"][0], Some(token.reveal()));
         Err(match status {
             StatusCode::OK => return Ok(reply),
@@ -115,6 +129,10 @@ impl Client {
                 "the server is a standby, and redirects are not followed; enable request forwarding, or use the \
                  address of the active server".into(),
             ),
+            StatusCode::FORBIDDEN if !has_token => Error::Refused(format!(
+                "access denied ({detail}); set `token_file` or VAULT_TOKEN, or use a Vault Agent with \
+                 use_auto_auth_token whose policy allows `{capability}` on {path}"
+            )),
             StatusCode::FORBIDDEN => Error::Refused(format!(
                 "access denied ({detail}); supply an unexpired token whose policy allows `{capability}` on {path}"
             )),
@@ -142,6 +160,21 @@ impl Client {
         let reply = reply.map_err(|error| Error::Unavailable(error.to_string()))??;
         let seconds = reply["auth"]["lease_duration"].as_u64().filter(|seconds| *seconds > 0);
         seconds.map(Duration::from_secs).ok_or_else(|| malformed("lease duration"))
+    }
+
+    async fn keep_tokens_alive(&self) {
+        // An agent renews its own token.
+        if matches!(self.token, TokenSource::Agent) {
+            return;
+        }
+        loop {
+            match self.token() {
+                Ok(token) => self.keep_alive(&token).await,
+                // Signing requests report the error.
+                Err(_) => sleep(TOKEN_CHECK_INTERVAL).await,
+            }
+            self.confirmation.withdraw();
+        }
     }
 
     /// Renews the token after each third of its time to live. Returns when the token is replaced.
@@ -184,6 +217,7 @@ impl Backend for Client {
     }
 
     async fn sign(&self, public: &PublicKey, message: Bytes, _: Urgency) -> Result<Bytes, Error> {
+        let attempt = self.confirmation.begin();
         let known = *self.version.lock().await;
         let version = match known {
             Some(version) => version,
@@ -194,17 +228,25 @@ impl Backend for Client {
         *self.version.lock().await = matches!(reply, Ok(_) | Err(Error::Throttled(_))).then_some(version);
         let (reply, prefix) = (reply?, format!("vault:v{version}:"));
         let signature = reply["data"]["signature"].as_str().and_then(|text| text.strip_prefix(&prefix));
-        decode(signature, "signature").map(Bytes::from)
+        let signature = decode(signature, "signature")?;
+        attempt.succeed();
+        Ok(signature.into())
     }
 
     async fn maintain(&self) {
-        loop {
-            match self.token() {
-                Ok(token) => self.keep_alive(&token).await,
-                // Signing requests report the error.
-                Err(_) => sleep(TOKEN_CHECK_INTERVAL).await,
-            }
-        }
+        futures::join!(self.keep_tokens_alive(), self.confirmation.maintain(&self.server));
+    }
+
+    fn confirmed_at(&self) -> Option<Instant> {
+        self.confirmation.last()
+    }
+
+    async fn certificates(&self) -> Result<Vec<Deadline>, Error> {
+        self.server.certificates().await
+    }
+
+    async fn token_deadlines(&self, now: i64) -> Result<Vec<Deadline>, Error> {
+        self.look_up_token(now).await
     }
 }
 
@@ -247,11 +289,4 @@ fn select_version(
         )));
     }
     Ok((version, public))
-}
-
-fn read_roots(path: &Path) -> Result<Vec<Certificate>, Error> {
-    let roots = Certificate::from_pem_bundle(input::read("ca_file", path)?.as_bytes()).ok();
-    roots
-        .filter(|roots| !roots.is_empty())
-        .ok_or_else(|| Error::Settings(format!("`ca_file`: {} contains no PEM certificate", path.display())))
 }

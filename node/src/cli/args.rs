@@ -21,7 +21,7 @@ use crate::cli::queue::QueueArgs;
 use crate::cli::rotation::RotationCommand;
 use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
-use crate::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig};
+use crate::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig, StrictConfig};
 use crate::doctor::DoctorArgs;
 use crate::import::ImportArgs;
 use crate::init::InitArgs;
@@ -116,7 +116,7 @@ pub enum Command {
 
 /// Arguments of `da`.
 #[derive(Clone, Debug, Args)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(args_conflicts_with_subcommands = true, args = strict_flags())]
 pub struct DaArgs {
     /// A subcommand to run instead of the server.
     #[command(subcommand)]
@@ -135,7 +135,7 @@ pub struct DaArgs {
     pub block_time: Duration,
 
     /// The maximum size of a blob.
-    #[arg(long, value_name = "BYTES", default_value_t = 7 << 20)]
+    #[arg(long, value_name = "BYTES", default_value_t = 7 << 20, conflicts_with = "strict")]
     pub max_blob_size: usize,
 
     /// The mean delay of each request.
@@ -153,6 +153,12 @@ pub struct DaArgs {
     /// The balance of each account at every start. Submissions cost as much as on Celestia.
     #[arg(long, value_name = "UTIA", default_value_t = DEFAULT_BALANCE_UTIA)]
     pub balance: u64,
+}
+
+/// Returns the flags of the strict mode. They are not fields of [`DaArgs`], which users build with a literal.
+fn strict_flags() -> Vec<clap::Arg> {
+    let flags = StrictConfig::augment_args(clap::Command::new("da"));
+    flags.get_arguments().map(|flag| flag.clone().help_heading("Strict mode")).collect()
 }
 
 impl From<DaArgs> for DevDaConfig {

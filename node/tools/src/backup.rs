@@ -8,6 +8,7 @@
 //!
 //! A restored home never continues as the member that was backed up: see `docs/adr/0033-restoring-a-backup.md`.
 
+mod archived;
 mod create;
 mod download;
 mod manifest;
@@ -42,11 +43,11 @@ pub enum BackupCommand {
     Create(Box<CreateArgs>),
     /// Check every file of a backup and the chain in its store, and rehearse its restore. Changes nothing.
     Verify {
-        /// The backup.
-        #[arg(value_name = "DIR")]
+        /// The backup, or an archive. A bucket's settings come from the environment, such as `BATON_ARCHIVE_ENDPOINT`.
+        #[arg(value_name = "DIR|URL")]
         backup: PathBuf,
     },
-    /// Make a new home from a backup, after every member is lost. The node catches up before it produces.
+    /// Make a new home from a backup or an archive, after every member is lost. The node catches up before it produces.
     Restore(Box<RestoreArgs>),
 }
 
@@ -69,8 +70,8 @@ pub struct CreateArgs {
 /// Arguments of `backup restore`.
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {
-    /// The backup.
-    #[arg(value_name = "DIR")]
+    /// The backup, or an archive.
+    #[arg(value_name = "DIR|URL")]
     pub backup: PathBuf,
 
     /// The directory with the key files, if the backup has none. A newer guard beside it is used too.
@@ -97,10 +98,13 @@ pub fn run(command: BackupCommand, home: Option<PathBuf>) -> Result<(), ExitErro
             args.node.home = args.node.home.or(home);
             create::run(&args)
         }
-        BackupCommand::Verify { backup } => verify::run(&backup),
+        BackupCommand::Verify { backup } => {
+            archived::url(&backup).map_or_else(|| verify::run(&backup), archived::verify)
+        }
         BackupCommand::Restore(mut args) => {
             args.node.home = args.node.home.or(home);
-            restore::run(&args)
+            archived::url(&args.backup)
+                .map_or_else(|| restore::run(&args), |url| archived::restore(url, &args))
         }
     }
 }

@@ -18,6 +18,9 @@ use crate::{keys, start, this_thread};
 /// Returns the error, including the exit code, with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     let genesis = start::check(config)?;
+    if let Some(doubt) = start::access_warning(config) {
+        note(&format!("warning: {doubt}"));
+    }
     let files = &config.files;
     // A missing p2p key is not an error, because startup generates one.
     if !config.p2p.listen_address.is_empty() && files.node_key().exists() {

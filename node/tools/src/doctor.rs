@@ -3,6 +3,7 @@
 //! The checks change nothing in the home, and contact only addresses in the node's settings. Each yields a
 //! `Finding`. A failed check does not end the others, so one run shows every problem.
 
+mod archive;
 #[cfg(feature = "evm")]
 mod block_time;
 mod clock;
@@ -14,6 +15,7 @@ mod ports;
 mod posting;
 mod services;
 mod signers;
+mod verdict;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -103,9 +105,11 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
         (ports, peers, da, engine)
     });
     let record = runtime.block_on(services::record(config));
+    findings.extend(runtime.block_on(archive::check(config, genesis.as_ref())));
+    let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
-    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));
+    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da).chain(verdict));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
     #[cfg(feature = "evm")]
     findings.extend(genesis.and_then(|genesis| block_time::check(config, &genesis)));

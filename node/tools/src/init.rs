@@ -124,10 +124,20 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     if path.exists() {
         let (config, warnings) = Config::load(root, flags, &env)?;
         refuse_complete(&config.files)?;
+        if let Some(misread) = config.settings.misread().first()
+            && !recommended::has_chain(&config, args)
+            && !config.files.genesis().exists()
+        {
+            return Err(ExitError::config(misread));
+        }
         let adopted = adopt::fetch(Given::File(&config), args)?;
         member::check(&config, args, adopted.as_ref())?;
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
+        let is_new_cluster = config.raft.cluster.is_some() && !recommended::has_chain(&config, args);
+        if is_new_cluster && !config.settings.get(table::RAFT_ROSTER.name).is_set() {
+            note("warning: any node certificate can join this cluster: set raft.roster to `admission named`");
+        }
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {
             // Warn of flags that differ from the file. The passphrase file is exempt, because it may differ
@@ -145,7 +155,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         }
         return Ok((config, adopted));
     }
-    let mut flags = with_defaults(flags, &env, args.member)?;
+    let mut flags = with_defaults(flags, &env, args)?;
     copied::add_signer(&mut flags, &env, args)?;
     let adopted = adopt::fetch(Given::Values { root, flags: &flags, env: &env }, args)?;
     match &adopted {
@@ -171,7 +181,7 @@ fn refuse_complete(files: &Home) -> Result<(), ExitError> {
 
 /// Adds the defaults of a new home to the flags: block production, a random DA namespace, and absolute paths
 /// to secret files.
-fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitError> {
+fn with_defaults(flags: &Flags, env: &Env, args: &InitArgs) -> Result<Flags, ExitError> {
     let mut flags = flags.clone();
     let is_set =
         |flags: &Flags, key: &str, variable: &str| flags.0.contains_key(key) || env.0.contains_key(variable);
@@ -190,7 +200,13 @@ fn with_defaults(flags: &Flags, env: &Env, member: bool) -> Result<Flags, ExitEr
     // Only a new chain gets a random namespace. Members and full nodes must be given their chain's namespace.
     let follows = flags.0.get(table::NODE_AGGREGATOR.name).or_else(|| env.0.get("BATON_NODE_AGGREGATOR"));
     let follows = follows.is_some_and(|value| is_bool(value, false));
-    if !member && !follows && !is_set(&flags, table::DA_NAMESPACE.name, "BATON_DA_NAMESPACE") {
+    let restores = is_set(&flags, table::NODE_CATCHUP_TIMEOUT.name, "BATON_NODE_CATCHUP_TIMEOUT")
+        && is_set(&flags, table::ARCHIVE_URL.name, "BATON_ARCHIVE_URL");
+    if !args.member
+        && !follows
+        && !restores
+        && !is_set(&flags, table::DA_NAMESPACE.name, "BATON_DA_NAMESPACE")
+    {
         let namespace = random_namespace();
         note(&format!(
             "da.namespace is not set: using {namespace}; it must be the same on every node and cannot change later"

@@ -57,6 +57,7 @@ fn add_member(registrar: &mut Registrar<'_>) {
     cluster::Metrics::default().add_to(registrar);
     wiring::Metrics::default().add_to(registrar);
     baton_actors::lookout::Metrics::default().add_to(registrar);
+    baton_actors::archiver::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);
@@ -83,6 +84,7 @@ fn add_shared(registrar: &mut Registrar<'_>) {
     rpc::Metrics::default().add_to(registrar);
     disk::Metrics::default().add_to(registrar);
     disk::GrowthMetrics::default().add_to(registrar);
+    baton_web::deadlines::Metrics::default().add_to(registrar);
     for listener in ["kv_http", "metrics_http", "app_http"] {
         rpc::serve::Metrics::default().add_to(&mut registrar.prefixed(listener));
     }

@@ -7,7 +7,8 @@
 //! ca/              the certificate authority; created once
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
-//! haproxy.cfg, prometheus.yml, alerts.yml
+//! roster           the statements for `baton cluster roster --file`
+//! haproxy.cfg, prometheus.yml, alerts.yml, renew.sh
 //! ```
 //!
 //! The homes have no guard and no store. `install.sh` creates both on the host, so copying a directory again can
@@ -62,6 +63,12 @@ pub struct PlanArgs {
 pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     let plan = Plan::read(&args.file)?;
     let out = output_directory(args)?;
+    for misread in &plan.misread {
+        if !chain::exists(&out) {
+            return Err(ExitError::config(misread));
+        }
+        note(&format!("warning: {misread}"));
+    }
     let nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
     let created: Vec<_> = out.ancestors().take_while(|directory| !directory.exists()).collect();
     files::create_directory(&out).map_err(ExitError::other)?;
@@ -83,6 +90,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     for node in &nodes {
         node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
+        let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
         let _ = writeln!(
             summary,
@@ -95,6 +103,15 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     for (name, text) in services::files(&plan, &nodes) {
         let path = out.join(name);
         let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());
+    }
+    let (roster, statements) = (out.join("roster"), plan.roster().join("\n"));
+    if update(&roster, format!("{}{statements}\n", hosts::GENERATED).as_bytes())? != Change::Unchanged
+        && chain.change != Change::New
+    {
+        note(&format!(
+            "to put the plan's roster into force, run `baton cluster roster --file {}`",
+            roster.display()
+        ));
     }
     for name in hosts::unlisted(&out, &nodes) {
         note(&format!(

@@ -301,6 +301,13 @@ impl<N: Net> Cluster<N> {
         let _ = self.shared.responder.set(responder);
     }
 
+    /// Sets the test for a certificate's names and fingerprint. Only the first call has an effect.
+    ///
+    /// A revoked certificate is refused in the handshake, and its open connections end within a second.
+    pub fn refuse_revoked(&self, is_revoked: impl Fn(&str) -> bool + Send + Sync + 'static) {
+        let _ = self.shared.gate.is_revoked.set(Box::new(is_revoked));
+    }
+
     /// Closes all connections and stops accepting new ones. Later calls fail.
     pub fn close(&self) {
         self.shared.gate.closing.cancel();
@@ -389,6 +396,10 @@ impl<N: Net> Transport for Cluster<N> {
         self.shared.gate.watch(gone);
     }
 
+    fn certificates(&self) -> Vec<(Uuid, String)> {
+        self.shared.gate.certificates()
+    }
+
     fn belongs_to(&self, cluster: Uuid) {
         self.shared.gate.cluster.send_if_modified(|known| {
             let changes = *known != Some(cluster);
@@ -411,6 +422,7 @@ async fn watch_certificates(gate: Arc<Gate>) {
             biased;
             () = gate.closing.cancelled() => return,
             _ = tick.tick() => {
+                gate.close_revoked();
                 let gate = gate.clone();
                 let reload_if_changed = move || {
                     if let Some(tls) = &gate.tls {

@@ -5,5 +5,6 @@ pub mod cluster;
 pub mod control;
 pub mod inquiry;
 pub mod p2p;
+pub mod validity;
 
 use baton_base::exit;

@@ -19,6 +19,8 @@ pub mod keys;
 pub mod protocol;
 pub mod queue;
 mod restoring;
+#[doc(hidden)]
+pub mod roster;
 pub mod routing;
 pub mod show;
 pub mod socket;

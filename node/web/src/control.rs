@@ -11,6 +11,7 @@ pub mod download;
 mod evnode;
 mod methods;
 pub mod rate_limit;
+mod roster;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-use self::access_file::AccessList;
+use self::access_file::{AccessList, Denial};
 pub use self::dispatch::REFUSAL_HEADER;
 use self::dispatch::{Methods, refused};
 use self::rate_limit::RateLimiter;
@@ -97,6 +98,9 @@ pub struct Config {
 
 /// The state shared by all requests.
 struct Api {
+    /// Whether a doubtful name makes the access file invalid.
+    is_strict: bool,
+    doubt_logged: std::sync::Once,
     config: Config,
     service: Arc<AdminService>,
     now: Now,
@@ -118,10 +122,10 @@ pub fn router(
     metrics: Metrics,
     fallback: Router,
 ) -> Router {
-    router_with_backups(config, service, now, metrics, fallback, None)
+    router_with_backups(config, service, now, metrics, fallback, None, false)
 }
 
-/// Like [`router`], and serves backups of `home`.
+/// Like [`router`], and serves backups of `home`. `is_strict` is `control.strict_access`.
 #[doc(hidden)]
 pub fn router_with_backups(
     config: Config,
@@ -130,11 +134,23 @@ pub fn router_with_backups(
     metrics: Metrics,
     fallback: Router,
     home: Option<Arc<dyn download::Source>>,
+    is_strict: bool,
 ) -> Router {
     let limiter = Mutex::new(RateLimiter::per_minute(config.rate_limit));
     let (viewers, operators) = (Semaphore::new(MAX_REQUESTS), Semaphore::new(MAX_REQUESTS));
     let commands = Arc::new(Semaphore::new(4 * MAX_REQUESTS));
-    let api = Arc::new(Api { config, service, now, metrics, limiter, viewers, operators, commands });
+    let api = Arc::new(Api {
+        is_strict,
+        doubt_logged: std::sync::Once::new(),
+        config,
+        service,
+        now,
+        metrics,
+        limiter,
+        viewers,
+        operators,
+        commands,
+    });
     let limited = |bytes| {
         let limits =
             connectrpc::Limits::default().with_max_request_body_size(bytes).with_max_message_size(bytes);
@@ -151,6 +167,7 @@ pub fn router_with_backups(
     home.map_or_else(Router::new, |home| {
         Router::new().route(download::PATH, download::route(api.clone(), home))
     })
+    .route(crate::admin::roster::PATH, roster::route(api.clone()))
     .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
     .route_service("/baton.admin.v1.AdminService/{method}", by_role)
     .fallback_service(fallback)
@@ -186,12 +203,20 @@ impl Api {
         certificate: ClientCertificate,
         address: String,
     ) -> Result<Principal, ConnectError> {
-        let path = self.config.access.clone();
+        let (path, is_strict) = (self.config.access.clone(), self.is_strict);
         #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
-        let list = tokio::task::spawn_blocking(move || AccessList::load(&path)).await;
+        let list = tokio::task::spawn_blocking(move || AccessList::load_as(&path, is_strict)).await;
         let now = i64::try_from((self.now)().0 / 1_000_000_000).unwrap_or(i64::MAX);
         let role = match list.map_err(|error| ConnectError::internal(error.to_string()))? {
-            Ok(list) => list.role(&certificate, now).map_err(|denial| denial.to_string()),
+            Ok(_) if self.service.revokes(&certificate.name, &certificate.fingerprint.to_string()) => {
+                Err(Denial::Revoked.to_string())
+            }
+            Ok(list) => {
+                if let Some(doubt) = list.doubt(&self.config.access) {
+                    self.doubt_logged.call_once(|| warn!("{doubt}"));
+                }
+                list.role(&certificate, now).map_err(|denial| denial.to_string())
+            }
             // The error quotes the file, so it goes only to the log.
             Err(error) => {
                 if self.take_token("").is_ok() {

@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod control;
+pub mod deadlines;
 pub mod explorer;
 pub mod kv_http;
 pub mod metrics;

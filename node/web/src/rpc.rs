@@ -32,7 +32,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use baton_messages::p2p::GetNetInfo;
 use baton_ports::barrier::Reads;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
@@ -48,6 +48,7 @@ pub use service::Chain;
 
 use crate::admin;
 use crate::body::{Budget, Unread};
+use crate::deadlines::Deadlines;
 use crate::explorer::{self, Source};
 use crate::metrics;
 
@@ -138,6 +139,12 @@ impl Server {
     #[must_use]
     pub fn for_metrics(listener: serve::Listener, metrics: metrics::Metrics, limits: Limits) -> Self {
         Self { listener, router: plain(metrics.router(), limits) }
+    }
+
+    /// Adds the node's deadlines to `/status`.
+    #[must_use]
+    pub fn with_deadlines(self, deadlines: Deadlines) -> Self {
+        Self { router: self.router.layer(Extension(deadlines)), ..self }
     }
 
     /// Returns the routes, so that another listener can serve them too.
@@ -386,12 +393,16 @@ struct StatusQuery {
 /// changed since that version, the response omits them.
 async fn status(
     State(plain): State<StatusState>,
+    deadlines: Option<Extension<Deadlines>>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
     let (Report { status, reasons }, recent) = futures::join!(plain.report(), plain.about.recent(seen));
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);
     plain.about.add_to(&mut body, &status, (plain.condition.now)(), recent);
+    if let Some(Extension(deadlines)) = deadlines {
+        body["deadlines"] = deadlines.to_json();
+    }
     let fresh = (header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ([fresh], Json(body)).into_response()
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Number;
 use tokio::sync::watch;
 
-/// Number of days left below which the status warns. `docs/alerts.yml` has the same limit.
+/// Number of days left below which the status warns. The list of deadlines has the same limit.
 const LOW_FUNDS_DAYS: f64 = 7.0;
 
 /// The source of a member's latest figures.

@@ -9,6 +9,7 @@ pub mod following;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
+use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::GetCluster;
 use baton_messages::history::{GetHistoryView, HistoryView};
 use baton_messages::raft::GetRaftView;
@@ -60,6 +61,7 @@ pub struct Board {
     config: Config,
     links: Links,
     history: Option<Recipient<GetHistoryView>>,
+    archive: Option<Recipient<GetArchiveView>>,
     store: Store,
     /// The latest query of the actors: its start time, and a shared future for its result. The query may
     /// still be running.
@@ -72,7 +74,13 @@ impl Board {
     /// Creates a board that queries the given actors and store.
     #[must_use]
     pub fn new(config: Config, links: Links, store: Store) -> Self {
-        Self { config, links, history: None, store, last: None }
+        Self { config, links, history: None, archive: None, store, last: None }
+    }
+
+    /// Adds the archive's progress to the status.
+    #[must_use]
+    pub fn with_archive(self, archive: Option<Recipient<GetArchiveView>>) -> Self {
+        Self { archive, ..self }
     }
 
     /// Adds the extent of the engine's history to the status.
@@ -103,7 +111,9 @@ impl Handler<GetNodeStatus> for Board {
             self.links.clone();
         let within = self.config.reply_within;
         let history = ask_history(self.history.clone(), within);
+        let archive = self.archive.clone();
         let answer = async move {
+            let archive = async { ask("archiver", &archive?, GetArchiveView, within).await };
             let signer = async {
                 match signer_view {
                     Some(signer_view) => ask("signer", &signer_view, GetSignerView, within).await,
@@ -122,13 +132,14 @@ impl Handler<GetNodeStatus> for Board {
                     None => Some(ReadsView::default()),
                 }
             };
-            let (raft, supervisor, queue, signer, cluster, history, reads) = futures::join!(
+            let (raft, supervisor, queue, signer, cluster, history, archive, reads) = futures::join!(
                 ask("raft", &raft_view, GetRaftView, within),
                 ask("supervisor", &supervisor_view, GetSupervisorView, within),
                 ask("sequencer", &queue_view, GetQueueView, within),
                 signer,
                 cluster,
                 history,
+                archive,
                 reads,
             );
             NodeStatus {
@@ -142,6 +153,7 @@ impl Handler<GetNodeStatus> for Board {
                 cluster,
                 follow: None,
                 history,
+                archive,
                 reads,
             }
         };

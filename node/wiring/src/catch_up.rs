@@ -201,6 +201,7 @@ impl<G: GuardStore> CatchUp<G> {
             return Ok(None);
         }
         let here = self.reader.hash(height).map_err(|error| error.to_string())?;
-        Ok(Some(Guarded { height, hash, here }))
+        // A chain that begins at a snapshot has no older headers, and the key has signed beyond them.
+        Ok((here.is_some() || height > self.reader.pruned()).then_some(Guarded { height, hash, here }))
     }
 }

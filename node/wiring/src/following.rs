@@ -11,6 +11,8 @@
 use std::rc::Rc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
+use baton_actors::archive::Archive;
+use baton_actors::archive_source::Purpose;
 use baton_actors::da::{self, DaLayer};
 use baton_actors::engine::{self, Execution};
 use baton_actors::syncer::{self, follow, forced};
@@ -38,6 +40,16 @@ pub enum OnOmission {
     Wait,
 }
 
+/// An archive that a node reads beside its peers.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ReadArchive {
+    pub archive: Archive,
+    pub purpose: Purpose,
+    /// Whether a takeover waits for a peer, which may be ahead of the archive.
+    pub needs_peer: bool,
+}
+
 /// The configuration of each actor.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -60,7 +72,7 @@ pub struct Settings {
     /// Number of recent blocks to keep; `None` keeps all.
     pub keep_blocks: Option<u64>,
     /// The conditions for downloading a snapshot from a peer; `None` disables downloads. A node that verifies
-    /// forced inclusion needs every block, so it never downloads a snapshot.
+    /// forced inclusion downloads one only if DA has pruned its next blocks, or to start from an archive.
     pub snapshots: Option<syncer::snapshots::Config>,
 }
 

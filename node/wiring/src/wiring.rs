@@ -27,8 +27,12 @@ use baton_actors::key_tracker::StoredKeys;
 use baton_actors::raft::transport::Transport;
 use baton_actors::supervisor::{self, Producer};
 use baton_actors::world::World;
-use baton_actors::{da_submitter, executor, inbox, p2p, raft, reaper, sequencer, signer, syncer, timekeeper};
+use baton_actors::{
+    archiver, da_submitter, executor, inbox, lookout, p2p, raft, reaper, sequencer, signer, syncer,
+    timekeeper,
+};
 use baton_messages::app_calls::AppCalls;
+use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume, SurveyKeys,
 };
@@ -44,6 +48,7 @@ use baton_messages::supervisor::{
     DiskHealthChanged, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
 };
 use baton_messages::timing::MeasureTiming;
+use baton_messages::types::DaHeight;
 use baton_storage::{Reader, Store};
 
 pub use pool::{Pool, PoolLinks};
@@ -216,6 +221,28 @@ pub struct Wiring {
     pub da_reports: Vec<Recipient<DaReported>>,
     /// Callbacks that give replacement actors their outgoing links. See [`Wiring::on_start`].
     pub on_start: Vec<OnStart>,
+}
+
+/// What a member can start with, beside its [`Wiring`].
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Extras {
+    /// With a lookout, the node produces only once its tip is confirmed (P13).
+    pub lookout: Option<lookout::Setup>,
+    #[doc(hidden)]
+    pub archiver: Option<archiver::Setup>,
+    /// Forced transactions below this DA height are given up if the DA node has pruned them.
+    pub da_start: DaHeight,
+}
+
+/// The handles that a [`Node`] lacks.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ExtraPorts {
+    /// Reports the archive's progress; `None` without an archiver.
+    pub archive: Option<Recipient<GetArchiveView>>,
+    /// Takes the results of the periodic checks.
+    pub checked: Recipient<supervisor::Checked>,
 }
 
 /// Handles to a running member, for its servers and for tests.

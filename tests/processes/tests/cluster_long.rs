@@ -111,7 +111,7 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
         known["command_version"].as_u64().unwrap_or(0)
     };
     let before = versions().await;
-    let knows_more = u64::from(baton_messages::command::COMMAND_VERSION) > before;
+    let knows_more = u64::from(baton_messages::command::SHARED_VERSION) > before;
     if knows_more {
         members.until("entries of this version", || async { versions().await > before }).await;
     }

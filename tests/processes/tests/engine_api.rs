@@ -1,6 +1,6 @@
 //! Tests nodes that execute their blocks in real geth processes over the Engine API.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -39,6 +39,39 @@ const FULL: u64 = 2_000;
 /// Number of blocks to wait for before a test continues.
 const SETTLE_BLOCKS: u64 = 5;
 
+/// An Ethereum client's program.
+pub enum Client {
+    Geth(PathBuf),
+    EvReth(PathBuf),
+}
+
+impl Client {
+    pub async fn started(&self, home: &Path, genesis: &str) -> Geth {
+        let mut client = match self {
+            Self::Geth(program) => Geth::new(program, home, genesis).await,
+            Self::EvReth(program) => Geth::ev_reth(program, home, genesis).await,
+        };
+        client.start().await;
+        client
+    }
+
+    pub const fn dialect(&self) -> &'static str {
+        match self {
+            Self::Geth(_) => "testing",
+            Self::EvReth(_) => "evolve",
+        }
+    }
+}
+
+/// Returns the URLs of JSON-RPC and of the Engine API in ev-reth's dialect. For geth, they are those of a new proxy.
+pub async fn evolve_urls(client: &Geth) -> (String, String) {
+    if client.is_ev_reth() {
+        return (client.eth_url(), client.engine_url());
+    }
+    let proxy = EvReth::before(client).await;
+    (proxy.url(), proxy.url())
+}
+
 /// A cluster in which each member has its own geth.
 struct Rig {
     members: Members,
@@ -49,33 +82,32 @@ struct Rig {
 
 impl Rig {
     async fn new(program: PathBuf, count: usize) -> Self {
-        Self::with(program, count, vec![]).await
+        Self::with(&Client::Geth(program), count, vec![]).await
     }
 
     /// Like `new`, with additional funded accounts.
-    async fn with(program: PathBuf, count: usize, mut funds: Vec<Fund>) -> Self {
+    async fn with(client: &Client, count: usize, mut funds: Vec<Fund>) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         funds.extend(genesis::dev_accounts());
         let genesis = genesis::new(CHAIN, &funds);
         let mut geths = vec![];
         for number in 0..count {
-            let mut geth =
-                Geth::new(&program, &directory.path().join(format!("geth{number}")), &genesis).await;
-            geth.start().await;
-            geths.push(geth);
+            geths.push(client.started(&directory.path().join(format!("geth{number}")), &genesis).await);
         }
         let (first, secret) = (geths[0].hash(0).await.expect("block 0"), geths[0].secret());
         let flags = [
             "--engine.kind",
             "engine-api",
             "--evm.dialect",
-            "testing",
+            client.dialect(),
             "--evm.jwt-secret-file",
             &secret,
             "--evm.genesis-hash",
             &first,
             "--evm.fee-recipient",
             FEES,
+            // An unoptimised ev-reth needs longer.
+            if geths[0].is_ev_reth() { "--node.block_time=3s" } else { "--node.block_time=1s" },
             // Use long timeouts. On a machine with few cores, the load of three members and three geths
             // delays heartbeats.
             "--raft.heartbeat_interval",
@@ -157,7 +189,7 @@ impl Rig {
 
 /// Returns the configuration of an engine that drives `geth`. The optional `proxy` makes geth look like
 /// ev-reth to the engine.
-fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
+pub fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
     let secret = std::fs::read_to_string(geth.secret()).expect("it was written");
     let now =
         || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_secs();
@@ -167,7 +199,7 @@ fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
         secret: Secret::read(&secret).expect("it is a secret"),
         genesis: first.parse().expect("it is a hash"),
         fee_recipient: Address::ZERO,
-        dialect: if proxy.is_some() { Dialect::Evolve } else { Dialect::Testing },
+        dialect: if proxy.is_some() || geth.is_ev_reth() { Dialect::Evolve } else { Dialect::Testing },
         within: Duration::from_secs(30),
         block_bytes: 5 << 20,
         follows: false,
@@ -176,22 +208,22 @@ fn config(geth: &Geth, proxy: Option<&EvReth>, first: &str) -> remote::Config {
 }
 
 /// Returns an engine with an in-memory store.
-fn engine(config: remote::Config, disk: &Disk) -> Remote {
+pub fn engine(config: remote::Config, disk: &Disk) -> Remote {
     Remote::new(config, Arc::new(disk.attach()), remote::RemoteHandle::default()).expect("there is a client")
 }
 
-fn block(number: u64, txs: &[Tx]) -> Arc<Block> {
+pub fn block(number: u64, txs: &[Tx]) -> Arc<Block> {
     let time = Timestamp((1_700_000_000 + number) * 1_000_000_000);
     let header = Header { height: Height(number), time, ..Header::default() };
     Block::shared(header, Data { metadata: None, txs: txs.to_vec() })
 }
 
-fn init() -> InitChain {
+pub fn init() -> InitChain {
     InitChain { time: Timestamp(0), initial_height: Height(1), chain_id: "geth".to_owned() }
 }
 
 /// Returns the indices of the skipped transactions.
-fn skipped(results: &[TxResult]) -> Vec<usize> {
+pub fn skipped(results: &[TxResult]) -> Vec<usize> {
     let skipped = results.iter().enumerate().filter(|(_, result)| matches!(result, TxResult::Skipped(_)));
     skipped.map(|(place, _)| place).collect()
 }
@@ -202,7 +234,7 @@ async fn geth_and_the_built_in_evm_agree_even_on_invalid_transactions() {
         let check = "geth_and_the_built_in_evm_agree_even_on_invalid_transactions";
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
-    makes_the_blocks_of_the_built_in_evm(program, Dialect::Testing).await;
+    makes_the_blocks_of_the_built_in_evm(&Client::Geth(program), Dialect::Testing).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -211,18 +243,17 @@ async fn geth_behind_ev_reths_dialect_makes_the_same_blocks() {
         let check = "geth_behind_ev_reths_dialect_makes_the_same_blocks";
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
-    makes_the_blocks_of_the_built_in_evm(program, Dialect::Evolve).await;
+    makes_the_blocks_of_the_built_in_evm(&Client::Geth(program), Dialect::Evolve).await;
 }
 
-async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect) {
+pub async fn makes_the_blocks_of_the_built_in_evm(client: &Client, dialect: Dialect) {
     let genesis = genesis::new(CHAIN_ID, &funds());
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut geth = Geth::new(&program, &directory.path().join("geth"), &genesis).await;
-    geth.start().await;
+    let geth = client.started(directory.path(), &genesis).await;
     let first = geth.hash(0).await.expect("block 0");
     let proxy = match dialect {
-        Dialect::Evolve => Some(EvReth::before(&geth).await),
-        Dialect::Testing => None,
+        Dialect::Evolve if !geth.is_ev_reth() => Some(EvReth::before(&geth).await),
+        Dialect::Evolve | Dialect::Testing => None,
     };
     let config = |first: &str| config(&geth, proxy.as_ref(), first);
     let (disk, own) = (Disk::new(), Disk::new());
@@ -236,6 +267,10 @@ async fn makes_the_blocks_of_the_built_in_evm(program: PathBuf, dialect: Dialect
     let mut lists = vec![];
     for (number, txs) in (1..=40).zip(Blocks::default()) {
         let mut txs: Vec<Tx> = txs.into_iter().map(|tx| Tx(tx.0)).collect();
+        if geth.is_ev_reth() && number >= 20 {
+            // ev-reth crashes if a roll-back meets a block that it cannot read.
+            txs.iter_mut().for_each(super::ev_reth::unreadable::make_readable);
+        }
         if number % 3 == 0 {
             // Add invalid transactions. A real block can contain them too, because forced transactions can be
             // arbitrary bytes.
@@ -405,14 +440,19 @@ async fn leaders_are_killed_with_their_geth_and_no_transfer_is_lost() {
         let check = "leaders_are_killed_with_their_geth_and_no_transfer_is_lost";
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
+    kill_leaders(&Client::Geth(program), ACCOUNTS).await;
+}
+
+/// Kills leaders with their clients, while `senders` accounts send transfers.
+pub async fn kill_leaders(client: &Client, senders: u64) {
     let rounds: usize =
         std::env::var("BATON_FAILOVERS").ok().and_then(|text| text.parse().ok()).unwrap_or(ROUNDS);
-    let mut rig = Rig::new(program, 3).await;
-    let accounts: Vec<Key> = (0..ACCOUNTS).map(Key::of).collect();
+    let mut rig = Rig::with(client, 3, vec![]).await;
+    let accounts: Vec<Key> = (0..senders).map(Key::of).collect();
     for (nonce, account) in (0..).zip(&accounts) {
         rig.eth.send(0, &transfer(nonce, account.address())).await;
     }
-    until("every account has money", || rig.eth.has_sent(0, rich().address(), ACCOUNTS)).await;
+    until("every account has money", || rig.eth.has_sent(0, rich().address(), senders)).await;
 
     let stop = Arc::new(AtomicBool::new(false));
     let send = |(index, key): (usize, &Key)| {
@@ -467,7 +507,7 @@ async fn leaders_are_killed_with_their_geth_and_no_transfer_is_lost() {
         }
     }
     let height = rig.compare().await;
-    println!("{rounds} leaders killed with their geth, {all} transfers in {height} blocks");
+    println!("{rounds} leaders killed with their client, {all} transfers in {height} blocks");
     for member in 0..3 {
         let (verified, built) = rig.hints(member).await;
         println!(
@@ -565,7 +605,7 @@ async fn followers_execute_full_blocks_once() {
     let senders: Vec<Key> = (0..batches * SENDERS).map(|number| Key::of(1_000 + number)).collect();
     let ether = U256::from(1_000_000_000_000_000_000_u64);
     let funds = senders.iter().map(|key| Fund { address: key.address(), balance: ether }).collect();
-    let mut rig = Rig::with(program, 3, funds).await;
+    let mut rig = Rig::with(&Client::Geth(program), 3, funds).await;
     rig.members.reach(SETTLE_BLOCKS).await;
     let (leader, first) = (rig.members.leader().await, rig.members.height().await);
     let mut before = vec![];

@@ -30,7 +30,7 @@ async fn has(node: &Follower, key: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forced_txs_commit_once_and_a_full_node_detects_an_omission() {
-    // The DA server makes one block per submission, plus one per second.
+    // The DA server makes ten blocks per second.
     let site = Site::made_with(&FAST, &["--forced-inclusion-epoch", "50"]).await;
     let mut node = started(&site).await;
     let checks = [(HONEST.0, HONEST.1.to_owned())];

@@ -16,11 +16,13 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use serde_json::Value;
 use serde_json::json;
-use sim::process::{Child, EvNode, EvReth, FEES, Follower, Geth, PATIENCE, Site, baton, free_ports, hashes};
+use sim::process::{Child, EvNode, FEES, Follower, Geth, PATIENCE, Site, baton, free_ports, hashes};
 use sim::skip;
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
+
+use super::engine_api::{Client, evolve_urls};
 
 const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block_time", "1s"];
 
@@ -237,19 +239,26 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let Some(program) = Geth::program() else {
         return skip(check, "geth", "BATON_GETH does not name geth");
     };
+    follow_and_take_over(&evm, &Client::Geth(program)).await;
+}
+
+pub async fn follow_and_take_over(evm: &Path, program: &Client) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let genesis =
         baton_evm_engine::rules::genesis::new(31_337, &baton_evm_engine::rules::genesis::dev_accounts());
     let mut geths = vec![];
     for name in ["old", "other"] {
-        let mut geth = Geth::new(&program, &directory.path().join(name), &genesis).await;
-        geth.start().await;
-        geths.push(geth);
+        geths.push(program.started(&directory.path().join(name), &genesis).await);
+    }
+    if geths[0].is_ev_reth() {
+        // A restarted ev-node can name block 0 as the head, so its client must not roll back.
+        geths[0].terminate().await;
+        geths[0].start_with(&[]).await;
     }
     let [geth, other] = &geths[..] else { unreachable!("there are two") };
-    let ev_reth = EvReth::before(geth).await;
-    let (first, secret, url) = (geth.hash(0).await.expect("block 0"), geth.secret(), ev_reth.url());
-    let client = ["--evm.eth-url", &url, "--evm.engine-url", &url, "--evm.jwt-secret-file", &secret];
+    let (eth, engine) = evolve_urls(geth).await;
+    let (first, secret) = (geth.hash(0).await.expect("block 0"), geth.secret());
+    let client = ["--evm.eth-url", &eth, "--evm.engine-url", &engine, "--evm.jwt-secret-file", &secret];
     let chain = ["--evm.genesis-hash", &first, "--evm.fee-recipient", FEES];
     // The site provides only the DA server. Its node is never started.
     let site = Site::new(&[]).await;
@@ -259,7 +268,7 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
     let theirs = ["--evnode.da.address", &da_url, "--evnode.da.namespace", "interop"];
     let pace = ["--evnode.node.block_time", "1s", "--evnode.da.block_time", "1s"];
     let pace = [&pace[..], &["--evnode.da.batching_strategy", "immediate"]].concat();
-    let mut old = EvNode::aggregator(&evm, &[&client[..], &chain, &theirs, &pace].concat()).await;
+    let mut old = EvNode::aggregator(evm, &[&client[..], &chain, &theirs, &pace].concat()).await;
     old.start().await;
     let key = baton_evm_engine::dev::Key::new(baton_evm_engine::dev::FIRST_KEY).expect("a constant is a key");
     let raw = key.transfer(31_337, 0, key.address(), alloy_primitives::U256::from(1), 10_000_000_000);
@@ -272,7 +281,8 @@ async fn a_chain_of_ev_nodes_evm_app_is_followed_and_taken_over() {
 
     let (eth, engine, other_secret) = (other.eth_url(), other.engine_url(), other.secret());
     let own = ["--evm.eth-url", &eth, "--evm.engine-url", &engine, "--evm.jwt-secret-file", &other_secret];
-    let own = [&own[..], &chain, &["--engine.kind", "engine-api", "--evm.dialect", "testing"]].concat();
+    let own =
+        [&own[..], &chain, &["--engine.kind", "engine-api", "--evm.dialect", program.dialect()]].concat();
     let port = free_ports(2);
     let [full_address, address] = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
     let own = [&own[..], &["--eth.address", &full_address, "--da.block_time", "1s"]].concat();

@@ -328,7 +328,8 @@ async fn bad_transactions_and_keys_are_refused_with_a_specific_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_dev_da_requests_are_refused_with_a_specific_error() {
-    let target = Target::new().await;
+    let mut target = Target::new().await;
+    target.site = target.site.with_lenient_da().await;
     let da = target.da();
     let namespace = Namespace::of("hostile").to_base64();
     let submit = |data: &str, more: &str| {

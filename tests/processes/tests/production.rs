@@ -9,9 +9,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use sim::process::{Apart, Haproxy, Link, Weather, baton, free_ports};
+use sim::process::{Apart, Child, Haproxy, Link, PATIENCE, Weather, baton, free_ports};
 use sim::skip;
 use tempfile::TempDir;
+use tokio::net::UdpSocket;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -62,7 +63,9 @@ fn five_commands_give_three_hosts_a_cluster() {
     let stage = Stage::new();
     stage.write(
         "after.sh",
-        "until_true curl -fsS --data a=b 'http://10.0.0.2:9090/tx?wait=executed' >posted.json",
+        "sh cluster/renew.sh cluster.yaml --authority\n\
+         ssh root@node3 cat /var/lib/baton/config/tls/ca.pem | cmp - cluster/ca/ca.pem\n\
+         until_true curl -fsS --data a=b 'http://10.0.0.2:9090/tx?wait=executed' >posted.json",
     );
     let shown = stage.follow("cluster-plan.md", "");
     assert!(shown.contains("node3  witness  10.0.0.3:5001"), "{shown}");
@@ -177,15 +180,53 @@ fn haproxy_accepts_the_planned_configuration() {
     for (engine, server) in [("evm", "server b [::1]:8545\n"), ("kv", "server b [::1]:9090 port 7331\n")] {
         let stage = Stage::new();
         let path = planned(&stage, engine).join("haproxy.cfg");
+        let text = fs::read_to_string(&path).expect("the plan has written it");
+        // HAProxy warns on a machine without a route to its name server.
+        fs::write(&path, text.replace("parse-resolv-conf", "nameserver unused 127.0.0.1:53")).unwrap();
         let (_, warnings) = run(Command::new(&haproxy).args(["-c", "-f"]).arg(&path));
         assert!(!warnings.contains("WARNING"), "{warnings}");
-        let text = fs::read_to_string(path).expect("HAProxy has read it");
         assert_eq!(text.matches(server).count(), 2, "{text}");
         assert!(
             !text.contains("server w ") && !text.contains("server f ") && !text.contains("BATON_"),
             "{text}"
         );
     }
+}
+
+#[tokio::test]
+async fn haproxy_follows_a_name_to_its_new_address() {
+    let Some(haproxy) = Haproxy::program() else {
+        return skip("haproxy_follows_a_name_to_its_new_address", "haproxy", "haproxy is not installed");
+    };
+    let (stage, port, dns) = (Stage::new(), free_ports(2), UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let config = fs::read_to_string(format!("{ROOT}/contrib/haproxy.cfg")).unwrap();
+    let own_dns = format!("nameserver test {}", dns.local_addr().unwrap());
+    stage.write("cfg", &config.replace("parse-resolv-conf", &own_dns).replace("libc,none", "none"));
+    let mut env = vec![
+        ("BATON_LISTEN", format!("127.0.0.1:{port}")),
+        ("BATON_MEMBER1", format!("one.test:{}", port + 1)),
+    ];
+    env.extend(["BATON_MEMBER2", "BATON_MEMBER3"].map(|name| (name, format!("127.0.0.1:{}", port + 1))));
+    let (args, log) = (
+        ["-db".into(), "-f".into(), stage.0.path().join("cfg").display().to_string()],
+        stage.0.path().join("log"),
+    );
+    let _haproxy = Child::of(&haproxy, "haproxy", &args, &env, &log);
+    let moves = async {
+        for host in [2, 3] {
+            let is_logged = |line: &str| line.starts_with('<') && line.contains(&format!("127.0.0.{host}"));
+            while !fs::read_to_string(&log).unwrap().lines().any(is_logged) {
+                let mut query = [0; 512];
+                let (_, from) = dns.recv_from(&mut query).await.unwrap();
+                // The query's id, a reply's header, the question, and one A record.
+                let record = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, 127, 0, 0, host];
+                let reply =
+                    [&query[..2], &[0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0], &query[12..26], &record].concat();
+                dns.send_to(&reply, from).await.unwrap();
+            }
+        }
+    };
+    assert!(tokio::time::timeout(PATIENCE, moves).await.is_ok(), "{:?}", fs::read_to_string(&log));
 }
 
 #[test]
@@ -195,6 +236,7 @@ fn promtool_accepts_the_planned_configuration() {
         let path = planned(&stage, "kv").join("prometheus.yml");
         let (shown, _) = run(Command::new("promtool").args(["check", "config"]).arg(&path));
         assert!(shown.contains("alerts.yml"), "{shown}");
+        run(Command::new("promtool").args(["test", "rules", &format!("{ROOT}/docs/alerts.test.yml")]));
         assert_eq!(fs::read_to_string(path).expect("promtool has read it").matches(":7331").count(), 5);
     }
 }

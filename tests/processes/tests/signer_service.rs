@@ -100,3 +100,36 @@ async fn chain_and_guard_survive_a_kill_of_the_signer_service() {
     let guarded = baton::keys::show_guard(&site.home).unwrap().hash.unwrap();
     assert!(last_line(&root.join("log")).ends_with(&guarded));
 }
+
+#[tokio::test]
+async fn commands_refuse_the_service_of_another_chain() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, port) = (directory.path(), free_ports(3));
+    write_private(&root.join("pass"), b"a passphrase for tests\n", Overwrite::Refuse).unwrap();
+    let key = "--signer.passphrase_file @/pass --insecure-fast-kdf";
+    expect_exit(root, &format!("signer init --home @/s --chain_id theirs {key}"), 0).await;
+    expect_exit(root, "tls ca --out @/ca", 0).await;
+    expect_exit(root, "tls node signer --address 127.0.0.1 --ca @/ca --out @/s/config/tls", 0).await;
+    expect_exit(root, "tls node n1 --ca @/ca --out @/n1", 0).await;
+    let _service = serve(root, port).await;
+    let grpc = format!(
+        "--signer.signer_type grpc --signer.grpc.address 127.0.0.1:{port} --signer.grpc.ca_file @/n1/ca.pem \
+         --signer.grpc.cert_file @/n1/node.pem --signer.grpc.key_file @/n1/node.key"
+    );
+    let init = format!("init --da.address http://127.0.0.1:{} --da.namespace n", port + 2);
+    expect_exit(root, &format!("{init} --home @/a --chain_id ours {key}"), 0).await;
+    expect_exit(root, &format!("keys add --home @/a {grpc}"), 75).await;
+    assert!(last_line(&root.join("log")).contains("theirs"));
+    expect_exit(root, &format!("{init} --home @/b --chain_id ours {grpc}"), 75).await;
+
+    expect_exit(root, &format!("{init} --home @/c --chain_id theirs {grpc}"), 0).await;
+    let (genesis, read) =
+        (root.join("c/config/genesis.json"), |path: &Path| std::fs::read_to_string(path).unwrap());
+    std::fs::write(&genesis, read(&genesis).replace("theirs", "ours")).unwrap();
+    expect_exit(root, "doctor --home @/c", 78).await;
+    assert!(
+        read(&root.join("log"))
+            .lines()
+            .any(|line| line.starts_with("FAIL  signer") && line.contains("theirs"))
+    );
+}

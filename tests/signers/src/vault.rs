@@ -114,6 +114,22 @@ impl Vault {
         self.unseal();
     }
 
+    /// Restarts the server with another certificate and key. Its TLS port then requires a certificate from `ca`.
+    pub fn require_clients_of(&mut self, ca: &str, cert: &str, key: &str) {
+        let config = fs::read(self.path("config.json")).expect("the configuration exists");
+        let mut config: Value = serde_json::from_slice(&config).expect("it is JSON");
+        let listener = &mut config["listener"][1]["tcp"];
+        listener["tls_require_and_verify_client_cert"] = json!(true);
+        listener["tls_client_ca_file"] = json!(self.ca_file());
+        listener["tls_cert_file"] = json!(self.path("own.crt"));
+        for (name, text) in
+            [("tls.crt", ca), ("own.crt", cert), ("tls.key", key), ("config.json", &config.to_string())]
+        {
+            write_secret(&self.path(name), text);
+        }
+        self.restart();
+    }
+
     /// Posts a request that must succeed, with the root token.
     pub fn write(&self, path: &str, body: &Value) -> Value {
         let (status, text) = self.post(path, body).expect("Vault replies");

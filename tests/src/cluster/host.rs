@@ -499,6 +499,10 @@ impl Host {
         *self.machine.borrow_mut() = wiped;
     }
 
+    pub(super) fn replace_machine(&self, machine: Machine) {
+        *self.machine.borrow_mut() = machine;
+    }
+
     pub(super) fn set_command_version(&self, version: u8) {
         self.command_version.set(Some(version));
     }

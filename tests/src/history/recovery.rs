@@ -128,6 +128,7 @@ impl Driver {
         self.clock_trial(history);
         self.rollout_trial(history);
         self.mistake_trial(history);
+        self.repair_trial(history);
         self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
         self.check_full_recovers();
         self.note_refusals();

@@ -43,6 +43,8 @@ pub(super) fn init_env() -> Vec<(&'static str, String)> {
     let values = [
         ("BATON_DA_BATCHING_STRATEGY", "immediate"),
         ("BATON_DA_BATCH_MAX_DELAY", "0s"),
+        // Open admission, as in a cluster that was upgraded.
+        ("BATON_RAFT_ROSTER", ""),
         ("BATON_AUDIT_EMPTY_BLOCKS_PER_LINE", "1"),
     ];
     values.map(|(name, value)| (name, value.to_owned())).into()

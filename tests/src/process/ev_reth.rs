@@ -1,12 +1,14 @@
 //! A proxy that emulates ev-reth's dialect of the Engine API on top of geth.
 //!
-//! The proxy is modelled on ev-reth's source at version 0.5.2. Tests that use it do not run ev-reth itself.
+//! The proxy follows ev-reth 0.5.2. One test of the dialect runs against both.
 //!
 //! - The payload attributes carry the transactions and the gas limit. The beacon block root is ignored.
 //! - Transactions that cannot be decoded or executed are omitted.
 //! - A transaction without a sender, with a cost that overflows or with a malformed deposit event fails the
 //!   whole payload. `engine_getPayload` then reports an unknown payload.
-//! - The payload id does not depend on the transactions, and the last payload is cached under its id.
+//! - The payload id does not depend on the transactions. A job keeps its first list until its payload is fetched.
+//! - After a restart, a block with a transaction of EIP-7702 is unreadable.
+//! - There is no `eth_config`, and `debug_setHead` does nothing.
 //! - `evolve_getNextProposer` returns the proposer that the test has set.
 //!
 //! geth limits the emulation. It cannot execute type `0x76`, so those transactions are omitted. It also cannot
@@ -44,6 +46,8 @@ struct Memory {
     jobs: HashMap<String, Option<Value>>,
     /// The last payload that was fetched, with its id.
     cached: Option<(String, Value)>,
+    /// The head at the last restart.
+    restarted_at: u64,
     /// The next proposer, by the block that has set it.
     proposers: BTreeMap<u64, B256>,
 }
@@ -96,6 +100,15 @@ impl EvReth {
         self.memory.lock().expect("nothing panics").proposers.insert(number, proposer);
     }
 
+    /// Behaves as after a restart at block `number`, up to which blocks are now read from the database.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the proxy has panicked.
+    pub fn restart_at(&self, number: u64) {
+        self.memory.lock().expect("nothing panics").restarted_at = number;
+    }
+
     /// Returns the URL that serves both the Engine API and Ethereum's JSON-RPC.
     #[must_use]
     pub fn url(&self) -> String {
@@ -142,12 +155,17 @@ impl Proxy {
         let (method, params) = (request["method"].as_str().unwrap_or_default(), &request["params"]);
         let answer = match method {
             "engine_forkchoiceUpdatedV3" if params[1].is_object() => self.build_payload(params, token).await,
+            "engine_forkchoiceUpdatedV3" => self.set_head(params, token).await,
             // The test chain runs the Osaka fork, so the caller must use `engine_getPayloadV5`.
             "engine_getPayloadV4" => Err(refused(-38005, "Unsupported fork")),
             "engine_getPayloadV5" => self.payload(&params[0].to_string()),
             "evolve_getNextProposer" => self.next_proposer(&params[0]).await,
+            "eth_getBlockByNumber" if self.is_unreadable(&params[0]).await => {
+                Err(refused(-32603, "cache service task stopped"))
+            }
             "txpoolExt_getTxs" => self.pending_txs().await,
-            "testing_buildBlockV1" => Err(refused(-32601, "Method not found")),
+            "debug_setHead" => Ok(Value::Null),
+            "testing_buildBlockV1" | "eth_config" => Err(refused(-32601, "Method not found")),
             _ => self.forward(method, params.clone(), token).await,
         };
         match answer {
@@ -172,6 +190,19 @@ impl Proxy {
         }
     }
 
+    /// Sets the head. Unlike geth, ev-reth also goes back below its final block.
+    async fn set_head(&self, params: &Value, token: Option<&str>) -> Answer {
+        let number = async |method, block: &Value| {
+            read::<U64>(&self.forward(method, json!([block, false]), None).await?["number"])
+        };
+        if let Ok(head) = number("eth_getBlockByHash", &params[0]["headBlockHash"]).await
+            && number("eth_getBlockByNumber", &json!("finalized")).await.is_ok_and(|last| head < last)
+        {
+            self.forward("debug_setHead", json!([head]), None).await?;
+        }
+        self.forward("engine_forkchoiceUpdatedV3", params.clone(), token).await
+    }
+
     /// Builds a payload from the transactions in the payload attributes.
     async fn build_payload(&self, params: &Value, token: Option<&str>) -> Answer {
         let mut attributes = params[1].clone();
@@ -191,10 +222,12 @@ impl Proxy {
         let head = &params[0]["headBlockHash"];
         let id =
             json!(format!("0x{}", &Hash::of(format!("{head}{attributes}").as_bytes()).to_string()[..16]));
-        if !self.memory().jobs.contains_key(&id.to_string()) {
+        let key = id.to_string();
+        if !self.memory().jobs.contains_key(&key) {
             attributes["parentBeaconBlockRoot"] = json!(B256::ZERO);
             let payload = self.run_job(head, &attributes, txs).await?;
-            self.memory().jobs.insert(id.to_string(), payload);
+            self.memory().cached.take_if(|(cached, _)| *cached == key);
+            self.memory().jobs.insert(key, payload);
         }
         updated["payloadId"] = id;
         Ok(updated)
@@ -236,6 +269,15 @@ impl Proxy {
         let payload = memory.jobs.remove(id).flatten().ok_or_else(|| refused(-38001, "Unknown payload"))?;
         memory.cached = Some((id.to_owned(), payload.clone()));
         Ok(payload)
+    }
+
+    async fn is_unreadable(&self, block: &Value) -> bool {
+        let stored = self.memory().restarted_at;
+        stored > 0
+            && self.forward("eth_getBlockByNumber", json!([block, true]), None).await.is_ok_and(|block| {
+                read::<U64>(&block["number"]).is_ok_and(|number| number.to::<u64>() <= stored)
+                    && block["transactions"].as_array().into_iter().flatten().any(|tx| tx["type"] == "0x4")
+            })
     }
 
     async fn next_proposer(&self, block: &Value) -> Answer {

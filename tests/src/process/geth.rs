@@ -1,4 +1,4 @@
-//! Runs geth as the Ethereum client that a node drives over the Engine API.
+//! Runs geth or ev-reth as the Ethereum client that a node drives over the Engine API.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,10 +15,19 @@ const SECRET: &str = "0707070707070707070707070707070707070707070707070707070707
 /// The account that receives the fees of EVM chains in tests.
 pub const FEES: &str = "0x00000000000000000000000000000000000000fe";
 
-/// A geth instance with its own data directory.
+const GETH_FLAGS: &str = "--gcmode archive --syncmode full --networkid 31337 --nodiscover --maxpeers 0 \
+    --miner.gaslimit 60000000 --rpc.http-body-limit 16 --http.api eth,net,web3,txpool,testing,debug --ws.api eth";
+
+const EV_RETH_FLAGS: &str = "--disable-discovery --addr 127.0.0.1 --log.file.max-files 0 --color never \
+    --http.api eth,net,web3,txpool,debug --ws.api eth,net,web3,txpool,debug --engine.cross-block-cache-size 32 \
+    --engine.persistence-threshold 0 --engine.memory-block-buffer-target 0 \
+    --engine.always-process-payload-attributes-on-canonical-head";
+
+/// An instance of geth or ev-reth with its own data directory.
 #[derive(Debug)]
 pub struct Geth {
     program: PathBuf,
+    is_ev_reth: bool,
     home: PathBuf,
     port: u16,
     child: Option<Child>,
@@ -38,12 +47,28 @@ impl Geth {
     ///
     /// Panics on any failure, as do the other methods of this type.
     pub async fn new(program: &Path, home: &Path, genesis: &str) -> Self {
+        Self::of(program, false, home, genesis).await
+    }
+
+    /// Like [`Geth::new`], for ev-reth. The test must run [offline](super::Apart::offline).
+    pub async fn ev_reth(program: &Path, home: &Path, genesis: &str) -> Self {
+        super::namespaces::assert_offline();
+        Self::of(program, true, home, genesis).await
+    }
+
+    #[must_use]
+    pub const fn is_ev_reth(&self) -> bool {
+        self.is_ev_reth
+    }
+
+    async fn of(program: &Path, is_ev_reth: bool, home: &Path, genesis: &str) -> Self {
         std::fs::create_dir_all(home).expect("a directory");
         std::fs::write(home.join("genesis.json"), genesis).expect("a file");
         std::fs::write(home.join("jwt.hex"), SECRET).expect("a file");
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(20)).build();
         let geth = Self {
             program: program.to_owned(),
+            is_ev_reth,
             home: home.to_owned(),
             port: free_ports(2),
             child: None,
@@ -54,6 +79,10 @@ impl Geth {
     }
 
     async fn init(&self) {
+        // ev-reth reads the genesis at every start.
+        if self.is_ev_reth {
+            return;
+        }
         let genesis = self.home.join("genesis.json").display().to_string();
         let mut args = vec!["init".to_owned()];
         args.extend(self.data());
@@ -102,28 +131,41 @@ impl Geth {
 
     /// Starts geth and waits until it responds.
     pub async fn start(&mut self) {
-        self.start_with(&[]).await;
+        let unwind: &[&str] = if self.is_ev_reth { &["--engine.allow-unwind-canonical-header"] } else { &[] };
+        self.start_with(unwind).await;
     }
 
-    /// Like [`Geth::start`], with additional flags.
+    /// Like [`Geth::start`], with additional flags. ev-reth cannot roll back unless they allow it.
     pub async fn start_with(&mut self, more: &[&str]) {
         assert!(self.child.is_none(), "it runs");
-        let mut args = self.data().to_vec();
+        let path = |name| self.home.join(name).display().to_string();
+        let (mut args, own) = match self.is_ev_reth {
+            true => (
+                vec![
+                    "node".to_owned(),
+                    format!("--chain={}", path("genesis.json")),
+                    format!("--datadir={}", path("data")),
+                ],
+                EV_RETH_FLAGS,
+            ),
+            false => (self.data().to_vec(), GETH_FLAGS),
+        };
         let flags = format!(
-            "--gcmode archive --syncmode full --networkid 31337 --nodiscover --maxpeers 0 --nat none --port 0 --ipcdisable \
-             --miner.gaslimit 60000000 --rpc.http-body-limit 16 --http --http.addr 127.0.0.1 --http.port {0} \
-             --http.api eth,net,web3,txpool,testing,debug --ws --ws.addr 127.0.0.1 --ws.port {0} --ws.api eth \
-             --authrpc.addr 127.0.0.1 --authrpc.port {1} --authrpc.jwtsecret",
+            "{own} --nat none --port 0 --ipcdisable --http --http.addr 127.0.0.1 --http.port {0} \
+             --ws --ws.addr 127.0.0.1 --ws.port {0} --authrpc.addr 127.0.0.1 --authrpc.port {1} --authrpc.jwtsecret",
             self.port,
             self.port + 1
         );
         args.extend(flags.split_whitespace().map(str::to_owned));
         args.push(self.secret());
         args.extend(more.iter().map(|flag| (*flag).to_owned()));
-        self.child = Some(Child::of(&self.program, "geth", &args, &[], &self.log()));
+        // An unoptimised ev-reth needs large stacks.
+        let env = [("RUST_MIN_STACK", (64 << 20).to_string())];
+        self.child = Some(Child::of(&self.program, "geth", &args, &env, &self.log()));
         let deadline = Instant::now() + PATIENCE;
         while self.ask("eth_chainId", json!([])).await.is_err() {
-            assert!(Instant::now() < deadline, "geth does not answer:\n{}", self.tail());
+            let runs = self.child.as_mut().is_some_and(|child| child.has_ended().is_none());
+            assert!(runs && Instant::now() < deadline, "geth does not answer:\n{}", self.tail());
             sleep(Duration::from_millis(100)).await;
         }
     }

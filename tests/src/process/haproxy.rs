@@ -60,7 +60,8 @@ impl Haproxy {
     /// Returns how often HAProxy has marked a member as down or up for web sockets. An even number means up.
     #[must_use]
     pub fn socket_state_changes(&self, member: usize) -> usize {
-        let log = self.log();
+        // In the foreground, HAProxy also prints each change as a warning, without syslog's priority.
+        let log: String = self.log().lines().filter(|line| line.starts_with('<')).collect();
         let count = |state| log.matches(&format!("Server sockets/member{} is {state}", member + 1)).count();
         count("DOWN") + count("UP")
     }

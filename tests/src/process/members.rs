@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::PATIENCE;
 use super::child::{Child, baton, free_ports, init_env};
+use super::da_network::DaNetwork;
 use super::da_scan::{self, NAMESPACES};
 use super::link::{Link, Weather};
 use super::namespaces::Namespaces;
@@ -107,6 +108,8 @@ pub struct Members {
     /// The replies that clients have received.
     pub oracle: Oracle,
     da: Option<Child>,
+    /// The URL of a DA node that the test runs instead.
+    external_da: Option<String>,
     port: u16,
     http: reqwest::Client,
 }
@@ -118,6 +121,19 @@ impl Members {
     ///
     /// Panics on any failure, as do the other methods of this type.
     pub async fn new(wish: Wish) -> Self {
+        let mut members = Self::homes(wish, None).await;
+        members.start_da().await;
+        members
+    }
+
+    /// Like [`Members::new`], for a cluster that posts to `network`.
+    pub async fn on(network: &DaNetwork, mut wish: Wish) -> Self {
+        wish.flags.push(format!("--da.block_time={:?}", network.block_time));
+        wish.env.push(("BATON_DA_AUTH_TOKEN".to_owned(), network.write_token.clone()));
+        Self::homes(wish, Some(network.url.clone())).await
+    }
+
+    async fn homes(wish: Wish, external_da: Option<String>) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut file = fs::OpenOptions::new();
         let file = file.write(true).create_new(true).mode(0o600).open(directory.path().join("passphrase"));
@@ -138,6 +154,7 @@ impl Members {
             members: members.collect(),
             oracle: Oracle::default(),
             da: None,
+            external_da,
             port: free_ports(1 + u16::try_from(count).expect("few") * PORTS),
             http: http.expect("an HTTP client"),
             directory: Some(directory),
@@ -152,7 +169,6 @@ impl Members {
         for number in 0..count {
             site.init(number).await;
         }
-        site.start_da().await;
         site
     }
 
@@ -270,7 +286,9 @@ impl Members {
     pub async fn start_da(&mut self) {
         let listen = self.address_of_da().to_string();
         let home = show(&self.root().join("da"));
-        let args = ["da", "--listen", &listen, "--block-time", "1s", "--home", &home];
+        // With forced inclusion, epochs depend on the DA block time. `Members::on` has a strict DA layer for that.
+        let is_strict = !self.wish.flags.iter().any(|flag| flag.contains("forced_inclusion"));
+        let args = [&["da", "--listen", &listen, "--home", &home], da_scan::mode(is_strict)].concat();
         let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
         self.da = Some(Child::start("da", &args, &[], &self.root().join("da-log")));
         let url = self.da_url();
@@ -294,7 +312,7 @@ impl Members {
     /// Returns the URL of the DA server.
     #[must_use]
     pub fn da_url(&self) -> String {
-        format!("http://{}", self.address_of_da())
+        self.external_da.clone().unwrap_or_else(|| format!("http://{}", self.address_of_da()))
     }
 
     fn address(&self, number: usize, offset: u16) -> SocketAddr {
@@ -400,7 +418,9 @@ impl Members {
             flags.push(("--evnode.da.address", self.da_url()));
             flags.push(("--evnode.da.namespace", NAMESPACES[0].to_owned()));
             flags.push(("--evnode.da.data_namespace", NAMESPACES[1].to_owned()));
-            flags.push(("--evnode.da.mempool_ttl", "1".to_owned()));
+            if self.external_da.is_none() {
+                flags.push(("--evnode.da.mempool_ttl", "1".to_owned()));
+            }
             flags.push(("--kv-endpoint", self.address(number, 1).to_string()));
             flags.push(("--evnode.signer.passphrase_file", show(&self.root().join("passphrase"))));
         }
@@ -660,17 +680,32 @@ impl Members {
     /// Waits until the queues are empty and the blocks are on DA. Then stops every member, and checks the
     /// stored data (P1, P2, P3, P7).
     pub async fn verify(&mut self) -> Found {
+        self.drain_and_stop().await;
+        self.check_stores(&da_scan::on_da(&self.http, &self.da_url()).await)
+    }
+
+    /// Like [`Members::verify`], for a cluster that posts to `network`.
+    pub async fn verify_on(&mut self, network: &DaNetwork) -> Found {
+        self.drain_and_stop().await;
+        // The DA node may confirm a submission before it has the block.
+        network.reach(network.height().await + 2).await;
+        self.check_stores(&network.blobs().await)
+    }
+
+    async fn drain_and_stop(&mut self) {
         self.drain().await;
         for number in 0..self.count() {
             if self.is_up(number) {
                 self.terminate(number).await;
             }
         }
-        let on_da = da_scan::on_da(&self.http, &self.da_url()).await;
+    }
+
+    fn check_stores(&self, on_da: &[Vec<Vec<u8>>; 2]) -> Found {
         let homes: Vec<Home> = self.members.iter().map(|member| member.home.clone()).collect();
         let keyed = (0..self.count()).filter(|number| !self.is_witness(*number));
         keyed.for_each(|number| check_guard(&homes[number]));
-        verify_all(&homes, &self.genesis(), &self.oracle, &on_da)
+        verify_all(&homes, &self.genesis(), &self.oracle, on_da)
     }
 
     fn genesis(&self) -> Genesis {

@@ -43,6 +43,46 @@ impl Apart {
         run_again(again.args(["--net", "--mount", "--"]).arg(program).env(INSIDE, "1"), test);
         Self::Done
     }
+
+    /// Like [`Apart::of`], for programs that must reach nothing but loopback. Each is given by the variable that names
+    /// it and by its capability, and the test is skipped if one is missing.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the test fails in the child process.
+    #[must_use]
+    pub fn offline(test: &str, programs: &[(&str, &str)]) -> Self {
+        let is_missing = |variable| std::env::var_os(variable).is_none_or(|path| path.is_empty());
+        if let Some((variable, capability)) = programs.iter().find(|(variable, _)| is_missing(variable)) {
+            crate::skip(
+                test.rsplit("::").next().unwrap_or(test),
+                capability,
+                &format!("{variable} is not set"),
+            );
+            return Self::Done;
+        }
+        let apart = Self::of(test);
+        if apart == Self::Inside {
+            assert_offline();
+            assert!(
+                Command::new("ip")
+                    .args(["link", "set", "lo", "up"])
+                    .status()
+                    .is_ok_and(|status| status.success())
+            );
+        }
+        apart
+    }
+}
+
+/// Asserts that no network interface but loopback is up.
+pub(super) fn assert_offline() {
+    let output = Command::new("ip").args(["-o", "link", "show", "up"]).output().expect("ip is installed");
+    let links = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success() && links.lines().all(|link| link.contains("LOOPBACK")),
+        "use Apart::offline: {links}"
+    );
 }
 
 /// Checks that this machine allows creating namespaces, veth pairs, bridges and mounts.

@@ -29,6 +29,7 @@ pub struct Site {
     /// The replies that clients have received.
     pub oracle: Oracle,
     da: Option<Child>,
+    is_da_strict: bool,
     port: u16,
     flags: Vec<String>,
     http: reqwest::Client,
@@ -57,6 +58,7 @@ impl Site {
             home: Home::new(root.join("node")),
             oracle: Oracle::default(),
             da: None,
+            is_da_strict: true,
             port: free_ports(3),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             http: reqwest::Client::builder().build().expect("an HTTP client"),
@@ -155,12 +157,21 @@ impl Site {
         let home = self.root().join("da");
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port)).to_string();
         let home = home.display().to_string();
-        let args = [&["da", "--listen", &listen, "--block-time", "1s", "--home", &home], flags].concat();
+        let args =
+            [&["da", "--listen", &listen, "--home", &home], da_scan::mode(self.is_da_strict), flags].concat();
         let args: Vec<String> = args.into_iter().map(str::to_owned).collect();
         let da = Child::start("da", &args, &[], &self.root().join("da-log"));
         self.da = Some(da);
         let url = self.da_url();
         self.until("the DA server", || async { self.http.get(&url).send().await.is_ok() }).await;
+    }
+
+    /// Restarts the DA server without its strict mode: it makes a block for each submission, and one each second.
+    pub async fn with_lenient_da(mut self) -> Self {
+        self.take_da().kill().await;
+        self.is_da_strict = false;
+        self.start_da(&[]).await;
+        self
     }
 
     /// Takes the DA server's process, so that the caller can stop it.
@@ -264,16 +275,18 @@ impl Site {
         self.da_call("blob.Submit", serde_json::json!([[blob], {}])).await;
     }
 
-    /// Appends an empty block to the DA layer.
+    /// Lets the DA layer grow by a block.
     pub async fn empty_da_block(&self) {
-        self.da_call("blob.Submit", serde_json::json!([[], {}])).await;
+        match self.is_da_strict {
+            true => self.da_call("header.GetByHeight", serde_json::json!([self.da_height().await + 1])).await,
+            false => self.da_call("blob.Submit", serde_json::json!([[], {}])).await,
+        };
     }
 
     /// Returns the latest height of the DA layer.
     pub async fn da_height(&self) -> u64 {
         let head = self.da_call("header.NetworkHead", serde_json::json!([])).await;
-        // The response omits a height of zero.
-        head["height"].as_str().map_or(0, |height| height.parse().expect("a height is a number"))
+        da_scan::height(&head)
     }
 
     /// Posts forced transactions to DA with `baton force`.

@@ -15,6 +15,9 @@ struct Layer {
     age: Rc<Cell<Option<u64>>>,
     away: Rc<Cell<bool>>,
     unreadable: Rc<Cell<u64>>,
+    /// The lowest height that is not pruned, and the operator's `da.start_height`.
+    tail: Rc<Cell<u64>>,
+    start: u64,
     blobs: Rc<RefCell<Vec<(u64, &'static str)>>>,
 }
 
@@ -37,6 +40,9 @@ impl Rig {
             let height = request.height.0;
             if from.away.get() || from.unreadable.get() == height {
                 return Err(DaError::Unavailable("scripted".to_owned()));
+            }
+            if height < from.tail.get() {
+                return Err(DaError::Pruned(height.to_string()));
             }
             if height > from.head.get() {
                 return Err(DaError::FromTheFuture(height.to_string()));
@@ -65,7 +71,9 @@ impl Rig {
         };
         let metrics = inbox::Metrics::default();
         let links = inbox::Links { get, head };
-        let inbox = Inbox::new(config, links, metrics.clone(), world(), stage.reader()).start();
+        let inbox = Inbox::new(config, links, metrics.clone(), world(), stage.reader())
+            .with_start(DaHeight(layer.start))
+            .start();
         Self { stage, layer, inbox, read, metrics }
     }
 
@@ -221,5 +229,37 @@ fn the_inbox_is_behind_until_the_first_da_reply() {
         let rig = Rig::start(layer);
         pass(3_000).await;
         assert!(rig.next().await.behind.is_some());
+    });
+}
+
+#[test]
+fn pruned_epochs_are_given_up_only_if_they_have_expired_or_the_operator_says_so() {
+    for (head, start, skips) in [(2_000, 0, false), (2_000, 120, true), (600_000, 0, true)] {
+        sim_run(1, move || async move {
+            let rig = Rig::start(Layer { start, ..Layer::default() });
+            rig.take(ForcedPosition { da_height: DaHeight(51), tx_index: 0 });
+            rig.layer.blobs.borrow_mut().extend([(60, "lost=1"), (1_560, "kept=1")]);
+            rig.layer.tail.set(120);
+            rig.layer.head.set(head);
+            rig.layer.unreadable.set(1_651);
+            pass(9_000).await;
+            let shown = rig.next().await;
+            assert_eq!(texts(&shown), Vec::from_iter(skips.then_some("kept=1")), "{head}, {start}");
+            assert!(skips || shown.behind.is_some_and(|reason| reason.contains("its oldest is 120")));
+        });
+    }
+}
+
+#[test]
+fn the_used_grace_rises_while_a_forced_transaction_is_not_on_da() {
+    sim_run(1, || async {
+        let rig = Rig::start(Layer::default());
+        rig.layer.blobs.borrow_mut().push((3, "a=1"));
+        for (head, percent) in [(50, 0), (60, 20), (80, 60)] {
+            rig.layer.head.set(head);
+            pass(3_000).await;
+            assert_eq!(rig.metrics.grace_used.get(), percent);
+            rig.take(rig.next().await.end);
+        }
     });
 }

@@ -1,6 +1,8 @@
 //! Tests of whole clusters in virtual time.
 
+mod archive;
 mod basics;
+mod celestia;
 mod censorship;
 mod chaos;
 mod clocks;
@@ -17,12 +19,15 @@ mod history;
 mod keys;
 mod log;
 mod membership;
+mod openraft;
 mod pause;
+mod pruned_da;
 mod reads;
 mod record;
 mod recovery;
 mod regressions;
 mod removal;
+mod roster;
 mod rule_heights;
 mod rules;
 mod settings;

@@ -137,6 +137,12 @@ struct CommitJson {
 }
 
 impl HeaderJson {
+    /// Returns whether validators have committed the block, as on Celestia. Development servers send no commit.
+    #[must_use]
+    pub fn has_commit(&self) -> bool {
+        self.commit.as_ref().is_some_and(|commit| commit.height > Some(0))
+    }
+
     /// Returns the height and the time of the DA block. Prefers the values in the nested `header` field,
     /// unless they are missing or zero. The returned time is zero if no field has a time.
     #[must_use]

@@ -1,21 +1,28 @@
-//! Writes the idempotency keys of operators' commands to the log.
+//! Writes the idempotency keys of operators' commands, and the roster, to the log.
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{Command, SHARED_VERSION, Verdict};
+use baton_messages::command::{Command, ROSTER_VERSION, SHARED_VERSION, Verdict};
 use baton_messages::control::KeyEntry;
+use baton_messages::roster::ROSTER_KEY;
 use baton_messages::types::Term;
 use bytes::Bytes;
 
 use super::pausing;
 use crate::members::shared::ClusterState;
-use crate::raft::change;
 use crate::raft::proposing::{confirmed, write};
+use crate::raft::{change, roster};
 
 pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<Option<Bytes>, ChangeError> {
     let (raft, view) = change::leading(shared)?;
     let term = Term(view.current_term);
     let mut commands = vec![Command::Key(entry.clone())];
-    if shared.reader().command_version() < SHARED_VERSION {
+    if let KeyEntry::Claim(ROSTER_KEY, value) = &entry {
+        roster::check_revocations(shared, &view, value)?;
+        if shared.reader().command_version() < ROSTER_VERSION {
+            roster::check_versions(shared, &view)?;
+            commands.insert(0, Command::Activate(ROSTER_VERSION));
+        }
+    } else if shared.reader().command_version() < SHARED_VERSION {
         let supported = pausing::supported_version(shared, &view).await.ok();
         let version = supported.filter(|version| *version >= SHARED_VERSION).ok_or_else(|| {
             ChangeError::Refused(format!(

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{Command, PAUSE_VERSION, Verdict};
+use baton_messages::command::{Command, PAUSE_VERSION, SHARED_VERSION, Verdict};
 use baton_messages::types::{LogIndex, Term};
 use tokio::time::{Instant, sleep};
 
@@ -69,7 +69,8 @@ pub(crate) async fn record(
     }
 }
 
-/// Returns the newest command version that every voter supports. Waits briefly for missing status reports.
+/// Returns the newest command version that every voter supports, below the roster's.
+/// Waits briefly for missing status reports.
 pub(super) async fn supported_version(shared: &ClusterState, view: &View) -> Result<u8, Refusal> {
     let deadline = Instant::now() + shared.silent_after().min(shared.times.request_timeout / 2);
     loop {
@@ -84,5 +85,5 @@ pub(super) async fn supported_version(shared: &ClusterState, view: &View) -> Res
     }
     let others = view.membership_config.membership().voter_ids().filter(|id| *id != shared.id());
     let versions = others.map(|id| shared.reported_version(id).unwrap_or(0));
-    Ok(versions.fold(shared.store.known_command_version(), u8::min))
+    Ok(versions.fold(shared.store.known_command_version().min(SHARED_VERSION), u8::min))
 }

@@ -52,6 +52,10 @@ impl Following {
         let fork =
             self.conflicts.first().map(|conflict| conflict.height).into_iter().chain(self.forked_at).min();
         let up_to = fork.map_or(tip, |fork| tip.min(fork.previous()));
+        let pruned = self.presume_pruned(up_to);
+        if !pruned.is_empty() {
+            return pruned;
+        }
         let progress = self.store.reader().da_progress();
         let up_to = match &mut self.check {
             Some(check) => check.up_to(&self.inclusion, progress.included, up_to),
@@ -66,7 +70,8 @@ impl Following {
         if let Some(read) = self.read {
             let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
             let unrecorded = unrecorded.chain(self.standby.lowest_da()).chain(self.rewind);
-            let unrecorded = unrecorded.chain(self.restart).chain(self.held).min();
+            let unrecorded =
+                unrecorded.chain(self.restart).chain(self.held).chain(self.gap.map(|gap| gap.from)).min();
             let unrecorded = unrecorded.filter(|_| !planted(Mutation::CursorAhead));
             self.record.cursor = unrecorded.map_or(read.next, |lowest| lowest.min(read.next));
             self.record.strict_from = self.record.strict_from.into_iter().chain(read.strict_from).min();

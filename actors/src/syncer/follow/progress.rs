@@ -110,6 +110,8 @@ impl Syncer {
     pub(in crate::syncer) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         follow.update_catch_up(Trigger::Now);
+        // A failing store is reported by the write below.
+        let _ = follow.review_gap();
         if let Some(check) = &mut follow.check {
             check.search_late(&self.reader);
         }

@@ -99,7 +99,8 @@ impl Following {
         // correct hash of the previous data.
         let (unlinked, is_base) =
             (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
-        Ok(if is_base { unlinked.or(ready) } else { ready.or(unlinked) })
+        // An archive has that hash, and a sequencer that is restored from it must continue the right one.
+        Ok(if is_base { unlinked.or(ready.filter(|_| !self.has_archive)) } else { ready.or(unlinked) })
     }
 
     /// Returns whether the data hash that the next block must reference is known. After a snapshot, the hash

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use actix::Recipient;
 use baton_messages::follow::ForcedIncluded;
-use baton_messages::types::{Hash, Height};
+use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::Reader;
 use tracing::info;
 
@@ -35,6 +35,17 @@ impl Check {
     /// Makes the node wait for late transactions instead of stopping. A stored omission is found again.
     pub(in crate::syncer) fn wait_for_late(&mut self, included: Recipient<ForcedIncluded>) {
         (self.included, self.left_out) = (Some(included), false);
+    }
+
+    /// Waits for the transactions in the stored evidence, if DA has pruned their epoch. A censor must not get its
+    /// blocks final by waiting for that.
+    pub(in crate::syncer) fn await_recorded(&mut self, reader: &Reader, tail: DaHeight) {
+        let open = reader.held_by().filter(|it| it.from < tail && self.progress.judged < Some(it.to));
+        if let Some(it) = open.filter(|_| !self.holds_finality()) {
+            let wanted =
+                PendingCheck { epoch: self.progress.epochs.at(it.to), height: it.height, da: it.da_height };
+            self.awaited = Some(Awaited::new(wanted, &it.txs));
+        }
     }
 
     /// Searches new blocks for the late transactions, once the evidence of their omission is stored.

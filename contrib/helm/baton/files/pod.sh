@@ -170,12 +170,18 @@ start() {
     exit "$status"
 }
 
-# A learner is not ready, because rolling updates and the disruption budget count ready pods as votes.
+eligible_voter() { get "$1" /raft/node | tr -d ' \n' | grep -v '"role":"learner"' | grep -o '"eligible":true'; }
+
+# Rolling updates and the disruption budget count ready pods as voters that could take over.
 ready() {
     if get 127.0.0.1 /raft/node | grep -Eq '"role": ?"learner"'; then
         die "$POD_NAME is not a voter: see \`baton cluster status\` and \`baton cluster promote\`"
     fi
     get 127.0.0.1 /health/ready || die "$POD_NAME is not ready: see \`baton cluster status\` and /health/ready"
+    if eligible_voter 127.0.0.1 >/dev/null; then return; fi
+    # A cause that all members share, such as the outage of a signer, must not empty the Service.
+    others=$(for member in $(members); do eligible_voter "$member.$MEMBER_DOMAIN" & done; wait)
+    [ -z "$others" ] || die "$POD_NAME could not take over: see \`baton cluster status\`"
 }
 
 stop() { # seconds
@@ -188,6 +194,16 @@ stop() { # seconds
     done
 }
 
+# Repeats the test, because a sidecar may still be starting. The doctor's other findings concern this Job's pod, or a
+# cluster that the upgrade may repair.
+check_keys() {
+    for _ in 1 2 3 4 5; do
+        failures=$(baton doctor 2>/dev/null | grep -E '^FAIL +(signer|passphrase) ') || return 0
+        sleep 3
+    done
+    die "$failures"
+}
+
 # Checks a temporary home of the first member, which is never started.
 check() {
     export POD_NAME="$first" BATON_RAFT_NODE_ID="$first" BATON_RAFT_ADVERTISE="$first.$MEMBER_DOMAIN:5001"
@@ -196,6 +212,7 @@ check() {
     configure
     baton init --member >/dev/null
     baton config check
+    check_keys
     # An upgrade must be able to repair a cluster that is down.
     cluster=$(find_cluster) || return 0
     for ordinal in $(echo "$cluster" | grep -oE "\"name\":\"$MEMBER_PREFIX-[0-9]+" | sed 's/.*-//'); do

@@ -109,6 +109,10 @@ instrumentation.prometheus: bool
 instrumentation.prometheus_listen_addr: text
 instrumentation.max_open_connections: number
 instrumentation.namespace: text
+instrumentation.tracing: bool
+instrumentation.tracing_endpoint: text
+instrumentation.tracing_service_name: text
+instrumentation.tracing_sample_rate: text
 log.level: text
 log.format: text
 log.filter: text
@@ -154,6 +158,7 @@ signer.grpc.timeout: duration
 signer.grpc.max_retries: number
 control.address: text
 control.access: text
+control.strict_access: bool
 control.rate_limit: number
 control.tls.ca: text
 control.tls.cert: text
@@ -165,6 +170,7 @@ raft.advertise: text
 raft.peers: text
 raft.dial: text
 raft.join: text
+raft.roster: text
 raft.witness: bool
 raft.heartbeat_timeout: duration
 raft.snapshot_threshold: number

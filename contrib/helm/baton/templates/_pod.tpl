@@ -107,6 +107,15 @@ spec:
       preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
       {{- end }}
   initContainers:
+    {{- /* The kubelet ends other containers at once, while the node still has to hand over. */}}
+    {{- $others := list }}
+    {{- range .group.extraContainers }}
+    {{- if eq (get . "restartPolicy") "Always" }}
+    - {{ toJson . }}
+    {{- else }}
+    {{- $others = append $others . }}
+    {{- end }}
+    {{- end }}
     - name: prepare
       command: [sh, /etc/baton/chart/pod.sh, prepare]
       {{- include "baton.container" . | nindent 6 }}
@@ -149,7 +158,7 @@ spec:
           {{- else }}
           exec: { command: [sleep, "5"] }
           {{- end }}
-    {{- with .group.extraContainers }}
+    {{- with $others }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
   volumes:

@@ -1,5 +1,6 @@
 {{- $members := dict "root" . "role" "member" "group" .Values.members }}
-# Stops an upgrade before it touches a pod, if the image does not run, a setting is invalid, or a member would be lost.
+# Stops an upgrade before it touches a pod, if the image does not run, a setting is invalid, a key does not sign, or a
+# member would be lost.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -16,10 +17,20 @@ spec:
     metadata:
       labels:
         {{- include "baton.roleSelector" (dict "root" . "role" "check") | nindent 8 }}
+      # An injected Vault Agent that kept running would keep the Job from ending.
+      annotations: {{ merge (dict "vault.hashicorp.com/agent-pre-populate-only" "true") (.Values.members.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "baton.podBasics" $members | nindent 6 }}
       restartPolicy: Never
-      automountServiceAccountToken: false
+      serviceAccountName: {{ include "baton.name" . | quote }}
+      automountServiceAccountToken: {{ .Values.lease.enabled }}
+      {{- if and .Values.members.extraContainers (semverCompare ">=1.29.0-0" .Capabilities.KubeVersion.Version) }}
+      # In this form, sidecars end with the check.
+      initContainers:
+        {{- range .Values.members.extraContainers }}
+        - {{ merge (dict "restartPolicy" "Always") . | toJson }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: check
           {{- include "baton.image" $members | nindent 10 }}

@@ -14,7 +14,7 @@ use super::frame::StoredBlob;
 use super::rpc::{self, Request, RpcError};
 use super::store::{NewBlock, Store};
 
-const NOT_FOUND: &str = "blob: not found";
+pub const NOT_FOUND: &str = "blob: not found";
 const FROM_THE_FUTURE: &str = "given height is from the future";
 const OVER_SIZE_LIMIT: &str = "blob: over size limit";
 
@@ -112,7 +112,7 @@ fn submit(
 }
 
 /// Validates a blob as strictly as a real DA node, so that client bugs show up during development.
-fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
+pub fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
     let data = blob.data.filter(|data| !data.is_empty());
     let data = data.ok_or_else(|| RpcError::application("blob: data must not be empty"))?;
     if data.len() > max_blob_size {
@@ -171,12 +171,12 @@ fn blobs_at(store: &Store, height: u64) -> Result<Vec<StoredBlob>, RpcError> {
     store.blobs(height).map_err(|error| failed(&error))
 }
 
-fn failed(error: &io::Error) -> RpcError {
+pub fn failed(error: &io::Error) -> RpcError {
     warn!(%error, "cannot use the block file");
     RpcError::application(format!("the dev DA layer cannot use its block file: {error}"))
 }
 
-fn blob_json(blob: StoredBlob) -> BlobJson {
+pub fn blob_json(blob: StoredBlob) -> BlobJson {
     BlobJson {
         namespace: NamespaceJson(blob.namespace),
         data: Some(blob.data),

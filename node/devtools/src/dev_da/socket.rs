@@ -17,6 +17,7 @@ use tracing::debug;
 
 use super::rpc::{Request, RpcError, response};
 use super::store::NewBlock;
+use super::strict::{self, Permission};
 use super::{ServerState, answer, methods};
 
 /// Interval between pings.
@@ -31,11 +32,12 @@ const MAX_CALLS: usize = 32;
 const MAX_SUBSCRIPTIONS: usize = 64;
 
 /// Serves a connection until it ends.
-pub async fn serve(socket: WebSocket, shared: Arc<ServerState>) {
+pub(super) async fn serve(socket: WebSocket, shared: Arc<ServerState>, permission: Permission) {
     let (sink, stream) = socket.split();
     let (out, outbox) = mpsc::channel(OUTBOX);
     let connection = Connection {
         shared: shared.clone(),
+        permission,
         out,
         calls: Arc::new(Semaphore::new(MAX_CALLS)),
         tasks: JoinSet::new(),
@@ -70,6 +72,7 @@ async fn write(mut sink: SplitSink<WebSocket, Message>, mut outbox: mpsc::Receiv
 
 struct Connection {
     shared: Arc<ServerState>,
+    permission: Permission,
     out: mpsc::Sender<Message>,
     calls: Arc<Semaphore>,
     tasks: JoinSet<()>,
@@ -110,9 +113,9 @@ impl Connection {
             _ => {
                 let calls = Arc::clone(&self.calls);
                 let permit = calls.acquire_owned().await.expect("the semaphore is never closed");
-                let (shared, out) = (self.shared.clone(), self.out.clone());
+                let (shared, permission, out) = (self.shared.clone(), self.permission, self.out.clone());
                 self.tasks.spawn(async move {
-                    let (id, answer) = answer(&shared, text).await;
+                    let (id, answer) = answer(&shared, permission, text).await;
                     if id.is_some() {
                         send(&out, response(id.as_ref(), &answer)).await;
                     }
@@ -134,7 +137,8 @@ impl Connection {
     async fn subscribe(&mut self, request: &Request<'_>) -> bool {
         self.subscriptions.retain(|_, end| !end.is_closed());
         let key = request.id.as_ref().map(Value::to_string);
-        let opened = match (request.namespace(), key) {
+        let namespace = self.permission.check(&request.method).and_then(|()| request.namespace());
+        let opened = match (namespace, key) {
             (Err(error), _) => Err(error),
             (Ok(_), None) => Err(RpcError::invalid_request("invalid request: a subscription needs an id")),
             (Ok(_), Some(_)) if self.subscriptions.len() >= MAX_SUBSCRIPTIONS => {
@@ -179,7 +183,11 @@ async fn push(
         match block {
             Ok(block) => {
                 let store = shared.clone();
-                let event = shared.off_thread(move || methods::event(&store.store, &block, namespace)).await;
+                let event = move || match store.strict {
+                    Some(_) => strict::event(&store.store, block.height, namespace),
+                    None => methods::event(&store.store, &block, namespace),
+                };
+                let event = shared.off_thread(event).await;
                 let text =
                     format!(r#"{{"jsonrpc":"2.0","method":"xrpc.ch.val","params":[{channel},{event}]}}"#);
                 if !send(&out, text).await {

@@ -322,7 +322,7 @@ async fn injected_errors_use_celestias_messages_and_may_store_blobs() {
     let request = json!({"id": 1, "method": "blob.Submit", "params": [[blob(NAMESPACE, "AQ==")], {}]});
     for _ in 0..64 {
         let text = Bytes::from(request.to_string());
-        words.insert(answer(&shared, text).await.1.unwrap_err().message);
+        words.insert(answer(&shared, Permission::Write, text).await.1.unwrap_err().message);
     }
     let expected = [
         "context deadline exceeded",

@@ -295,6 +295,8 @@ fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> 
         NAMESPACE.to_owned(),
         "--evnode.signer.passphrase_file".to_owned(),
         text(passphrase_file(home)),
+        // Without certificates, a name proves nothing.
+        "--raft.roster=".to_owned(),
         // Quick finality matters more than cost here.
         "--da.batching_strategy=immediate".to_owned(),
         "--da.batch_max_delay=0s".to_owned(),

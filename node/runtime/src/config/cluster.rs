@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use baton_messages::roster::Roster;
+
 use crate::config::key::TypedKey;
 use crate::config::settings::{Settings, contradiction};
 use crate::config::text::bindable;
@@ -317,6 +319,14 @@ pub(super) fn advertised(s: &Settings, key: TypedKey<String>, bound: &str) -> St
         Some(host) => format!("{host}:{port}"),
         None => bound.to_owned(),
     }
+}
+
+/// Returns the roster in `raft.roster`, if that has statements.
+pub(crate) fn first_roster(s: &Settings) -> Result<Option<Roster>, ConfigError> {
+    let statements = s.non_empty(table::RAFT_ROSTER);
+    let roster =
+        statements.map(|text| Roster::default().edited(&text.split([';', '\n']).collect::<Vec<_>>()));
+    roster.transpose().map_err(|rule| s.setting(table::RAFT_ROSTER).bad_value(&rule))
 }
 
 #[cfg(test)]

@@ -130,6 +130,12 @@ impl Settings {
                 u32::from(letter)
             )));
         }
+        if key.kind == Kind::Text
+            && let Some(warning) = file.misread(key.name, value, |it| redacted(key, it))
+        {
+            self.warnings.push(warning.clone());
+            self.misread.push(warning);
+        }
         self.set(key, &text, source)
     }
 
@@ -165,6 +171,31 @@ impl File<'_> {
             path: self.path.to_owned(),
             line: line_of(self.text, &format!("{}{key}", self.prefix)),
         }
+    }
+
+    /// Returns a warning if YAML has turned the text of `key`, such as `0x0abc`, into a number with other digits.
+    #[doc(hidden)]
+    pub fn misread(
+        &self,
+        key: &'static str,
+        value: &Yaml,
+        shown: impl Fn(&str) -> String,
+    ) -> Option<Warning> {
+        let Yaml::Number(number) = value else { return None };
+        let (digits, name) = (number.to_string(), key.rsplit('.').next()?);
+        let lines = self.text.lines().filter_map(|line| line.split('#').next());
+        let words =
+            lines.flat_map(|line| line.split([' ', '\t', ':', ',', '{', '}'])).filter(|it| !it.is_empty());
+        let (_, written) = words.clone().zip(words.skip(1)).find(|(before, word)| {
+            before.trim_matches(['"', '\'']).to_lowercase().ends_with(name)
+                && *word != digits
+                && serde_yaml_ng::from_str::<Yaml>(word).is_ok_and(|read| read == *value)
+        })?;
+        let text = format!(
+            "YAML reads it as the number {0}. Put it in quotes, or write \"{0}\" if the chain has run with it",
+            shown(&digits)
+        );
+        Some(Warning { said: SettingOrigin { key, value: shown(written), source: self.source(key) }, text })
     }
 
     /// Returns whether the value's line contains a backslash escape. The caller then assumes that any

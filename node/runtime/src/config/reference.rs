@@ -33,7 +33,7 @@ sources, without secrets.
 /// top-level keys.
 const TABLES: [&[&str]; 7] = [
     &["", "node"],
-    &["da"],
+    &["da", "archive"],
     &["p2p", "rpc", "kv"],
     &["engine", "eth", "evm"],
     &["queue", "sequencer", "block", "disk", "snapshot", "audit"],

@@ -30,7 +30,7 @@ const POOL_BLOCKS: u64 = 36;
 pub const TX_FRAME: usize = 16;
 
 /// Bytes of a blob that are reserved for data other than transactions.
-const BLOB_OVERHEAD: usize = 64 << 10;
+pub(crate) const BLOB_OVERHEAD: usize = 64 << 10;
 
 /// Validates the settings and returns the typed configuration with any warnings.
 #[doc(hidden)]
@@ -39,7 +39,9 @@ pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), 
     warnings.extend(super::signer::check(&settings, home)?);
     check_app(&settings)?;
     super::archive::check(&settings)?;
+    super::archive_url::check(&settings)?;
     cluster::check(&settings)?;
+    cluster::first_roster(&settings)?;
     super::record::check(&settings)?;
     let config = typed(home, settings);
     check(&config)?;
@@ -119,7 +121,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
             readiness_max_behind: s.value(table::NODE_READINESS_MAX_BLOCKS_BEHIND),
             readiness_window: s.value(table::NODE_READINESS_WINDOW_SECONDS),
             reads_da: !s.value(table::DA_ADDRESS).is_empty(),
-            asks_peers: !s.value(table::P2P_PEERS).is_empty(),
+            asks_peers: !s.value(table::P2P_PEERS).is_empty() || s.archive_url().is_some(),
             block_time: s.value(table::NODE_BLOCK_TIME),
             max_pending: backlog(s),
             lazy_mode: s.value(table::NODE_LAZY_MODE),

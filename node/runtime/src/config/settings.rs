@@ -117,6 +117,8 @@ impl fmt::Debug for Setting {
 pub struct Settings {
     values: BTreeMap<&'static str, Setting>,
     pub(super) warnings: Vec<Warning>,
+    /// The warnings about texts that YAML has read as other numbers.
+    pub(super) misread: Vec<Warning>,
     pub(super) empty_file: Option<PathBuf>,
 }
 
@@ -144,7 +146,7 @@ impl Settings {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
         let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
-        Self { values, warnings: vec![], empty_file: None }
+        Self { values, warnings: vec![], misread: vec![], empty_file: None }
     }
 
     /// Replaces the value and the source of one key.
@@ -238,6 +240,13 @@ impl Settings {
         &self.warnings
     }
 
+    /// Returns the warnings about texts that YAML has read as other numbers. A new chain must have none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misread(&self) -> &[Warning] {
+        &self.misread
+    }
+
     /// Returns the path of the configuration file if that file is empty.
     #[must_use]
     pub fn empty_file(&self) -> Option<&Path> {
@@ -329,6 +338,9 @@ pub(super) fn redacted(key: &Key, text: &str) -> String {
         Rule::Url | Rule::HttpUrl => credentials::shown(text),
         // A valid location has no credentials, and its path is the name of the record.
         _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
+        _ if key.name == "archive.url" && text.parse::<super::archive_url::ArchiveUrl>().is_ok() => {
+            text.to_owned()
+        }
         // A URL may carry credentials even in a setting that expects no URL.
         _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
         _ => text.to_owned(),

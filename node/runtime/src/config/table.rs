@@ -15,7 +15,6 @@ use crate::config::scope::{BLOCK_HOLDERS, EXECUTORS, PRODUCERS, READERS, SharedK
 use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
-const NO_TRACING: &str = "spans are not exported yet";
 const ONLY_FULL_NODES: &str = "for full nodes only";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
@@ -125,7 +124,8 @@ settings! {
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
-        .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork.");
+        .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork."),
+        restore(Reset);
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
@@ -188,7 +188,7 @@ settings! {
         recommended("30s", Nodes::Payers, "a quiet chain pays for few DA submissions; finality takes that much longer");
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
-        .doc("First DA height to read.");
+        .doc("First DA height to read. A member gives up the forced transactions below it, if its DA node has pruned them.");
     DA_MAX_BLOB_BYTES = own("da.max_blob_bytes", Bytes, "5242880")
         .rule(Rule::AtLeast(131_072))
         .doc("The DA layer's size limit per blob and per submission, same on every node. A forced transaction is skipped unless it is 1 KiB below this limit and at most 48 MiB."),
@@ -214,6 +214,7 @@ settings! {
     CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off."),
         restore(KeepIfUsable);
     CONTROL_ACCESS = own("control.access", Text, "config/control-access").rule(Rule::NotEmpty).doc("File with lines `ROLE NAME…` and `revoked FINGERPRINT`. It is read at every request.");
+    CONTROL_STRICT_ACCESS = own("control.strict_access", Bool, "false").doc("Refuse an access file with a name that looks like a comment, such as `//`, instead of warning. `baton init` sets it.");
     CONTROL_RATE_LIMIT = own("control.rate_limit", Count, "60").rule(Rule::Between(1, 60_000)).doc("Changes per minute that this member accepts from one certificate.");
     CONTROL_TLS_CA = own("control.tls.ca", Text, "").doc("PEM file with the authorities of client certificates; empty: `raft.tls.ca`. Changed `control.tls` files are reloaded.");
     CONTROL_TLS_CERT = own("control.tls.cert", Text, "").doc("The listener's certificate, with the host that clients dial; empty: `raft.tls.cert`.");
@@ -310,6 +311,18 @@ settings! {
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download another node's snapshot if it is at least this many blocks ahead; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
     SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
+    // archive
+    ARCHIVE_URL = own("archive.url", Text, "").doc("The chain's archive: `s3://BUCKET/PREFIX` or an absolute directory, or `https://…` for reading only. The leader uploads signed blocks and snapshots; other kinds of node read them.");
+    ARCHIVE_ENDPOINT = own("archive.endpoint", Text, "").rule(Rule::HttpUrl).doc("URL of an S3-compatible server; empty: `AWS_ENDPOINT_URL`, or AWS.");
+    ARCHIVE_REGION = own("archive.region", Text, "").doc("The bucket's region; empty: `AWS_REGION`, or `us-east-1`.");
+    ARCHIVE_ACCESS_KEY_ID = own("archive.access_key_id", Text, "").doc("Empty: `AWS_ACCESS_KEY_ID`, or the role of the pod or machine.");
+    ARCHIVE_SECRET_ACCESS_KEY = own("archive.secret_access_key", Text, "").secret().doc("The secret of `archive.access_key_id`. Prefer the environment to a flag.");
+    ARCHIVE_INTERVAL = own("archive.interval", Duration, "2s").rule(Rule::Positive).doc("Time between two uploads of new blocks. Each takes two writes.");
+    ARCHIVE_SNAPSHOT_INTERVAL = own("archive.snapshot_interval", Duration, "6h").doc("Minimum time between two archived snapshots; `snapshot.interval` determines when one is taken.");
+    ARCHIVE_KEEP_SNAPSHOTS = own("archive.keep_snapshots", Count, "2").rule(Rule::Between(1, 100)).doc("Number of newest snapshots in the archive. Up to three older ones stay if a restore needs them.");
+    ARCHIVE_KEEP_BLOCKS = own("archive.keep_blocks", Count, "0").doc("Minimum number of recent blocks in the archive, raised to `node.keep_blocks`; 0: all.");
+    ARCHIVE_RESTORE_WITHOUT_PEERS = own("archive.restore_without_peers", Bool, "false").doc("Let a restored sequencer produce although no peer replies. A full node that is ahead of the archive and DA is then on a fork."),
+        restore(Reset);
     // audit
     AUDIT_PATH = own("audit.path", Text, "audit.jsonl").rule(Rule::NotEmpty).doc("Record of signatures."),
         restore(Reset);
@@ -332,10 +345,10 @@ settings! {
     INSTRUMENTATION_NAMESPACE = same("instrumentation.namespace", Text, "evnode").rule(Rule::MetricName).doc("Prefix of the metrics that ev-node also has.");
     INSTRUMENTATION_PPROF = ignored("instrumentation.pprof", Bool, "false", NO_GO).doc("Serve profiles.");
     INSTRUMENTATION_PPROF_LISTEN_ADDR = ignored("instrumentation.pprof_listen_addr", Text, ":6060", NO_GO).doc("Address of profiles.");
-    INSTRUMENTATION_TRACING = ignored("instrumentation.tracing", Bool, "false", NO_TRACING).doc("Export spans.");
-    INSTRUMENTATION_TRACING_ENDPOINT = ignored("instrumentation.tracing_endpoint", Text, "localhost:4318", NO_TRACING).doc("Where spans go.");
-    INSTRUMENTATION_TRACING_SERVICE_NAME = ignored("instrumentation.tracing_service_name", Text, "ev-node", NO_TRACING).doc("The service in spans.");
-    INSTRUMENTATION_TRACING_SAMPLE_RATE = ignored("instrumentation.tracing_sample_rate", Fraction, "0.1", NO_TRACING).rule(Rule::Share).doc("Share of spans.");
+    INSTRUMENTATION_TRACING = same("instrumentation.tracing", Bool, "false").doc("Export OpenTelemetry spans.");
+    INSTRUMENTATION_TRACING_ENDPOINT = same("instrumentation.tracing_endpoint", Text, "localhost:4318").doc("The collector's OTLP/HTTP address: host:port, or a URL.");
+    INSTRUMENTATION_TRACING_SERVICE_NAME = same("instrumentation.tracing_service_name", Text, "ev-node").doc("`service.name` of the spans.");
+    INSTRUMENTATION_TRACING_SAMPLE_RATE = same("instrumentation.tracing_sample_rate", Fraction, "0.1").rule(Rule::Share).doc("Share of transactions and blocks that are traced.");
     // log
     LOG_LEVEL = translated("log.level", Text, "info", "`fatal` and `panic` mean `error`, `disabled` means `off`")
         .rule(Rule::LogLevel)
@@ -372,7 +385,7 @@ settings! {
     SIGNER_VAULT_MOUNT = own("signer.vault.mount", Text, "transit").doc("Mount path of the transit engine.");
     SIGNER_VAULT_KEY = own("signer.vault.key", Text, "").doc("Name of an `ed25519` key.");
     SIGNER_VAULT_KEY_VERSION = own("signer.vault.key_version", Count, "0").doc("0: the version that was the latest when the home got the key.");
-    SIGNER_VAULT_TOKEN_FILE = own("signer.vault.token_file", Text, "").doc("File with the token, read for every request; empty: `VAULT_TOKEN`.");
+    SIGNER_VAULT_TOKEN_FILE = own("signer.vault.token_file", Text, "").doc("File with the token, read for every request; empty: `VAULT_TOKEN`, or none for a Vault Agent on this machine.");
     SIGNER_VAULT_NAMESPACE = own("signer.vault.namespace", Text, "").doc("Empty: `VAULT_NAMESPACE`.");
     SIGNER_VAULT_CA_FILE = own("signer.vault.ca_file", Text, "")
         .doc("PEM file with the server's authority; empty: `VAULT_CACERT`, or the system's.");
@@ -415,6 +428,7 @@ settings! {
         restore(Reset);
     RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`."),
         restore(Reset);
+    RAFT_ROSTER = own("raft.roster", Text, "").doc("Statements of the cluster's first roster, separated by `;`. Once the log has one, use `baton cluster roster`. A new chain gets `admission named`.");
     RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
     RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
         .when(RAFT_ENABLE)

@@ -6,11 +6,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton_actors::signer::key::{Key, PROBE};
+use baton_actors::signer::key::{Key, PROBE, chain_probe};
 use baton_actors::signer::key_file::{self, Passphrase};
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Height};
 use baton_messages::wire::keys::PublicKey;
 use baton_signers::{Provider, Vault};
 use bytes::Bytes;
@@ -366,6 +366,15 @@ pub fn service_error(error: baton_signers::Error) -> ExitError {
 pub fn probe(key: &dyn Key) -> Result<Duration, ExitError> {
     let began = Instant::now();
     sign_verified(key, PROBE)?;
+    Ok(began.elapsed())
+}
+
+/// Like [`probe`], with a message that the signer service of another chain refuses.
+#[doc(hidden)]
+pub fn probe_for(key: &dyn Key, chain_id: &str) -> Result<Duration, ExitError> {
+    let began = Instant::now();
+    // The chain's height is unknown here, and this one passes every guard.
+    sign_verified(key, &chain_probe(chain_id, Height(u64::MAX)))?;
     Ok(began.elapsed())
 }
 

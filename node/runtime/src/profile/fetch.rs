@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use baton_actors::archive::Archive;
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
@@ -10,7 +11,7 @@ use baton_transport::inquiry::{InquiryError, MAX_REPLY_BYTES};
 use bytes::Bytes;
 
 use super::keys::{KEYS, Values};
-use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing};
+use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived};
 use crate::clock::SystemClock;
 use crate::cluster::inquiry::Inquirer;
 use crate::config::text::quoted;
@@ -49,16 +50,24 @@ pub enum Route {
     Members(Inquirer),
     /// The peer-to-peer port.
     Peers,
+    /// The peer-to-peer port, and the archive for the source with its URL.
+    PeersAndArchive(String, Archive),
 }
 
 impl Route {
     /// Returns the route and sources in the settings: `raft.join` or `raft.peers` for a member, otherwise
-    /// `p2p.peers`.
+    /// `p2p.peers` and `archive.url`.
     pub fn of(config: &Config) -> Result<(Self, Vec<Source>), ExitError> {
         let unnamed = |address: &String| Source { name: String::new(), address: address.clone() };
         let Some(cluster) = &config.raft.cluster else {
             let follows = !config.node.aggregator || config.node.catch_up.is_some();
-            return Ok((Self::Peers, config.p2p.peers.iter().filter(|_| follows).map(unnamed).collect()));
+            let peers = config.p2p.peers.iter().filter(|_| follows).map(unnamed);
+            let Some(archive) = crate::archive::open(&config.settings)?.filter(|_| follows) else {
+                return Ok((Self::Peers, peers.collect()));
+            };
+            let url = config.settings.value(table::ARCHIVE_URL);
+            let sources = std::iter::once(unnamed(&url)).chain(peers).collect();
+            return Ok((Self::PeersAndArchive(url, archive), sources));
         };
         let sources = match &cluster.first {
             BootstrapMode::Alone => vec![],
@@ -86,7 +95,10 @@ impl Route {
     pub async fn connect(&self, address: &str) -> Result<Session, InquiryError> {
         Ok(match self {
             Self::Members(inquirer) => Session::Member(Box::new(inquirer.connect(address).await?)),
-            Self::Peers => Session::Peer(Box::new(p2p::inquiry::Session::connect(address).await?)),
+            Self::PeersAndArchive(url, archive) if url == address => Session::Archive(archive.clone()),
+            Self::Peers | Self::PeersAndArchive(..) => {
+                Session::Peer(Box::new(p2p::inquiry::Session::connect(address).await?))
+            }
         })
     }
 }
@@ -96,6 +108,7 @@ impl Route {
 pub enum Session {
     Member(Box<cluster::inquiry::Session>),
     Peer(Box<p2p::inquiry::Session>),
+    Archive(Archive),
 }
 
 impl Session {
@@ -104,6 +117,7 @@ impl Session {
         match self {
             Self::Member(session) => session.request(request).await,
             Self::Peer(session) => session.request(request).await,
+            Self::Archive(archive) => archived::reply(archive).await,
         }
     }
 
@@ -113,6 +127,9 @@ impl Session {
 
     /// Downloads the engine's file, and checks it against its digest.
     pub async fn file(&mut self, digest: &FileDigest) -> Result<Vec<u8>, Error> {
+        if let Self::Archive(archive) = self {
+            return Ok(archived::file(archive, digest).await?);
+        }
         let mut file = vec![];
         while let Some(left) = digest.bytes.checked_sub(file.len() as u64).filter(|left| *left > 0) {
             let part = self.request(Request::File { offset: file.len() as u64 }).await?;
@@ -156,6 +173,7 @@ impl Fetched {
         let hash = Hash::of(profile.as_bytes());
         let Profile { genesis, settings, file } = serde_json::from_str(&profile).map_err(invalid)?;
         let genesis = Genesis::from_json(&genesis).map_err(invalid)?;
+        let proposer = proposer.filter(|proposer| genesis.proposer_address != proposer.0[..]);
         if genesis.chain_id.chars().any(char::is_control) {
             return Err(invalid("the chain id has a control character"));
         }

@@ -79,7 +79,10 @@ impl Needs {
             Role::Full if config.da.address.is_empty() => {
                 let obstacles = [
                     (!has_snapshots, table::ENGINE_KIND.name),
-                    (config.da.forced_namespace.is_some(), table::DA_FORCED_INCLUSION_NAMESPACE.name),
+                    (
+                        config.da.forced_namespace.is_some() && config.settings.archive_url().is_none(),
+                        table::DA_FORCED_INCLUSION_NAMESPACE.name,
+                    ),
                     (config.snapshot.join_blocks == 0, table::SNAPSHOT_JOIN_BLOCKS.name),
                 ];
                 let obstacle = obstacles.into_iter().find(|(applies, _)| *applies);

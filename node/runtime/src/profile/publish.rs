@@ -77,6 +77,11 @@ impl Publisher {
         Arc::new(move || this.profile())
     }
 
+    /// Returns the profile, and the engine's file unless it has a secret.
+    pub(crate) fn for_archive(&self) -> Result<(String, Option<Bytes>), String> {
+        Ok((self.profile()?, self.file.clone().ok()))
+    }
+
     fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
         match serde_json::from_slice(request).map_err(|_| "unknown request".to_owned())? {
             Request::Profile => {

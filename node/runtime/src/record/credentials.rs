@@ -56,7 +56,7 @@ impl Material {
         CredentialsError::Content { origin: self.origin.clone(), what }
     }
 
-    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
+    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, CredentialsError> {
         let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         parsed.ok().filter(|all| !all.is_empty()).ok_or_else(|| self.invalid("PEM certificate"))
     }

@@ -12,7 +12,7 @@ mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub(super) use access::Source;
+pub(super) use access::{Access, Source};
 use api::Api;
 use baton_actors::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
 pub use kubeconfig::KubeconfigError;

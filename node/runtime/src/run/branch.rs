@@ -48,9 +48,14 @@ impl<L: DaLayer> Branch<L> {
         while hashes.len() <= count {
             let known = hashes.len();
             let first = reader.genesis().da_start_height;
-            add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
-                ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
-            })?;
+            let is_pruned =
+                add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
+                    ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
+                })?;
+            // Older ancestors come from peers or the archive, and must link to these.
+            if hashes.len() == known && known > 1 && is_pruned {
+                return Ok(Self { layer, namespace, reader, top, hashes });
+            }
             if hashes.len() == known {
                 let (height, hash) = (top.0 - (known as u64 - 1), hashes[known - 1]);
                 return Err(ExitError::config(format!(
@@ -80,6 +85,7 @@ fn header_in(blob: &Blob) -> Option<Header> {
 }
 
 /// Reads DA from its head down to `first`, and appends the last hash's parent until block `top` has `count` ancestors.
+/// Returns whether it ended at a pruned block.
 async fn add_parents(
     layer: &impl DaLayer,
     namespace: Namespace,
@@ -87,14 +93,16 @@ async fn add_parents(
     top: Height,
     hashes: &mut Vec<Hash>,
     count: usize,
-) -> Result<(), DaError> {
+) -> Result<bool, DaError> {
     let head = layer.head().await?.height.0;
     let read = async |height| (height, layer.get_all(DaHeight(height), &[namespace]).await);
     let mut blocks = pin!(futures::stream::iter((first.0.max(1)..=head).rev()).map(read).buffered(IN_FLIGHT));
     while hashes.len() <= count
         && let Some((height, blobs)) = blocks.next().await
-        && !matches!(blobs, Err(DaError::Pruned(_)))
     {
+        if matches!(blobs, Err(DaError::Pruned(_))) {
+            return Ok(true);
+        }
         if (head - height).is_multiple_of(LOG_EVERY) {
             info!(
                 da_height = height,
@@ -113,7 +121,7 @@ async fn add_parents(
             hashes.push(*parent);
         }
     }
-    Ok(())
+    Ok(false)
 }
 
 #[async_trait(?Send)]

@@ -8,7 +8,7 @@ use baton_messages::cluster::HandshakeRefused;
 use baton_transport::control::ServerTls;
 use baton_web::control::{self, Metrics};
 use tokio::runtime::Handle;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::ports::{Servers, bind_on_own_threads};
 use crate::admin::answer::AdminService;
@@ -27,6 +27,7 @@ pub(super) struct ControlPort {
     /// A runtime of its own, so that handshakes cannot delay Raft's heartbeats.
     threads: Handle,
     metrics: Metrics,
+    is_strict: bool,
     now: Now,
     home: Arc<dyn control::download::Source>,
 }
@@ -54,14 +55,21 @@ impl ControlPort {
         )
         .await?;
         let listener = listener.with_fair_shares().with_handshake(handshake(Arc::new(tls), metrics.clone()));
+        let is_strict = config.settings.value(table::CONTROL_STRICT_ACCESS);
+        if let Some(doubt) = crate::start::access_warning(config) {
+            warn!("{doubt}");
+        }
         let home = Arc::new(ServedHome(config.clone()));
         let config = control::Config { access, rate_limit, version: crate::version(), refusals };
-        Ok(Some(Self { config, listener, threads, metrics, now, home }))
+        Ok(Some(Self { is_strict, config, listener, threads, metrics, now, home }))
     }
 
     /// Starts to serve commands, and the routes of the RPC port.
     pub(super) fn serve(self, service: Arc<AdminService>, servers: &mut Servers) {
-        let Self { config, listener, threads, metrics, now, home } = self;
+        let Self { config, listener, threads, metrics, is_strict, now, home } = self;
+        let admin = service.clone();
+        let listener =
+            listener.closing_revoked(move |it| admin.revokes(&it.name, &it.fingerprint.to_string()));
         info!(address = %listener.local_addr(), "serving the control API");
         let router = control::router_with_backups(
             config,
@@ -70,6 +78,7 @@ impl ControlPort {
             metrics,
             servers.rpc_routes.clone(),
             Some(home),
+            is_strict,
         );
         let _on_its_threads = threads.enter();
         servers.add(|closed| listener.serve(router, closed));

@@ -13,7 +13,7 @@ use baton_actors::{da_retriever, engine, peer_sync};
 use baton_messages::chain::Signer;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Height};
 use baton_storage::{FollowError, Store};
 use tokio::sync::Notify;
 use tracing::info;
@@ -80,7 +80,11 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
     let (signer, catches_up) = (signer(&store, &genesis), config.node.aggregator);
-    let opened = Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, catches_up);
+    let archive = super::archive::reading(&mut config, &store).await?;
+    // Only an archive has what a takeover needs beside a snapshot. A backup's queue is checked against every later block.
+    let needs_every_block = catches_up && (archive.is_none() || store.restore_point()?.height > Height(0));
+    let opened =
+        Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, needs_every_block);
     let (mut outside, for_actors) = opened.await?;
     let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
     let (alarm, alarmed) = Alarm::new();
@@ -114,7 +118,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         "wait" => following::OnOmission::Wait,
         _ => following::OnOmission::Stop,
     };
-    let node = following.start_with(on_omission).await.map_err(|error| match error {
+    let node = following.start_reading(on_omission, archive).await.map_err(|error| match error {
         FollowError::HasLog | FollowError::HeadersOnly | FollowError::WholeBlocks => ExitError::config(error),
         FollowError::Store(error) => ExitError::from(error),
     })?;
@@ -237,7 +241,6 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
         gatherer: peer_sync::Config::default(),
         keep_blocks: config.node.keep_blocks.filter(|_| !derives_forced),
         snapshots: super::snapshots::config(config, reply_within)
-            .filter(|_| !derives_forced)
             .map(|taken| syncer::snapshots::Config { together: 4, ..taken }),
         p2p: None,
         // A light node cannot verify forced inclusion, because headers do not list transactions.

@@ -162,6 +162,10 @@ impl Transport for Gated {
         self.transport.watch(gone);
     }
 
+    fn certificates(&self) -> Vec<(Uuid, String)> {
+        self.transport.certificates()
+    }
+
     fn belongs_to(&self, cluster: Uuid) {
         self.gate.end(State::Open);
         self.transport.belongs_to(cluster);

@@ -93,6 +93,14 @@ pub(super) async fn listen(
         metrics,
     };
     let transport = cluster::Cluster::listen(transport_config, cluster::Tcp::default(), parts).await?;
+    let reader = store.reader();
+    let own = MemberId::of(identity.storage);
+    // A new member replays revocations that a later entry has undone, so it waits for the entry that added it.
+    transport.refuse_revoked(move |label| {
+        reader
+            .roster()
+            .is_some_and(|it| it.revokes(label) && (it.revision == 0 || reader.member(own).is_some()))
+    });
     transport.answer_inquiries(responder);
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
@@ -254,6 +262,10 @@ impl Transport for Redialled {
 
     fn watch(&self, gone: Option<Gone>) {
         self.transport.watch(gone);
+    }
+
+    fn certificates(&self) -> Vec<(Uuid, String)> {
+        self.transport.certificates()
     }
 
     fn belongs_to(&self, cluster: Uuid) {

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_web::deadlines::Deadlines;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -20,7 +21,7 @@ use crate::rpc::serve::{BindError, Listener};
 use crate::rpc::{self, Limits};
 
 /// Timeout for all servers to finish during shutdown.
-const END_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const END_WITHIN: Duration = Duration::from_secs(2);
 
 /// Maximum total size of the unread responses of the app's server. The logs of one Ethereum block can take tens
 /// of megabytes.
@@ -93,6 +94,7 @@ impl Ports {
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
+        deadlines: Deadlines,
         kv: Option<KvHttp>,
         app: Option<Opened>,
         intake: &Intake,
@@ -110,7 +112,7 @@ impl Ports {
             .clone()
             .map(|which_wait| Queue { which_wait, await_tx: intake.await_tx.clone() });
         let scraped = rpc.metrics.clone();
-        let server = rpc::Server::on(self.rpc, rpc);
+        let server = rpc::Server::on(self.rpc, rpc).with_deadlines(deadlines);
         info!(address = %server.local_addr(), "serving RPC");
         servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));

@@ -21,11 +21,12 @@ use baton_messages::p2p::GetNetInfo;
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_storage::{Reader, Snapshots, Store};
 use baton_transport::inquiry::Responder;
+use baton_web::deadlines;
 use tracing::info;
 
 use super::execution::Engine;
 use super::ports::{Ports, Servers};
-use super::snapshots;
+use super::{checks, snapshots};
 use crate::app::{self, Intake, Opened};
 use crate::config::{Config, table};
 use crate::disk::{self, DiskWatch};
@@ -54,6 +55,8 @@ pub(super) struct Resources {
     pub(super) app: Option<Opened>,
     pub(super) registry: metrics::Builder,
     pub(super) publisher: Arc<Publisher>,
+    /// The subject of the checks for a takeover. `None` on a full or light node.
+    pub(super) member: Option<checks::Member>,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -92,8 +95,7 @@ pub(super) struct Running {
 impl Resources {
     /// Opens the engine, the event journal, the peer-to-peer network and the snapshots.
     ///
-    /// `catches_up` is set for a sequencer that has lost its store and is fetching the chain again. That node
-    /// needs every block, so snapshots are disabled.
+    /// `needs_every_block` disables snapshots.
     ///
     /// # Errors
     ///
@@ -105,7 +107,7 @@ impl Resources {
         signer: Signer,
         clock: Arc<dyn Clock>,
         limits: Limits,
-        catches_up: bool,
+        needs_every_block: bool,
     ) -> Result<(Self, ForActors), ExitError> {
         let has_engine = has_engine(&config);
         let Engine { execution, view, mut app } = match has_engine {
@@ -116,7 +118,7 @@ impl Resources {
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
-        let snapshots = match state_in_store && has_engine && !catches_up {
+        let snapshots = match state_in_store && has_engine && !needs_every_block {
             true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
             false => None,
         };
@@ -142,6 +144,7 @@ impl Resources {
             limits,
             snapshot_files,
             publisher,
+            member: None,
             config,
             genesis,
             store,
@@ -186,10 +189,10 @@ impl Resources {
         }
     }
 
-    /// Starts the servers and the disk watch. Also starts the task that reports the node's status to the log
+    /// Starts the servers, the checks and the disk watch. Also starts the task that reports the node's status to the log
     /// and to the service manager.
     pub(super) fn serve(self, ports: Ports, running: Running, servers: &mut Servers) -> Reports {
-        let Self { config, genesis, store, signer, app, registry, view, .. } = self;
+        let Self { config, genesis, store, signer, app, mut registry, view, .. } = self;
         let Running {
             condition,
             position,
@@ -203,6 +206,9 @@ impl Resources {
             engine_metrics,
         } = running;
         let has_engine = has_engine(&config);
+        let deadlines = deadlines::Metrics::default();
+        deadlines.register(registry.registry());
+        checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
             chain: rpc::Chain {
@@ -235,7 +241,7 @@ impl Resources {
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });
-        ports.serve(rpc_parts, kv, app, &intake, servers);
+        ports.serve(rpc_parts, deadlines.list, kv, app, &intake, servers);
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),

@@ -12,17 +12,15 @@ use tracing::{error, info, warn};
 use crate::exit::ExitError;
 use crate::failpoints;
 
-/// `PARTS_WITHIN` is the timeout for stopping the actors, including the hand-off. `CLOSE_WITHIN` is the
-/// timeout for closing the store.
+/// Timeout for stopping the actors, including the hand-off.
 ///
-/// The service manager kills the process after 30 seconds. Both timeouts, plus the timeout for stopping the
-/// HTTP servers, must add up to less than 30 seconds.
-const PARTS_WITHIN: Duration = Duration::from_secs(15);
-
-const CLOSE_WITHIN: Duration = Duration::from_secs(8);
-
-/// Minimum time that each actor gets to stop, even if earlier actors have used up `PARTS_WITHIN`.
-const MIN_PART_WITHIN: Duration = Duration::from_secs(2);
+/// The service manager kills the process after 30 seconds. All timeouts of a stop, including those of the HTTP servers
+/// and of the exit, must add up to less.
+const PARTS_WITHIN: Duration = Duration::from_secs(14);
+/// Further time that the actors share, so that each can stop even if earlier ones have used up `PARTS_WITHIN`.
+const PARTS_GRACE: Duration = Duration::from_secs(3);
+/// Timeout for closing the store.
+const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
 /// An actor that logs every integrity error and forwards the first one to the main task.
 pub(super) struct Alarm(Option<oneshot::Sender<String>>);
@@ -93,8 +91,9 @@ impl Signals {
 /// Stops the given actors in order, producers before Raft. Nothing is written to the store afterwards.
 pub(super) async fn stop(parts: &[Recipient<Shutdown>]) {
     let until = tokio::time::Instant::now() + PARTS_WITHIN;
+    let share = PARTS_GRACE / u32::try_from(parts.len().max(1)).unwrap_or(u32::MAX);
     for part in parts {
-        let left = until.saturating_duration_since(tokio::time::Instant::now()).max(MIN_PART_WITHIN);
+        let left = until.saturating_duration_since(tokio::time::Instant::now()).max(share);
         if let Err(error) = part.send(Shutdown).timeout(left).await {
             warn!(%error, "an actor did not stop in time: continuing without it");
         }
@@ -115,4 +114,22 @@ pub(super) async fn close(store: &Store) {
         warn!("the store did not close in time: ending the process anyway");
     }
     failpoints::pass("node.after_close");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exit::EXIT_TIMEOUT;
+    use crate::run::ports::END_WITHIN;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stop_of_hanging_actors_ends_before_the_units_limit() {
+        let (address, _unread) = actix::dev::channel::channel::<baton_actors::supervisor::Supervisor>(16);
+        let began = tokio::time::Instant::now();
+        stop(&vec![actix::Addr::new(address).recipient(); 9]).await;
+        let unit = include_str!("../../../../contrib/baton.service");
+        let limit = unit.lines().find_map(|line| line.strip_prefix("TimeoutStopSec=")?.parse().ok()).unwrap();
+        assert!(began.elapsed() > PARTS_WITHIN);
+        assert!(began.elapsed() + CLOSE_WITHIN + END_WITHIN + EXIT_TIMEOUT < Duration::from_secs(limit));
+    }
 }

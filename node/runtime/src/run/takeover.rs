@@ -1,5 +1,6 @@
 //! Turns a node that has followed the chain to its end into the chain's sequencer.
 
+mod archived;
 mod forced;
 
 use baton_actors::signer::files::{self, Overwrite};
@@ -33,11 +34,12 @@ pub async fn take_over(
     forced: Option<ForcedPosition>,
     refused: fn(TakeOverError) -> ExitError,
 ) -> Result<Vec<String>, ExitError> {
-    let reader = store.reader();
+    let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
+    archived::adopt_inclusion(config, store).await?;
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;
     let (mut continuation, queue) = (Continuation::default(), export_queue(config, store)?);
     continuation.forced = forced;
-    continuation.pause = store.restore_point()?.pause_at(last.height);
+    continuation.pause = point.pause_at(last.height);
     continuation.clears_queue = queue.is_some();
     let pause = continuation
         .pause

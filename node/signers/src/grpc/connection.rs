@@ -9,9 +9,11 @@ use axum::http::Uri;
 use axum::http::uri::{Authority, PathAndQuery};
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::client_config;
+use baton_web::deadlines::Deadline;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsConnector, rustls};
 use tokio_util::sync::CancellationToken;
@@ -20,6 +22,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
+use crate::backend::connection_deadlines;
 use crate::{Error, Grpc};
 
 /// Maximum size of a response in bytes.
@@ -45,6 +48,24 @@ impl Target {
         let files = Files { ca, cert, key };
         connector(&files)?;
         Ok(Self { endpoint, host, port, files })
+    }
+
+    /// Connects with the current certificate files, so a renewal needs no restart.
+    pub(super) async fn connect(&self) -> Result<TlsStream<TcpStream>, Error> {
+        let files = self.files.clone();
+        #[allow(clippy::disallowed_methods, reason = "external keys are no part of the simulation")]
+        let tls = tokio::task::spawn_blocking(move || connector(&files)).await;
+        let tls = tls.map_err(|error| broken(&error))??;
+        let socket = TcpStream::connect((&*self.host.to_str(), self.port)).await;
+        let socket = socket.map_err(|error| Error::Unavailable(format!("cannot connect: {error}")))?;
+        socket.set_nodelay(true).map_err(|error| broken(&error))?;
+        tls.connect(self.host.clone(), socket).await.map_err(|error| socket_error(&error))
+    }
+
+    pub(super) async fn certificates(&self) -> Result<Vec<Deadline>, Error> {
+        let stream = self.connect().await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        connection_deadlines(chain, Some(&self.files.cert), Some(&self.files.ca))
     }
 }
 
@@ -76,18 +97,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Connects with the current certificate files, so a renewal needs no restart.
     pub(super) async fn open(target: &Target) -> Result<Self, Error> {
-        let files = target.files.clone();
-        #[allow(clippy::disallowed_methods, reason = "external keys are no part of the simulation")]
-        let tls = tokio::task::spawn_blocking(move || connector(&files)).await;
-        let tls = tls.map_err(|error| broken(&error))??;
-        let socket = TcpStream::connect((&*target.host.to_str(), target.port)).await;
-        let socket = socket.map_err(|error| Error::Unavailable(format!("cannot connect: {error}")))?;
-        socket.set_nodelay(true).map_err(|error| broken(&error))?;
-        let mut stream =
-            tls.connect(target.host.clone(), socket).await.map_err(|error| socket_error(&error))?;
-
+        let mut stream = target.connect().await?;
         let (near, mut far) = tokio::io::duplex(BUFFER_BYTES);
         let failure = Arc::new(OnceLock::new());
         let recorded = failure.clone();

@@ -138,6 +138,47 @@ fn aws_credentials_come_from_profiles_helpers_and_roles() {
 }
 
 #[test]
+fn aws_keeps_to_the_configured_source_of_credentials() {
+    isolated(|| {
+        let (kms, home) = (AwsKms::start(), tempfile::tempdir().unwrap());
+        let (config, output) = (home.path().join("config"), home.path().join("output"));
+        write_secret(&config, &format!("[default]\ncredential_process = cat {}\n", output.display()));
+        set_env(kms.env());
+        // The container's role is next in the chain, and would work.
+        let role = format!("{}/credentials", kms.endpoint());
+        set_env([
+            ("AWS_ACCESS_KEY_ID", ""),
+            ("AWS_CONFIG_FILE", config.to_str().unwrap()),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &role),
+        ]);
+        let settings = aws(AwsKms::ARN, None);
+        let key = open(&settings, kms.public()).unwrap();
+        assert_fails(key.try_sign(b"m"), Error::Refused, "helper failed");
+
+        // These credentials end so soon that every request refreshes them.
+        let (access, secret) = (AwsKms::ACCESS_KEY, AwsKms::SECRET_KEY);
+        let end = format!("{:.0}", jiff::Timestamp::now() + Duration::from_secs(14));
+        write_secret(
+            &output,
+            &json!({ "Version": 1, "AccessKeyId": access, "SecretAccessKey": secret, "Expiration": end })
+                .to_string(),
+        );
+        key.try_sign(b"m").unwrap();
+        write_secret(&config, "[default]\n");
+        assert_fails(key.try_sign(b"m"), Error::Settings, "found no credentials");
+
+        std::fs::remove_file(&output).unwrap();
+        set_env([
+            ("AWS_ROLE_ARN", "role"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", output.to_str().unwrap()),
+            ("AWS_ENDPOINT_URL_STS", &kms.endpoint()),
+        ]);
+        assert_fails(public_key(&settings), Error::Refused, "AWS_ROLE_ARN");
+        assert_eq!(kms.issued(), 0);
+    });
+}
+
+#[test]
 fn gcp_signs_with_checksums_and_classifies_failures() {
     isolated(|| {
         let kms = GcpKms::start();

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
+use baton_transport::cluster::issuing::{Validity, make_authority, make_client, make_node};
 use serde_json::json;
 use signer_fixtures::{Vault as Server, write_secret};
 
@@ -119,6 +120,51 @@ fn vault_tokens_are_read_again_and_renewed() {
 }
 
 #[test]
+fn vault_gets_the_current_client_certificate() {
+    isolated(|| {
+        let Some(mut server) = Server::start() else { return skip("vault") };
+        let public = server.create_key("k");
+        assert_fails(
+            public_key(&settings(Vault { token_file: None, ..at(&server, "k") })),
+            Error::Refused,
+            "VAULT_TOKEN",
+        );
+        let validity = Validity::days(jiff::Timestamp::now().as_second().unsigned_abs(), 1);
+        let ca = make_authority(validity).unwrap();
+        let tls = settings(Vault {
+            address: Some(server.tls_address()),
+            ca_file: Some(server.ca_file()),
+            ..at(&server, "k")
+        });
+        server.require_clients_of(&ca.cert, &ca.cert, &ca.key);
+        assert_fails(public_key(&tls), Error::Unavailable, "basicConstraints=CA:FALSE");
+
+        let own = make_node(&ca, "vault", &["127.0.0.1".into()], validity).unwrap();
+        server.require_clients_of(&ca.cert, &own.cert, &own.key);
+        assert!(public_key(&tls).is_err());
+        let [cert, private] = ["client.pem", "client.key"].map(|name| server.ca_file().with_file_name(name));
+        set_env([
+            ("VAULT_CLIENT_CERT", cert.to_str().unwrap()),
+            ("VAULT_CLIENT_KEY", private.to_str().unwrap()),
+        ]);
+        let issue = |validity| {
+            let client = make_client(&ca, "n1", validity).unwrap();
+            write_secret(&cert, &client.cert);
+            write_secret(&private, &client.key);
+        };
+        issue(Validity { from: 1, to: 2 });
+        let key = open(&tls, public).unwrap();
+        assert!(key.try_sign(b"m").is_err());
+        issue(validity);
+        assert_signs(&key);
+
+        assert!(key.confirmed_at().is_some());
+        server.write("sys/seal", &json!({}));
+        assert!(key.try_sign(b"m").is_err() && key.confirmed_at().is_none());
+    });
+}
+
+#[test]
 fn a_standby_is_retried_and_its_redirect_is_not_followed() {
     isolated(|| {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -173,7 +219,10 @@ fn open_checks_the_settings_and_does_not_connect() {
                 (Vault { address: Some(format!("http://{host}/v1/")), ..valid() }, "without /v1"),
                 (Vault { key: "transit/keys/k".into(), ..valid() }, "`key`"),
                 (Vault { mount: String::new(), ..valid() }, "`mount`"),
-                (Vault { token_file: None, ..valid() }, "VAULT_TOKEN"),
+                (
+                    Vault { token_file: None, address: Some("https://vault.invalid".into()), ..valid() },
+                    "VAULT_TOKEN",
+                ),
                 (Vault { ca_file: Some("Cargo.toml".into()), ..valid() }, "no PEM certificate"),
             ] {
                 assert!(

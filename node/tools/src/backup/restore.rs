@@ -189,6 +189,11 @@ fn check_others(args: &RestoreArgs, config: &Config, contents: &Contents) -> Res
              instead. If only a minority is left, use `baton recover` there"
         )));
     }
+    confirm(args)
+}
+
+/// Requires the operator's word that the old members never return.
+pub(super) fn confirm(args: &RestoreArgs) -> Result<(), ExitError> {
     if args.others_are_gone {
         return Ok(());
     }

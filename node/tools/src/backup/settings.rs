@@ -11,7 +11,7 @@ use crate::exit::ExitError;
 use crate::start;
 
 /// The `node.catchup_timeout` of a restored sequencer, unless it is set.
-const CATCHUP_TIMEOUT: &str = "2m";
+pub(super) const CATCHUP_TIMEOUT: &str = "2m";
 
 /// Builds the configuration of the home `root`. Also returns a note for each service that it turns off.
 pub(super) fn configure(

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files::read_private;
 use baton_messages::genesis::Genesis;
+use baton_transport::validity;
 
 use super::finding::{Finding, Level};
 use super::{clock, signers};
-use crate::cluster::certificates::read_certificates;
 use crate::cluster::tls::{self, Files};
 use crate::config::{Config, recommended};
 use crate::exit::ExitError;
@@ -16,6 +16,8 @@ use crate::{check, keys};
 
 /// Remaining validity of a certificate, in days, below which the check warns.
 const RENEW_DAYS: i64 = 30;
+/// Lifetime below which a program must be renewing the certificate. Its deadline shows whether it does.
+const SHORT_LIVED_SECS: i64 = 2 * 24 * 3600;
 /// Maximum size of a file with a secret, in bytes.
 const MAX_SECRET_BYTES: u64 = 1 << 20;
 
@@ -101,11 +103,14 @@ fn guard(config: &Config, genesis: &Genesis) -> Finding {
 
 fn certificate(files: &Files, node: &str) -> Finding {
     let world = clock::world();
-    let chain = tls::check(files, node, &world).and_then(|()| read_certificates(&files.cert));
+    let chain = tls::check(files, node, &world).and_then(|()| validity::of_file(&files.cert, None));
     match chain {
+        Ok(chain) if chain.iter().any(|period| period.end - period.start < SHORT_LIVED_SECS) => {
+            Finding::ok("certificate", format!("valid for {node}, and needs automatic renewal"))
+        }
         Ok(chain) => {
             let now = i64::try_from(world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
-            let ends = chain.iter().map(|certificate| certificate.ends).min().unwrap_or(now);
+            let ends = chain.iter().map(|period| period.end).min().unwrap_or(now);
             expiry(node, (ends - now) / (24 * 3600))
         }
         Err(error) => Finding::failure("certificate", ExitError::from(error), renewal(node)),

@@ -3,9 +3,10 @@
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::{BalanceError, Celestia};
 use baton_messages::da::DaError;
+use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
 
-use super::finding::Finding;
+use super::finding::{Finding, Level};
 use crate::config::text::quoted;
 
 pub(super) const CHECK: &str = "posting";
@@ -13,17 +14,26 @@ pub(super) const CHECK: &str = "posting";
 /// Celestia's limit on a transaction, less room for what surrounds the block.
 const MAX_BLOCK_BYTES: usize = (8 << 20) - 4096;
 
-pub(super) async fn check(client: &Celestia, max_block_bytes: usize) -> Vec<Finding> {
-    // celestia-node checks the permission, and then does nothing for a submission without blobs.
-    judge(client.submit(&[]).await.err(), client.balance().await, &client.pricing(), max_block_bytes)
+pub(super) async fn check(
+    client: &Celestia,
+    options: &SubmitOptions,
+    max_block_bytes: usize,
+) -> Vec<Finding> {
+    // celestia-node checks the permission, and then refuses a submission without blobs.
+    judge(client.submit(&[]).await.err(), client.balance().await, options, max_block_bytes)
 }
 
 fn judge(
     refusal: Option<DaError>,
     balance: Result<u64, BalanceError>,
-    pricing: &Pricing,
+    options: &SubmitOptions,
     block: usize,
 ) -> Vec<Finding> {
+    let pricing = options.pricing();
+    // Servers for development accept an empty submission, and have limits of their own.
+    let level = if refusal.is_some() { Level::Failure } else { Level::Warning };
+    let beyond_limit =
+        |found: &str, remedy: &str| Finding { level, ..Finding::warning(CHECK, found, remedy) };
     let mut findings = vec![match balance {
         Ok(utia) if utia < pricing.fee([1]) => Finding::failure(
             CHECK,
@@ -45,9 +55,10 @@ fn judge(
             "use a token with the write permission",
         ));
     }
-    if let Some(price) = pricing.gas_price.filter(|price| *price < DEFAULT_GAS_PRICE) {
+    let highest = pricing.gas_price.or((options.max_gas_price > 0.0).then_some(options.max_gas_price));
+    if let Some(price) = highest.filter(|price| *price < DEFAULT_GAS_PRICE) {
         let found = format!("the gas price {price} is below Celestia's minimum of {DEFAULT_GAS_PRICE}");
-        findings.push(Finding::warning(CHECK, found, "raise or remove gas_price in da.submit_options"));
+        findings.push(beyond_limit(&found, "raise or remove the price in da.submit_options"));
     }
     let estimated = Pricing { gas_limit: None, gas_price: None };
     let needed = estimated.submission_gas() + estimated.blob_gas(block);
@@ -60,11 +71,7 @@ fn judge(
         ));
     }
     if block > MAX_BLOCK_BYTES {
-        findings.push(Finding::warning(
-            CHECK,
-            "a full block exceeds Celestia's 8 MiB",
-            "lower block.max_bytes",
-        ));
+        findings.push(beyond_limit("a full block exceeds Celestia's 8 MiB", "lower block.max_bytes"));
     }
     findings
 }
@@ -75,11 +82,11 @@ mod tests {
 
     #[test]
     fn each_obstacle_is_named() {
-        let usual = Pricing { gas_limit: None, gas_price: None };
+        let usual = SubmitOptions::default();
         assert_eq!(judge(None, Ok(1 << 20), &usual, 5 << 20).len(), 1);
         let refusal = DaError::Rejected("missing permission to invoke 'Submit' (need 'write')".to_owned());
-        let pricing = Pricing { gas_limit: Some(110_000), gas_price: Some(0.001) };
-        let found = format!("{:?}", judge(Some(refusal), Ok(0), &pricing, 8 << 20));
+        let options = SubmitOptions { gas: 110_000, gas_price: 0.001, is_gas_price_set: true, ..usual };
+        let found = format!("{:?}", judge(Some(refusal), Ok(0), &options, 8 << 20));
         for words in ["0 utia", "may not post", "minimum", "has 110000", "8 MiB"] {
             assert!(found.contains(words), "{words}: {found}");
         }

@@ -27,7 +27,10 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
     if config.raft.witness || config.da.address.is_empty() {
         return vec![];
     }
-    let Some(client) = celestia_config(config).ok().and_then(|settings| Celestia::new(settings).ok()) else {
+    let connected = celestia_config(config)
+        .ok()
+        .map(|settings| (settings.submit_options.clone(), Celestia::new(settings)));
+    let Some((options, Ok(client))) = connected else {
         return vec![Finding::skipped("da", "depends on the failed check: settings")];
     };
     let address = config.settings.setting(table::DA_ADDRESS).shown();
@@ -42,7 +45,7 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
                     vec![Finding::failure(posting::CHECK, "no reply", "check the DA node's consensus node")]
                 };
                 findings.extend(
-                    timeout(TIMEOUT, posting::check(&client, config.max_block_bytes))
+                    timeout(TIMEOUT, posting::check(&client, &options, config.max_block_bytes))
                         .await
                         .unwrap_or_else(late),
                 );

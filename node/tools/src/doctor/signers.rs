@@ -11,7 +11,7 @@ use crate::admin::protocol::{Answer, Command};
 use crate::config::{Config, Source, table};
 use crate::exit::ExitError;
 use crate::keys::{self, Entry, Keyring};
-use crate::this_thread;
+use crate::{genesis, this_thread};
 
 const CHECK: &str = "signer";
 /// Number of timed signatures per key.
@@ -74,9 +74,10 @@ fn wrong_key_file(error: &ExitError) -> Finding {
 }
 
 fn test(config: &Config, entry: &Entry, key: &dyn Key) -> Finding {
+    let chain = genesis::load(&config.files.genesis()).ok().map(|genesis| genesis.chain_id);
+    let probe = || chain.as_ref().map_or_else(|| keys::probe(key), |chain| keys::ring::probe_for(key, chain));
     // The first signature includes connecting and logging in.
-    let times: Result<Vec<_>, _> =
-        keys::probe(key).and_then(|_| (0..SAMPLES).map(|_| keys::probe(key)).collect());
+    let times: Result<Vec<_>, _> = probe().and_then(|_| (0..SAMPLES).map(|_| probe()).collect());
     match times {
         Ok(mut times) => {
             times.sort();

@@ -301,7 +301,8 @@ async fn shown(
                 shown.unread.get_or_insert(Gap::Spreading(height));
             }
             Err(error) => {
-                unread += u32::from(!matches!(error, DaError::Pruned(_)));
+                // All older blocks are pruned too.
+                unread = if matches!(error, DaError::Pruned(_)) { MAX_UNREADABLE } else { unread + 1 };
                 shown.unread.get_or_insert(Gap::Unreadable { height, error });
                 if unread == MAX_UNREADABLE {
                     break;

@@ -49,13 +49,15 @@ pub(super) fn fetch(given: Given<'_>, args: &InitArgs) -> Result<Option<Adopted>
         return Ok(None);
     }
     let local = given.local()?;
-    let joins = args.member || !local.node.aggregator;
+    // A peer lacks the settings that only producers have, so a sequencer is restored from the archive's alone.
+    let restores = local.node.catch_up.is_some() && local.settings.archive_url().is_some();
+    let joins = args.member || !local.node.aggregator || restores;
     let wanted = joins && (args.profile_hash.is_some() || !local.files.genesis().exists());
     let mut failures = vec![];
     if wanted {
         super::refuse_complete(&local.files)?;
         let ((route, sources), runtime) = (Route::of(&local)?, this_thread()?);
-        for source in sources {
+        for source in sources.into_iter().take(if restores { 1 } else { usize::MAX }) {
             match runtime.block_on(from(&route, &source.address, given, Role::of(&local), args.profile_hash))
             {
                 Ok(adopted) => return Ok(Some(adopted)),

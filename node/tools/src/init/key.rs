@@ -36,12 +36,17 @@ pub(super) fn check(config: &Config, args: &InitArgs, adopted: Option<&Adopted>)
     }
     let ring = Keyring::of(&origin, &config.settings)?;
     let path = args.genesis.clone().unwrap_or_else(|| config.files.genesis());
-    match adopted {
-        Some(adopted) => ring.check(adopted.genesis())?,
-        None if args.genesis.is_some() || path.exists() => ring.check(&genesis::load(&path)?)?,
-        None => check_first(config, &ring.entries()[0], args.chain_id.as_deref().unwrap_or(CHAIN_ID))?,
+    let genesis = match adopted {
+        Some(adopted) => Some(adopted.genesis().clone()),
+        None => (args.genesis.is_some() || path.exists()).then(|| genesis::load(&path)).transpose()?,
+    };
+    let chain_id =
+        genesis.as_ref().map_or(args.chain_id.as_deref().unwrap_or(CHAIN_ID), |known| &known.chain_id);
+    match &genesis {
+        Some(genesis) => ring.check(genesis)?,
+        None => check_first(config, &ring.entries()[0], chain_id)?,
     }
-    test_external(&ring)
+    ring.external().try_for_each(|entry| keys::ring::probe_for(&*entry.open(None)?, chain_id).map(drop))
 }
 
 /// Checks that the first key of a new chain can sign from the first block on.

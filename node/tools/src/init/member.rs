@@ -150,7 +150,7 @@ fn check_follows(config: &Config, args: &InitArgs, has_genesis: bool) -> Result<
             config.files.genesis().display()
         )));
     }
-    let only_peers = config.da.address.is_empty() && !config.p2p.peers.is_empty();
+    let only_peers = config.da.address.is_empty() && config.node.asks_peers;
     if config.da.namespace.is_empty() && !only_peers {
         return Err(ExitError::config(
             "da.namespace is not set: use the chain's value (`baton config show` on one of its nodes prints it); to follow \

@@ -4,14 +4,28 @@
 //! order, the minimum tip and the DA batching from the home that provides its genesis or key.
 
 use crate::config::recommended::{self, Recommendation, Scope};
-use crate::config::{Config, Flags};
+use crate::config::{Config, Flags, table};
 use crate::init::args::InitArgs;
 use crate::init::copied::chain_settings;
 use crate::logging::note;
 
+/// Returns whether the home is for a chain that exists.
+pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
+    args.member || !config.node.aggregator || config.node.catch_up.is_some()
+}
+
 /// Returns `flags` with values for the recommended settings that `config` leaves unset.
 pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
-    let has_chain = args.member || !config.node.aggregator || config.node.catch_up.is_some();
+    let has_chain = has_chain(config, args);
+    // `config check` recommends neither: the roster is in the log, and a doubtful name has its own warning.
+    for (key, value, applies) in [
+        (table::RAFT_ROSTER.name, "admission named", !has_chain),
+        (table::CONTROL_STRICT_ACCESS.name, "true", config.node.aggregator),
+    ] {
+        if applies && !config.settings.get(key).is_set() {
+            flags.0.insert(key, value.to_owned());
+        }
+    }
     let (copied, written): (Vec<&Recommendation>, Vec<_>) =
         recommended::unset(&config.settings).partition(|one| has_chain && one.scope == Scope::Chain);
     flags.0.extend(written.iter().map(|one| (one.key, one.value.to_owned())));

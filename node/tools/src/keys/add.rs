@@ -12,7 +12,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
-use super::ring::service_error;
+use super::ring::{probe_for, service_error};
 use super::{Entry, Keyring, KeysError, Source, probe, read_passphrase, record, system_random};
 use crate::config::{Settings, signer, table};
 use crate::exit::ExitError;
@@ -71,6 +71,7 @@ pub fn add(args: &AddArgs, node: &NodeArgs) -> Result<(), ExitError> {
             // Checked without this command's flags, which the node will not have.
             own.flags.0.remove(table::SIGNER_DATA_KEY_FROM.name);
             entry.check_data_key(&StoppedNode::of(&own)?.settings, &chain_id)?;
+            probe_for(&*entry.open(None)?, &chain_id)?;
             add_service(&place.files, &entry, &settings)?;
             entry
         }
@@ -173,7 +174,6 @@ fn add_file(args: &AddArgs, place: &StoppedNode, ring: &Keyring) -> Result<Entry
 }
 
 fn add_service(home: &Home, entry: &Entry, settings: &Settings) -> Result<(), ExitError> {
-    probe(&*entry.open(None)?)?;
     begin(home, entry)?;
     PublicRecord { public_key: entry.public, name: signer::key_name(settings), retired: false }
         .write(&entry.directory)?;

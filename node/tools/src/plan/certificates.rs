@@ -6,11 +6,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files;
+use baton_runtime::deadlines::OPERATORS_FILE;
 use x509_parser::prelude::GeneralName;
 
 use super::file::Role;
 use super::nodes::Node;
 use super::operators::Operators;
+use super::{Change, update};
 use crate::exit::ExitError;
 use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_client, make_node};
 
@@ -84,6 +86,21 @@ pub(super) fn provide(out: &Path, nodes: &[Node<'_>], operators: &Operators) -> 
         })?;
     }
     Ok(())
+}
+
+/// Gives a voter the operators' certificates, so that it also announces the end of one that is never used.
+pub(super) fn list_operators(
+    out: &Path,
+    node: &Node<'_>,
+    operators: &Operators,
+) -> Result<Change, ExitError> {
+    if node.host.role == Role::Full {
+        return Ok(Change::Unchanged);
+    }
+    // An operator may have taken the files away.
+    let paths = operators.directories(out).map(|(_, directory)| directory.join("client.pem"));
+    let all: Vec<u8> = paths.filter_map(|path| files::read_public(&path, MAX_BYTES).ok()).flatten().collect();
+    Ok(update(&node.config.files.root().join(OPERATORS_FILE), &all)?.min(Change::Changed))
 }
 
 /// Writes `STEM.pem`, `STEM.key` and `ca.pem` to `directory`, unless it exists.

@@ -35,8 +35,12 @@ const FIXED: &str = "fixed.json";
 /// The file that names the settings with a recommended value at the chain's creation, one per line.
 const ADVICE: &str = "recommended.txt";
 /// The recommendations that a chain without that file never had.
-const LATER_ADVICE: [&str; 3] =
-    [table::NODE_CONFIRM_TIP.name, table::DA_FORCED_OMISSION.name, table::ETH_MAX_TX_GAS.name];
+const LATER_ADVICE: [&str; 4] = [
+    table::RAFT_ROSTER.name,
+    table::NODE_CONFIRM_TIP.name,
+    table::DA_FORCED_OMISSION.name,
+    table::ETH_MAX_TX_GAS.name,
+];
 
 /// Maximum size of the small files, in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -107,9 +111,18 @@ pub(super) fn provide(
     Ok(ChainFiles { change, genesis, engine_file, key })
 }
 
+/// Returns whether an earlier run has created the chain.
+pub(super) fn exists(out: &Path) -> bool {
+    out.join(DIRECTORY).exists()
+}
+
+fn advised() -> impl Iterator<Item = &'static str> {
+    RECOMMENDED.iter().map(|one| one.key).chain([table::RAFT_ROSTER.name])
+}
+
 /// Returns the settings that get their recommended values. A later release adds none to an existing chain.
 pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
-    let (root, all) = (out.join(DIRECTORY), RECOMMENDED.iter().map(|one| one.key));
+    let (root, all) = (out.join(DIRECTORY), advised());
     if !root.join(ADVICE).exists() {
         return Ok(all.filter(|key| !root.exists() || !LATER_ADVICE.contains(key)).collect());
     }
@@ -218,7 +231,7 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.
     std::fs::remove_dir_all(home.data()).map_err(ExitError::other)?;
-    let advice: String = RECOMMENDED.iter().flat_map(|one| [one.key, "\n"]).collect();
+    let advice: String = advised().flat_map(|key| [key, "\n"]).collect();
     update(&home.root().join(ADVICE), advice.as_bytes())?;
     let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
     update(&home.root().join(FIXED), &fixed).map(drop)

@@ -1,9 +1,10 @@
-//! Reads a plan: the keys `chain`, `hosts`, `balancer`, `operators`, `revoked` and `include`, and any settings of `evnode.yaml`.
+//! Reads a plan: its own keys, such as `chain` and `hosts`, and any settings of `evnode.yaml`.
 
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use baton_messages::roster::Roster;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value as Yaml};
@@ -12,7 +13,7 @@ use super::genesis::Chain;
 use super::operators::Operators;
 use crate::config::cluster::{is_dialled, is_loopback, is_name};
 use crate::config::file::{File, read_yaml};
-use crate::config::{ConfigError, Settings, Source, table};
+use crate::config::{ConfigError, Settings, Source, Warning, table};
 use crate::exit::ExitError;
 use crate::profile::keys::{Binding, KEYS};
 use crate::tls_tool::is_host_name;
@@ -21,7 +22,7 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
-const DERIVED: [&str; 17] = [
+const DERIVED: [&str; 15] = [
     table::CONTROL_ACCESS.name,
     table::DB_PATH.name,
     table::NODE_AGGREGATOR.name,
@@ -34,10 +35,8 @@ const DERIVED: [&str; 17] = [
     table::RAFT_NODE_ID.name,
     table::RAFT_PEERS.name,
     table::RAFT_JOIN.name,
+    table::RAFT_ROSTER.name,
     table::RAFT_WITNESS.name,
-    table::RAFT_TLS_CA.name,
-    table::RAFT_TLS_CERT.name,
-    table::RAFT_TLS_KEY.name,
     table::RAFT_TLS_INSECURE_LOOPBACK.name,
 ];
 
@@ -49,6 +48,10 @@ pub(super) struct Plan {
     pub(super) hosts: Vec<Host>,
     pub(super) balancer: Balancer,
     pub(super) operators: Operators,
+    /// The roster's statements for `repair_after` and `prefer_after`, as far as the plan has these keys.
+    times: Vec<String>,
+    /// The texts that YAML has read as other numbers.
+    pub(super) misread: Vec<Warning>,
     /// The settings of all hosts.
     pub(super) settings: Settings,
 }
@@ -93,6 +96,9 @@ pub(super) struct Host {
     /// The IP address or host name under which the other hosts reach this one.
     pub(super) address: String,
     pub(super) role: Role,
+    /// Whether the host starts as a learner.
+    pub(super) is_spare: bool,
+    priority: u8,
     /// The settings of this host only.
     pub(super) settings: Settings,
     /// The host's position in the file.
@@ -106,6 +112,10 @@ struct HostEntry {
     address: String,
     #[serde(default)]
     role: Role,
+    #[serde(default)]
+    spare: bool,
+    #[serde(default)]
+    priority: u8,
     #[serde(default)]
     settings: Yaml,
 }
@@ -125,6 +135,12 @@ impl Plan {
         let (chain, hosts) = (take("chain"), take("hosts"));
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
+        let mut times = vec![];
+        for key in ["repair_after", "prefer_after"] {
+            let Some(time) = take(key) else { continue };
+            times.push(format!("{} {}", key.replace('_', "-"), typed::<String>(file, key, time)?));
+            Roster::default().edited(&times).map_err(|rule| refused(&file.source(key), key, &rule))?;
+        }
         if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
             let is_meant =
                 |name: &&str| engine.as_str().is_some_and(|given| given.eq_ignore_ascii_case(name));
@@ -134,14 +150,17 @@ impl Plan {
         }
         // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
         let mut settings = settings(file, &Yaml::Mapping(top))?;
+        let mut misread = settings.misread().to_vec();
         if let Some(include) = include {
             let path = path.with_file_name("").join(typed::<PathBuf>(file, "include", include)?);
             let (text, yaml) = read(&path)?;
             let included = self::settings(File { path: &path, text: &text, prefix: "" }, &yaml)?;
+            misread.extend_from_slice(included.misread());
             included.iter().filter(|one| one.is_set()).for_each(|one| settings.put(one.clone()));
         }
         let missing = |key| refused(&file.source(key), key, "is missing");
         let mut chain = chain.ok_or_else(|| missing("chain"))?;
+        misread.extend(chain.get("id").and_then(|id| file.misread("chain.id", id, str::to_owned)));
         // A number may be in quotes. A key that takes text reads the same digits either way.
         for value in chain.as_mapping_mut().into_iter().flat_map(Mapping::values_mut) {
             let number =
@@ -159,17 +178,43 @@ impl Plan {
                 &format!("has more than {MAX_HOSTS} entries"),
             ));
         }
-        let hosts =
+        let hosts: Vec<Host> =
             hosts.into_iter().map(|(name, entry)| host(file, name, entry)).collect::<Result<_, _>>()?;
         let balancer = balancer.map(|yaml| typed(file, "balancer", yaml)).transpose()?.unwrap_or_default();
         let operators = operators.map(|yaml| typed(file, "operators", yaml)).transpose()?;
         let revoked = revoked.map(|yaml| typed(file, "revoked", yaml)).transpose()?.unwrap_or_default();
         let operators = Operators::new(operators, revoked)
             .map_err(|(key, rule)| refused(&file.source(key), key, &rule))?;
-        let plan = Self { chain, hosts, balancer, operators, settings };
+        misread.extend(hosts.iter().flat_map(|host| host.settings.misread()).cloned());
+        let plan = Self { chain, hosts, balancer, operators, times, misread, settings };
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
         Ok(plan)
+    }
+
+    /// Returns the roster's statements. They leave maintenance and revocations as they are.
+    pub(super) fn roster(&self) -> Vec<String> {
+        let members = self.hosts.iter().filter(|host| host.role != Role::Full);
+        let members: Vec<_> = members.map(|host| format!("{}={}", host.name, host.priority)).collect();
+        let time = |verb: &str, default: &str| {
+            self.times
+                .iter()
+                .find(|it| it.starts_with(verb))
+                .cloned()
+                .unwrap_or_else(|| format!("{verb} {default}"))
+        };
+        let prefer_after = format!("{}s", Roster::default().prefer_after.as_secs());
+        vec![
+            "admission named".to_owned(),
+            format!("members {}", members.join(" ")),
+            time("repair-after", "off"),
+            time("prefer-after", &prefer_after),
+        ]
+    }
+
+    /// Returns whether the plan asks for self-repair or a preferred leader.
+    pub(super) fn needs_roster(&self) -> bool {
+        !self.times.is_empty() || self.hosts.iter().any(|host| host.priority > 0)
     }
 
     /// Returns whether the nodes serve Ethereum's JSON-RPC.
@@ -232,6 +277,16 @@ impl Plan {
 
     fn check_hosts(&self, file: File<'_>) -> Result<(), ExitError> {
         for (index, host) in self.hosts.iter().enumerate() {
+            if host.is_spare
+                && (host.role == Role::Full || !self.times.iter().any(|it| it.starts_with("repair")))
+            {
+                return Err(host.refused(
+                    "is a spare: that needs a member or a witness, and a time like `repair_after: 10m`",
+                ));
+            }
+            if host.priority > 0 && host.role != Role::Member {
+                return Err(host.refused("has a priority, but only a member can lead"));
+            }
             for other in &self.hosts[..index] {
                 let rule = if host.name.eq_ignore_ascii_case(&other.name) {
                     "has the name of"
@@ -245,7 +300,7 @@ impl Plan {
                 return Err(host.refused(&format!("{rule} {}", other.name)));
             }
         }
-        let count = |role| self.hosts.iter().filter(|host| host.role == role).count();
+        let count = |role| self.hosts.iter().filter(|host| host.role == role && !host.is_spare).count();
         let (members, voters) = (count(Role::Member), count(Role::Member) + count(Role::Witness));
         let has_record = self.settings.non_empty(table::RAFT_RECORD_URL).is_some();
         let rule = match (members, voters) {
@@ -305,7 +360,7 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = "must be letters, digits, '-', '_' and '.', like a host name";
         return Err(refused(&source, &format!("hosts: the name {name:?}"), rule));
     }
-    let HostEntry { address, role, settings: own } = match entry {
+    let HostEntry { address, role, spare, priority, settings: own } = match entry {
         Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
         entry => typed(file, &key, entry)?,
     };
@@ -326,7 +381,7 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = format!("must be the same on every host: move it from {name} to the top level");
         return Err(setting.bad_value(&rule).into());
     }
-    Ok(Host { name, address, role, settings: own, source })
+    Ok(Host { name, address, role, is_spare: spare, priority, settings: own, source })
 }
 
 /// Reads the settings in one part of a file.
@@ -334,8 +389,8 @@ fn settings(file: File<'_>, yaml: &Yaml) -> Result<Settings, ExitError> {
     let mut settings = Settings::defaults();
     settings.add_part(&file, yaml).map_err(|error| match error {
         ConfigError::UnknownKey { key, from } => ExitError::config(format!(
-            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, operators, revoked, include, and the \
-             settings that `baton config reference` lists",
+            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, operators, revoked, include, repair_after, \
+             prefer_after, and the settings that `baton config reference` lists",
             file.prefix
         )),
         error => error.into(),

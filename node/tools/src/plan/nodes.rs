@@ -133,6 +133,12 @@ impl<'a> Draft<'a> {
         draft.or_set(table::ETH_ADDRESS, &eth)?;
         if draft.is_voter() {
             draft.or_set(table::RAFT_ENABLE, "true")?;
+            if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
+                draft.or_set(table::RAFT_ROSTER, &plan.roster().join("; "))?;
+            }
+            if advice.contains(&table::RAFT_ROSTER.name) {
+                draft.or_set(table::CONTROL_STRICT_ACCESS, "true")?;
+            }
             draft.or_set(table::RAFT_NODE_ID, &host.name)?;
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
             draft.or_set(table::RAFT_RAFT_ADDR, &listen(RAFT_PORT))?;
@@ -182,8 +188,10 @@ impl<'a> Draft<'a> {
         // The unit provides the passphrase.
         Config { passphrase_file: Some(PathBuf::new()), ..config.clone() }.check_start()?;
         let mut new_chain = None;
-        if self.is_voter() {
-            let voters = all.iter().filter(|one| one.is_voter());
+        if self.host.is_spare {
+            new_chain = Some(config.settings.clone());
+        } else if self.is_voter() {
+            let voters = all.iter().filter(|one| one.is_voter() && !one.host.is_spare);
             self.set(table::RAFT_JOIN.name, "")?;
             self.extend(
                 table::RAFT_PEERS,

@@ -1,4 +1,4 @@
-//! Derives the configuration of HAProxy and Prometheus.
+//! Derives the configuration of HAProxy and Prometheus, and provides the script that renews certificates.
 
 use std::fmt::Write;
 
@@ -8,14 +8,16 @@ use super::nodes::{ETH_PORT, Node};
 use crate::config::table;
 
 const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
+const RENEW: &str = include_str!("../../../../contrib/renew.sh");
 const ALERTS: &str = include_str!("../../../../docs/alerts.yml");
 
 /// Returns the name and the text of each file.
-pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String); 3] {
+pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String); 4] {
     [
         ("haproxy.cfg", haproxy(plan, nodes)),
         ("prometheus.yml", prometheus(nodes)),
         ("alerts.yml", ALERTS.to_owned()),
+        ("renew.sh", RENEW.to_owned()),
     ]
 }
 
@@ -23,9 +25,12 @@ pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String);
 fn haproxy(plan: &Plan, nodes: &[Node<'_>]) -> String {
     let listen = plan.balancer.listen.clone().unwrap_or_else(|| format!(":{ETH_PORT}"));
     let members = nodes.iter().filter(|node| node.host.role == Role::Member);
+    // HAProxy's resolver needs `/etc/resolv.conf`, which a network without names may lack.
+    let has_names = members.clone().any(|member| member.host.ip().is_none());
+    let is_needed = |line: &&str| has_names || !(line.contains("resolv") || line.contains(" hold "));
     let servers: String = members.filter_map(|member| server(plan, member)).collect();
     let mut text = GENERATED.to_owned();
-    for line in HAPROXY.lines().filter(|line| !line.trim_start().starts_with('#')) {
+    for line in HAPROXY.lines().filter(|line| !line.trim_start().starts_with('#')).filter(is_needed) {
         if line.trim_start().starts_with("server member1 ") {
             text.push_str(&servers);
         } else if !line.contains("presetenv") && !line.contains("BATON_MEMBER") && line != ".endif" {
@@ -42,10 +47,6 @@ fn server(plan: &Plan, member: &Node<'_>) -> Option<String> {
     if !plan.is_ethereum() {
         // An app's port has no health check.
         let _ = write!(line, " port {}", member.dial(table::RPC_ADDRESS)?.rsplit(':').next()?);
-    }
-    if member.host.ip().is_none() {
-        // One name that does not resolve must not keep HAProxy from starting.
-        line.push_str(" init-addr libc,none");
     }
     Some(line + "\n")
 }

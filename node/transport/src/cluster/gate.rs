@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use baton_ports::transport::{Class, Gone, Names};
@@ -35,6 +35,9 @@ const SAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// exited, its connections are closed. If its machine failed, it has stopped sending.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
+/// Returns whether a certificate's name or fingerprint is revoked.
+type IsRevoked = Box<dyn Fn(&str) -> bool + Send + Sync>;
+
 /// Decides which peers may connect.
 pub(super) struct Gate {
     own: Hello,
@@ -46,6 +49,7 @@ pub(super) struct Gate {
     pub(super) metrics: Metrics,
     /// Cancelled to close all connections.
     pub(super) closing: CancellationToken,
+    pub(super) is_revoked: OnceLock<IsRevoked>,
     lives: Arc<dyn BootStore>,
     peer_table: Mutex<PeerTable>,
     /// The lookup from storage UUID to member name.
@@ -70,6 +74,8 @@ struct PeerTable {
 struct Open {
     number: u64,
     run: Uuid,
+    /// The names and the fingerprint of the peer's certificate.
+    labels: Vec<String>,
     liveness: Arc<Liveness>,
     ended: CancellationToken,
 }
@@ -96,6 +102,7 @@ impl PeerTable {
 pub(super) struct Admission {
     gate: Arc<Gate>,
     storage: Uuid,
+    labels: Vec<String>,
     number: u64,
     /// Cancelled when the connection must close.
     pub(super) ended: CancellationToken,
@@ -107,7 +114,9 @@ impl Admission {
     /// Returns the refusal for a revoked admission, or `None` if this node is shutting down.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         let reason = "a newer start of the same storage is known: the disk was copied or restored, or the process was replaced";
-        (!self.gate.closing.is_cancelled()).then(|| Refusal::new(Cause::OlderBoot, reason))
+        (!self.gate.closing.is_cancelled()).then(|| {
+            self.gate.revocation(&self.labels).unwrap_or_else(|| Refusal::new(Cause::OlderBoot, reason))
+        })
     }
 
     /// Records that the peer closed or reset the connection.
@@ -153,6 +162,7 @@ impl Gate {
             closing,
             lives,
             peer_table,
+            is_revoked: OnceLock::new(),
             names: Mutex::default(),
             gone: Mutex::default(),
             saving: Arc::default(),
@@ -189,6 +199,34 @@ impl Gate {
     /// peer's process has exited.
     pub(super) fn watch(&self, gone: Option<Gone>) {
         *self.gone.lock().unwrap_or_else(PoisonError::into_inner) = gone;
+    }
+
+    /// Returns the refusal for a certificate with these names and fingerprint, if it is revoked.
+    pub(super) fn revocation(&self, labels: &[String]) -> Option<Refusal> {
+        let is_revoked = self.is_revoked.get()?;
+        let label = labels.iter().find(|label| is_revoked(label))?;
+        Some(Refusal::new(Cause::Certificate, format!("certificate {label} is revoked")))
+    }
+
+    /// Closes the connections with revoked certificates.
+    pub(super) fn close_revoked(&self) {
+        let table = self.peer_table();
+        let open: Vec<_> =
+            table.open.values().flatten().map(|it| (it.labels.clone(), it.ended.clone())).collect();
+        drop(table);
+        open.iter()
+            .filter(|(labels, _)| self.revocation(labels).is_some())
+            .for_each(|(_, ended)| ended.cancel());
+    }
+
+    /// See `Transport::certificates`.
+    pub(super) fn certificates(&self) -> Vec<(Uuid, String)> {
+        let mut all: Vec<_> =
+            self.tls.iter().flat_map(Tls::own_labels).map(|it| (self.own.storage, it)).collect();
+        for (storage, open) in &self.peer_table().open {
+            all.extend(open.iter().flat_map(|it| &it.labels).map(|label| (*storage, label.clone())));
+        }
+        all
     }
 
     fn notify_gone(&self, storage: Uuid) {
@@ -244,17 +282,23 @@ impl Gate {
         self: &Arc<Self>,
         peer: &Hello,
         liveness: &Arc<Liveness>,
+        labels: &[String],
     ) -> Result<Admission, Refusal> {
         self.compare_name(peer)?;
         self.make_room(peer.storage);
-        let (admission, is_new) = self.enter(peer, liveness.clone())?;
+        let (admission, is_new) = self.enter(peer, liveness.clone(), labels.to_vec())?;
         if is_new {
             self.save().await;
         }
         Ok(admission)
     }
 
-    fn enter(self: &Arc<Self>, peer: &Hello, liveness: Arc<Liveness>) -> Result<(Admission, bool), Refusal> {
+    fn enter(
+        self: &Arc<Self>,
+        peer: &Hello,
+        liveness: Arc<Liveness>,
+        labels: Vec<String>,
+    ) -> Result<(Admission, bool), Refusal> {
         let mut peer_table = self.peer_table();
         let is_new = peer_table.judge(peer)?;
         if is_new {
@@ -268,10 +312,17 @@ impl Gate {
                 "a member restarted: closing a connection of its previous process");
             older.ended.cancel();
         }
-        open.push(Open { number, run: peer.run, liveness, ended: ended.clone() });
+        open.push(Open { number, run: peer.run, liveness, labels: labels.clone(), ended: ended.clone() });
         let gate = Arc::clone(self);
         Ok((
-            Admission { gate, storage: peer.storage, number, ended, closed_by_peer: Cell::new(false) },
+            Admission {
+                gate,
+                storage: peer.storage,
+                number,
+                labels,
+                ended,
+                closed_by_peer: Cell::new(false),
+            },
             is_new,
         ))
     }

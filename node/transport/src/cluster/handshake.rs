@@ -119,8 +119,8 @@ fn failed_in_tls<S: Wire + 'static>((error, stream): (io::Error, S)) -> Failure 
 pub(super) enum Accepted {
     /// A connection from a node with an identity.
     Calls(Box<Connection>),
-    /// A connection for [inquiries](crate::inquiry).
-    Inquiries(Box<(Reader, Writer)>),
+    /// A connection for [inquiries](crate::inquiry), with the labels of the peer's certificate.
+    Inquiries(Box<(Reader, Writer, Vec<String>)>),
 }
 
 /// A handshake in progress.
@@ -137,6 +137,8 @@ struct Halves {
     liveness: Arc<Liveness>,
     /// The DNS names in the peer's certificate, or `None` without TLS.
     certified: Option<Vec<String>>,
+    /// The names and the fingerprint of the peer's certificate.
+    labels: Vec<String>,
 }
 
 impl Halves {
@@ -148,6 +150,7 @@ impl Halves {
             writer: Counted::new(write, liveness.clone()),
             liveness,
             certified,
+            labels: vec![],
         }
     }
 
@@ -209,6 +212,9 @@ impl Handshake<'_> {
         };
         self.peer_info.name = Some(peer.name.clone());
         self.peer_info.storage = Some(peer.storage);
+        if let Some(refusal) = self.gate.revocation(&halves.labels) {
+            return Err(halves.refuse(refusal));
+        }
         let expected = Expected {
             own: &own,
             certified: halves.certified.as_deref(),
@@ -218,7 +224,7 @@ impl Handshake<'_> {
         if let Err(refusal) = expected.check(&peer) {
             return Err(halves.refuse(refusal));
         }
-        let admission = match self.gate.admit(&peer, &halves.liveness).await {
+        let admission = match self.gate.admit(&peer, &halves.liveness, &halves.labels).await {
             Ok(admission) => admission,
             Err(refusal) => return Err(halves.refuse(refusal)),
         };
@@ -241,8 +247,11 @@ impl Handshake<'_> {
         };
         self.peer_info.name = Some(peer.name.clone());
         self.peer_info.storage = Some(peer.storage);
+        if let Some(refusal) = self.gate.revocation(&halves.labels) {
+            return Err(halves.refuse(refusal));
+        }
         if peer.class == inquiry::CLASS {
-            return Ok(Accepted::Inquiries(Box::new((halves.reader, halves.writer))));
+            return Ok(Accepted::Inquiries(Box::new((halves.reader, halves.writer, halves.labels))));
         }
         let Some(class) = peer.class() else {
             return Err(halves.refuse(Refusal::new(Cause::Malformed, "unknown connection class")));
@@ -261,7 +270,7 @@ impl Handshake<'_> {
                     .refuse(Refusal::new(Cause::Malformed, "the frame after the hello is not a welcome")));
             }
         }
-        match self.gate.admit(&peer, &halves.liveness).await {
+        match self.gate.admit(&peer, &halves.liveness, &halves.labels).await {
             Ok(admission) => Ok(Accepted::Calls(Box::new(self.begin(halves, &peer, &own, admission)))),
             Err(refusal) => Err(halves.refuse(refusal)),
         }
@@ -297,7 +306,8 @@ fn secured<S: Wire + 'static>(stream: TlsStream<S>) -> Result<Halves, Failure> {
         .ok_or_else(|| refused("the peer presents no certificate".to_owned()))?;
     let certificate_info = read_certificate(certificate)
         .map_err(|error| refused(format!("cannot read the peer's certificate: {error}")))?;
-    Ok(Halves::of(Box::new(stream), Some(certificate_info.names)))
+    let labels = tls::labels(certificate);
+    Ok(Halves { labels, ..Halves::of(Box::new(stream), Some(certificate_info.names)) })
 }
 
 /// Returns the refusal for a plaintext connection with a non-loopback address.

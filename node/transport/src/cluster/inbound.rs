@@ -102,8 +102,10 @@ async fn handle_connection<N: Net>(
         }
         Ok(Ok(Accepted::Inquiries(halves))) => {
             place.keep();
-            let (reader, writer) = *halves;
-            let answering = inquiry::answer_all(reader, writer, shared.responder.get().cloned());
+            let (reader, writer, labels) = *halves;
+            let answering = inquiry::answer_all(reader, writer, shared.responder.get().cloned(), || {
+                gate.revocation(&labels).is_some()
+            });
             gate.closing.run_until_cancelled(answering).await;
             return;
         }

@@ -41,11 +41,12 @@ pub(super) const CLASS: u8 = 4;
 /// Time without a request after which the answering node closes the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Answers requests until the inquirer closes the connection, stalls or violates the protocol.
+/// Answers requests until the inquirer closes the connection, stalls, violates the protocol or is revoked.
 pub(super) async fn answer_all(
     mut reader: Reader,
     mut writer: Writer,
     responder: Option<Responder>,
+    is_revoked: impl Fn() -> bool,
 ) -> Option<()> {
     *reader.decoder_mut() = Frames::up_to(MAX_REQUEST_BYTES);
     let mut reply = Frame::Welcome;
@@ -54,6 +55,9 @@ pub(super) async fn answer_all(
         let Frame::Call { id, body, .. } = timeout(IDLE_TIMEOUT, reader.next()).await.ok()??.ok()? else {
             return None;
         };
+        if is_revoked() {
+            return None;
+        }
         reply = match responder.as_ref().map(|respond| respond(&body)) {
             Some(Ok(body)) => Frame::Answer { id, body },
             Some(Err(reason)) => Frame::Denied { id, reason },

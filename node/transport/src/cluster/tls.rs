@@ -11,24 +11,23 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use baton_messages::types::Hash;
 use baton_ports::signer::files::FileError;
 use baton_ports::world::World;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tracing::{error, info, warn};
 
-use crate::cluster::certificates::{Loaded, Stamps, load, stamps};
+use crate::cluster::certificates::{Loaded, Stamps, load, read_certificate, stamps};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
 use crate::exit::{ExitCode, ExitError};
 
 /// Interval between retries after the files failed to load. If the files change, they are reloaded without
 /// this delay.
-const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(300);
-/// The node logs a daily warning once its certificate has less than this many seconds left.
-const EXPIRY_WARNING_SECS: i64 = 14 * 24 * 3600;
+const RELOAD_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The paths of the three PEM files.
@@ -186,6 +185,11 @@ impl Tls {
                     state.refused = None;
                     "loaded"
                 }
+                // These files were reported at the first attempt.
+                Err(_) if state.refused.is_some_and(|(stamps, _)| stamps == current) => {
+                    state.refused = Some((current, Instant::now()));
+                    return self.watch_expiry(&mut state);
+                }
                 // The operator may be halfway through replacing the files. Keep the old certificates until
                 // the next change triggers another reload.
                 Err(error) => {
@@ -204,17 +208,10 @@ impl Tls {
         let left = state.loaded.ends.saturating_sub(now);
         self.metrics.certificate_expiry.set(left);
         let due = state.warned.is_none_or(|warned| warned.elapsed() >= DAY);
-        if left < EXPIRY_WARNING_SECS && due {
+        if left < 0 && due {
             state.warned = Some(Instant::now());
             let path = self.files.cert.display();
-            match left {
-                ..=0 => {
-                    error!(%path, "the cluster certificate has expired and members refuse this node: replace the file, no restart is needed")
-                }
-                _ => {
-                    warn!(%path, days = left / 86_400, "the cluster certificate expires soon: replace the file, no restart is needed")
-                }
-            }
+            error!(%path, "the cluster certificate has expired and members refuse this node: replace the file, no restart is needed");
         }
     }
 
@@ -223,10 +220,22 @@ impl Tls {
         self.lock().loaded.client.clone().into()
     }
 
+    /// Returns the [`labels`] of this node's certificate.
+    pub(super) fn own_labels(&self) -> Vec<String> {
+        let own = self.lock().loaded.client.client_auth_cert_resolver.resolve(&[], &[]);
+        own.and_then(|own| own.cert.first().map(labels)).unwrap_or_default()
+    }
+
     /// Returns the acceptor for an inbound connection.
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         self.lock().loaded.server.clone().into()
     }
+}
+
+/// Returns the texts by which a certificate can be revoked: its DNS names and its fingerprint.
+pub(super) fn labels(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let names = read_certificate(certificate).map(|it| it.names).unwrap_or_default();
+    names.into_iter().chain([Hash::of(certificate).to_string()]).collect()
 }
 
 /// Returns the TLS server name for dialling `member`, or a placeholder if `member` is not a valid host name.

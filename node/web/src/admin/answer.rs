@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
 use crate::admin::keys::Keys;
-use crate::admin::protocol::{Answer, Command, Kind, Refusal};
+use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
@@ -148,7 +148,9 @@ impl AdminService {
                 let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
                 // A failing store must not hide the status, which reports that failure.
                 let signing = self.links.keys.as_ref().and_then(|keys| keys.signing().ok());
-                Ok(Answer::Status(Box::new(Status { pool, spending, signing, ..status(&self.node, &found) })))
+                let maintenance = self.roster().is_some_and(|roster| roster.in_maintenance);
+                let status = Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
+                Ok(Answer::Status(Box::new(status)))
             }
             Command::Keys => {
                 // After `Unavailable`, a remote client tries the next member.
@@ -236,8 +238,8 @@ impl AdminService {
                 Ok(Answer::Outcomes(queue?.drop(&ids, &reason, &status, self.patience).await?))
             }
             Command::Change { change: what, version, force, dry_run } => {
-                if let Some(keys) = self.links.keys.as_ref().filter(|_| !force) {
-                    keys.check_new_voters(&what, 2 * look).await?;
+                if !force {
+                    self.check_new_voters(&what).await?;
                 }
                 let version = version.map(LogIndex);
                 let message = ChangeMembers { change: what.into(), version, force };
@@ -248,6 +250,27 @@ impl AdminService {
                 Ok(Answer::Changed { version })
             }
         }
+    }
+
+    /// Refuses to give a vote to a learner that could not take over. Raft checks its lag.
+    async fn check_new_voters(&self, change: &Change) -> Result<(), Refusal> {
+        let names = match change {
+            Change::Promote { names } => &names[..],
+            Change::Replace { new, .. } => std::slice::from_ref(new),
+            Change::Add { .. } | Change::Demote { .. } | Change::Remove { .. } => return Ok(()),
+        };
+        if let Some(keys) = &self.links.keys {
+            keys.check_new_voters(names, 2 * self.patience.look).await?;
+        }
+        let found =
+            ask("the status board", &self.links.node_status, GetNodeStatus, self.patience.look).await?;
+        for line in status(&self.node, &found).members {
+            if let Some(defect) = line.defect().filter(|_| !line.voter && names.contains(&line.name)) {
+                let message = format!("{} cannot take over ({defect}): repair it, or add --force", line.name);
+                return Err(Refusal::new(Kind::Refused, message));
+            }
+        }
+        Ok(())
     }
 }
 

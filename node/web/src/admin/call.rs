@@ -11,7 +11,7 @@ use crate::admin::answer::{AdminService, MAX_TEXT_BYTES, OUTCOME_REQUESTED, chec
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 
 /// Maximum length of a command in the audit log, in characters. It fits the ids of the largest drop.
-const MAX_AUDITED_CHARS: usize = 8 << 10;
+pub(super) const MAX_AUDITED_CHARS: usize = 8 << 10;
 
 /// A command with its options and its sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,8 @@ impl AdminService {
     /// during execution. The second event records the outcome. If the first event cannot be written, a remote
     /// command is refused, but a local one runs: a full disk must not block a hand-off.
     pub async fn answer(&self, call: Call) -> Answer {
-        if let Err(refusal) = authorise(&call.principal, &call.command, &call.options) {
+        let allowed = authorise(&call.principal, &call.command, &call.options);
+        if let Err(refusal) = self.check_revocation(&call.principal).and(allowed) {
             let answer = Answer::Refused(refusal);
             self.audit(call.event(&answer.words())).await;
             return answer;

@@ -86,6 +86,27 @@ pub async fn ask_with(home: &Path, path: &Path, command: Command, options: Optio
     }
 }
 
+/// Sends one line of JSON, and returns the response line.
+///
+/// # Errors
+///
+/// Returns an error if the node is unreachable or does not respond in time.
+#[doc(hidden)]
+pub async fn ask_line(home: &Path, path: &Path, request: &serde_json::Value) -> Result<Vec<u8>, Error> {
+    let short = ShortPath::to(path).map_err(|error| unreachable(home, path, error))?;
+    let mut stream =
+        UnixStream::connect(short.path()).await.map_err(|error| unreachable(home, path, error))?;
+    let mut line = vec![];
+    let exchange = async {
+        stream.write_all(format!("{request}\n").as_bytes()).await?;
+        BufReader::new(stream.take(MAX_RESPONSE_BYTES)).read_until(b'\n', &mut line).await
+    };
+    match timeout(COMMAND_TIMEOUT, exchange).await.map_err(|_| Error::TimedOut(COMMAND_TIMEOUT))? {
+        Ok(0) => Err(Error::Broken(io::ErrorKind::UnexpectedEof.into())),
+        read => read.map(|_| line).map_err(Error::Broken),
+    }
+}
+
 /// Returns how long a client waits for the response to a command.
 #[must_use]
 pub const fn reply_timeout(command: &Command) -> Duration {

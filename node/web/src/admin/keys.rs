@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::majority::{NotReady, Unable};
 use crate::admin::answer::ask;
-use crate::admin::protocol::{Change, Kind, Refusal};
+use crate::admin::protocol::{Kind, Refusal};
 use crate::admin::queue::Hex;
 use crate::admin::status::leader;
 
@@ -111,12 +111,7 @@ impl Keys {
     }
 
     /// Refuses to give a vote to a learner that reports its keys, and lacks the one that the chain has rotated to.
-    pub(super) async fn check_new_voters(&self, change: &Change, within: Duration) -> Result<(), Refusal> {
-        let names = match change {
-            Change::Promote { names } => &names[..],
-            Change::Replace { new, .. } => std::slice::from_ref(new),
-            Change::Add { .. } | Change::Demote { .. } | Change::Remove { .. } => return Ok(()),
-        };
+    pub(super) async fn check_new_voters(&self, names: &[String], within: Duration) -> Result<(), Refusal> {
         let proposer = self.reader.tip_proposer().map_err(|error| Refusal::new(Kind::Unavailable, error))?;
         if proposer == self.reader.genesis().proposer_address {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Decides which member runs a command, and forwards cluster-wide commands to the leader.
 //!
 //! The receiving member authenticates the caller. The leader trusts the forwarded identity, because a member
-//! could do the same once it leads. A command is forwarded at most one hop.
+//! could do the same once it leads. A command is forwarded at most one hop. With a roster, Raft accepts
+//! forwarded commands only from voters and named learners.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -25,6 +26,7 @@ use crate::admin::answer::{AdminService, ask};
 use crate::admin::call::Call;
 use crate::admin::commands::Route;
 use crate::admin::protocol::{Answer, Kind, Refusal};
+use crate::admin::roster::{Edit, Reply};
 use crate::admin::status::leader;
 use crate::admin::tickets::Tickets;
 
@@ -65,6 +67,8 @@ enum Forwarded {
     Call(Call),
     /// A change of the idempotency keys. The response is the result of [`WriteKey`].
     Key(KeyEntry),
+    /// A change of the roster. The response is the new roster.
+    Roster(Edit),
     /// The sender stops by force. It cannot raise the alert itself, because its metrics end with it.
     ForcedStop { command: String, principal: Principal, member: String },
 }
@@ -97,6 +101,7 @@ impl AdminService {
                 answer => Ok(answer),
             }),
             Forwarded::Key(entry) => serde_json::to_vec(&self.write_key_here(entry).await),
+            Forwarded::Roster(edit) => serde_json::to_vec(&self.edit_here(&edit).await),
             Forwarded::ForcedStop { command, principal, member } => {
                 let (outcome, requester) = (format!("{member} is stopping"), String::new());
                 let event = CommandAudited { command, principal, via: Some(member), requester, outcome };
@@ -152,7 +157,20 @@ impl AdminService {
         .await
     }
 
-    async fn write_key_here(&self, entry: KeyEntry) -> Result<Option<Bytes>, Refusal> {
+    /// Edits the roster through the leader.
+    pub(super) async fn route_edit(&self, edit: &Edit) -> Reply {
+        until_led(|| async {
+            match self.leadership().await? {
+                Leadership { leads: false, leader: Some(leader), .. } => {
+                    self.ask_leader(&leader, &Forwarded::Roster(edit.clone()), self.patience.change).await
+                }
+                _ => self.edit_here(edit).await,
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn write_key_here(&self, entry: KeyEntry) -> Result<Option<Bytes>, Refusal> {
         Ok(ask("raft", &self.control()?.ports.write_key, WriteKey(entry), self.patience.change).await??)
     }
 

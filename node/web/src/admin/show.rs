@@ -54,6 +54,11 @@ fn head(status: &Status) -> String {
         let ready = format!("{ready_txs} ready (oldest {oldest_ready_seconds} s)");
         let _ = writeln!(head, "pool     {ready}, {waiting_txs} waiting, {stuck_senders} stuck senders");
     }
+    if let Some(view) = &status.archive {
+        let [block, snapshot] =
+            [view.height, view.snapshot].map(|it| it.map_or("-".to_owned(), |it| it.to_string()));
+        let _ = writeln!(head, "archive  block {block}, {} s behind, snapshot {snapshot}", view.lag_seconds);
+    }
     if let Some(view) = &status.history {
         let _ = writeln!(head, "history  {}", history::describe(view));
     }
@@ -122,6 +127,8 @@ enum Note {
     Waits { node: String, what: String },
     #[error("production is paused: {0} (`baton resume` ends the pause)")]
     Paused(String),
+    #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
+    Maintenance,
     #[error("{node} produces no blocks: {reason}")]
     Idle { node: String, reason: String },
     #[error("{node} cannot take over: {reasons}")]
@@ -160,11 +167,17 @@ fn notes(status: &Status) -> Vec<Note> {
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
     }
-    for line in status.members.iter().filter(|line| !line.reasons.is_empty() && !line.witness) {
-        notes.push(Note::Ineligible { node: line.name.clone(), reasons: line.reasons.join("; ") });
+    for line in &status.members {
+        notes.extend(line.obstacles().map(|reasons| Note::Ineligible { node: line.name.clone(), reasons }));
     }
-    for line in status.members.iter().filter(|line| !line.notes.is_empty() && line.reasons.is_empty()) {
-        notes.push(Note::Advisory { node: line.name.clone(), notes: line.notes.join("; ") });
+    for line in &status.members {
+        for note in line.notes.iter().cloned() {
+            if health::Check::of_reason(&note).is_some() {
+                notes.push(Note::Warning { node: line.name.clone(), warning: note });
+            } else if line.reasons.is_empty() {
+                notes.push(Note::Advisory { node: line.name.clone(), notes: note });
+            }
+        }
     }
     if status.members.is_empty() {
         let alone = |reason: &String| Note::Alone { node: node(), reason: reason.clone() };
@@ -180,6 +193,7 @@ fn notes(status: &Status) -> Vec<Note> {
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
         Some(_) | None => {}
     }
+    notes.extend(status.maintenance.then_some(Note::Maintenance));
     // A needed key is already among the member's reasons.
     notes.extend(status.failing_keys.iter().filter(|key| !key.needed).filter_map(|key| {
         Some(Note::SpareKey {
@@ -193,6 +207,7 @@ fn notes(status: &Status) -> Vec<Note> {
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
+    let warnings = warnings.chain(status.archive.iter().flat_map(|archive| &archive.trouble));
     notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));

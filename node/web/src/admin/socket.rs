@@ -186,6 +186,11 @@ async fn handle_connection(
             }
             Ok(Err(error)) => return Err(error),
         };
+        if let (Ok(request), Service::Member(desk)) = (serde_json::from_slice(&line), service) {
+            let reply = desk.answer_roster(request, principal.clone()).await;
+            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
+            continue;
+        }
         let request = read(&line);
         let is_mutating = request.as_ref().is_ok_and(|request| request.command.is_mutating());
         let answer = match (request, service) {
@@ -259,7 +264,14 @@ fn read(line: &[u8]) -> Result<Request, Refusal> {
 }
 
 async fn write(to: &mut (impl AsyncWriteExt + Unpin), answer: Answer, within: Duration) -> io::Result<()> {
-    let mut line = serde_json::to_vec(&Response { v: VERSION, answer })?;
+    write_line(to, serde_json::to_vec(&Response { v: VERSION, answer })?, within).await
+}
+
+async fn write_line(
+    to: &mut (impl AsyncWriteExt + Unpin),
+    mut line: Vec<u8>,
+    within: Duration,
+) -> io::Result<()> {
     line.push(b'\n');
     timeout(within, to.write_all(&line)).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

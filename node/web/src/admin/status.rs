@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
 use baton_messages::relay::Acknowledging;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
-use baton_ports::health::MIN_SILENCE;
-use baton_ports::health::is_advisory;
+use baton_ports::health::{Check, MIN_SILENCE, is_advisory, needs_repair};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
@@ -52,7 +52,10 @@ pub struct Status {
     /// The operator's reason for pausing production. The pause applies to every leader.
     #[serde(default)]
     pub paused: Option<String>,
-    /// Number of reachable voters that can fail without losing the quorum. `None` if there is no quorum.
+    /// Whether the roster suspends repairs. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub maintenance: bool,
+    /// Number of reachable voters that can fail without stopping the chain. `None` if there is no quorum.
     #[serde(default)]
     pub spare_voters: Option<usize>,
     /// The reason why this node cannot use the vote record, or why the record is not a voter yet.
@@ -66,6 +69,9 @@ pub struct Status {
     /// Progress of DA inclusion.
     #[serde(default)]
     pub da: Da,
+    /// The archive as this node sees it, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveView>,
     /// The extent of this node's history, if its engine keeps one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<HistoryView>,
@@ -230,9 +236,11 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
             waiting: status.tip.height.0.saturating_sub(status.da.included.0),
             trouble: da_trouble(status),
         },
+        archive: status.archive.clone(),
         history: status.history.clone(),
         histories: Histories::new(),
         differences: vec![],
+        maintenance: false,
         pool: None,
         spending: None,
         signing: None,
@@ -339,16 +347,36 @@ pub fn behind(status: &Status) -> Option<Behind> {
     if !own.witness && executed + MAX_CAUGHT_UP_LAG < height {
         return Some(Behind::Execution { executed, height });
     }
-    (!own.reasons.is_empty() && !own.witness).then(|| Behind::Ineligible(own.reasons.join("; ")))
+    own.obstacles().map(Behind::Ineligible)
 }
 
-/// Returns the number of reachable voters that can fail before the quorum is lost. Returns `None` if there is
+/// Returns the number of reachable voters that can fail before the chain stops. Returns `None` if there is
 /// no quorum.
 fn spare_voters(members: &[Line], silent_after_ms: u64) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
-    let reachable =
-        voters.clone().filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms)).count();
-    reachable.checked_sub(voters.count() / 2 + 1)
+    let quorum = voters.clone().count() / 2 + 1;
+    let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
+    // Open connections keep a quorum alive, but a new leader needs new ones.
+    let connectable = reachable.clone().filter(|line| !Check::Connections.is_among(&line.reasons)).count();
+    let producers = reachable.clone().filter(|line| !line.witness && line.defect().is_none()).count();
+    (reachable.count() >= quorum).then(|| connectable.saturating_sub(quorum).min(producers.saturating_sub(1)))
+}
+
+impl Line {
+    /// Returns the reasons why the member cannot do its job in a takeover. A witness only has to vote.
+    #[must_use]
+    pub fn obstacles(&self) -> Option<String> {
+        match self.witness {
+            true => self.defect().cloned(),
+            false => (!self.reasons.is_empty()).then(|| self.reasons.join("; ")),
+        }
+    }
+
+    /// Returns a reason why the member cannot take over until something is repaired.
+    pub(super) fn defect(&self) -> Option<&String> {
+        let applies = |reason: &str| !self.witness || Check::of_reason(reason).is_some();
+        self.reasons.iter().find(|reason| needs_repair(reason) && applies(reason))
+    }
 }
 
 fn lines(view: &ClusterView, status: &NodeStatus, leader: Option<MemberId>) -> Vec<Line> {

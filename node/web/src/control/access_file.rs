@@ -41,6 +41,8 @@ pub struct AccessList {
     /// The highest role of each name, by the name in lower case.
     roles: BTreeMap<String, AccessRole>,
     revoked: BTreeSet<[u8; 32]>,
+    /// The first name that looks like the start of a comment, and its line.
+    doubtful: Option<(usize, String)>,
 }
 
 impl AccessList {
@@ -58,6 +60,33 @@ impl AccessList {
         })
     }
 
+    /// Like [`Self::load`].
+    ///
+    /// # Errors
+    ///
+    /// With `is_strict`, also returns an error for a name that looks like the start of a comment.
+    #[doc(hidden)]
+    pub fn load_as(path: &Path, is_strict: bool) -> Result<Self, AccessFileError> {
+        let list = Self::load(path)?;
+        list.doubt(path).filter(|_| is_strict).map_or(Ok(list), Err)
+    }
+
+    /// Describes the first name that looks like the start of a comment.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn doubt(&self, path: &Path) -> Option<AccessFileError> {
+        let (line, word) = self.doubtful.clone()?;
+        let reason = format!("{word:?} and the words after it count as names: only # starts a comment");
+        Some(AccessFileError::Line { path: path.to_owned(), line, reason })
+    }
+
+    /// Returns the revoked fingerprints, in hex.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn revoked(&self) -> Vec<String> {
+        self.revoked.iter().map(hex::encode).collect()
+    }
+
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         let mut list = Self::default();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
@@ -69,6 +98,11 @@ impl AccessList {
                 return Err((number, reason.to_owned()));
             }
             for word in words {
+                let is_comment = word.starts_with(|first: char| !first.is_alphanumeric() && first != '_')
+                    || ["//", "/*", ";", "("].iter().any(|mark| word.replace("://", "").contains(mark));
+                if is_comment && role.is_some() {
+                    list.doubtful.get_or_insert_with(|| (number, word.to_owned()));
+                }
                 list.add(role, word).map_err(|reason| (number, reason))?;
             }
         }

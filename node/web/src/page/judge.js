@@ -40,6 +40,10 @@ function cause(s) {
 /** The pool's warnings, as sentences. They never affect readiness. */
 const poolConcern = (s) => (s.pool?.warnings ?? []).map((text) => text[0].toUpperCase() + text.slice(1)).join('. ');
 
+/** The deadlines at which an operator should act. */
+const near = (s) => (s.deadlines ?? []).filter((one) => one.urgency !== 'none');
+const deadlineConcern = (s) => near(s).map((one) => `Deadline: ${one.text}`).join('. ');
+
 /** What an operator should look at although blocks are made. */
 function concern(s) {
   if (s.da.trouble) return 'DA takes no blocks';
@@ -47,7 +51,7 @@ function concern(s) {
   if (s.cluster?.record_asked) return 'Commits are on one disk: the other machine does not answer';
   if (s.cluster?.record_trouble) return 'The vote record gives no vote';
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
-  return s.spending?.warning ?? poolConcern(s);
+  return s.spending?.warning ?? (deadlineConcern(s) || poolConcern(s));
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */
@@ -59,7 +63,7 @@ function following(s, waited) {
     return { level: 'warn', before: 'Catching up: ', height: tip.height, after: ` of ${follow.highest}${time}` };
   }
   if (s.reasons.length) return { level: 'bad', before: `Not ready: ${s.reasons.join('; ')}` };
-  const worry = poolConcern(s);
+  const worry = deadlineConcern(s) || poolConcern(s);
   const after = `, ${span(waited)} ago${worry && `. ${worry}`}`;
   const spoken = `Following${worry && `. ${worry}`}`;
   return { level: worry ? 'warn' : 'good', before: 'Following: ', height: tip.height, after, spoken };

@@ -119,7 +119,7 @@ function spare(s) {
     all.length === 1 ? ['No', 'One node makes this chain: it stops when the node does.', 'baton cluster add NODE@HOST:PORT']
     : left === null ? ['Too many have', `${all.length - away.length} of ${all.length} voters answer, ${Math.floor(all.length / 2) + 1} are needed.`, '']
     : may ? ['Yes', `${left} of ${all.length} voters may stop.`, '']
-    : left > 0 ? ['No', 'No other member is eligible: see below.', '']
+    : left > 0 || (all.length > 2 && !heirs.length && !away.length) ? ['No', 'No other member is eligible: see below.', '']
     : ['No', `${all.length - away.length} of ${all.length} voters answer, and all of them are needed.`, ''];
   $('spare').hidden = Boolean(s.follow) || all.length === 0;
   $('spare').className = `card ${left === null ? 'bad' : may ? 'good' : 'warn'}`;
@@ -194,7 +194,7 @@ function spending(figures) {
   put($('da-basis'), basis + (balance_unknown ? `Funds unknown: ${balance_unknown}.` : ''));
 }
 
-function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
+function own({ reasons, reads, queue, pool, signer, deadlines = [], disk }) {
   fill($('node-ready'), reasons.length ? { text: reasons.join('; '), state: 'failed' } : { text: 'yes', state: 'done' });
   const full = queue && (queue.txs > queue.max_txs / 2 || queue.bytes > queue.max_bytes / 2);
   fill($('node-queue'), {
@@ -214,8 +214,9 @@ function own({ reasons, reads, queue, pool, signer, certificate, disk }) {
   }
   const signed = signer?.guarded ? `signed up to block ${signer.guarded.height}` : signer ? 'signed nothing yet' : 'none';
   fill($('node-signer'), signer?.trouble ? { text: signer.trouble, state: 'failed' } : { text: signed });
-  const days = certificate && Math.floor(certificate.seconds_left / 86400);
-  fill($('node-certificate'), { text: certificate ? `expires in ${days} days` : 'none', name: certificate && days < 30 ? 'odd' : '' });
+  const due = near({ deadlines });
+  const next = due.length ? due : [...deadlines].sort((a, b) => a.seconds_left - b.seconds_left).slice(0, 1);
+  fill($('node-deadline'), { text: next.map((one) => one.text).join('; ') || 'none', name: due.length ? 'odd' : '' });
   const room = disk.free_bytes - disk.min_free_bytes;
   fill($('node-disk'), { text: `${bytes(disk.free_bytes)} free, ${bytes(disk.min_free_bytes)} needed`, name: room < disk.min_free_bytes ? 'odd' : '' });
 }

@@ -14,7 +14,7 @@ use baton_messages::raft::RaftView;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Member, MemberId, Role, Timestamp};
-use baton_ports::health::{Part, is_advisory};
+use baton_ports::health::{Check, Part, is_advisory};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::debug;
@@ -86,8 +86,8 @@ impl Condition {
 ///
 /// - Its store works and contains at least one block.
 /// - It is in contact with a leader and with a majority of the voters.
-/// - It is eligible, apart from its keys. The outage of a shared signer must not take every member out of
-///   service.
+/// - It is eligible, apart from its keys and the periodic checks. A cause that all members share, such as the
+///   outage of a signer, must not take them all out of service.
 /// - It has caught up since the last consistent read that timed out.
 ///
 /// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
@@ -127,7 +127,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     let counts = |reason: &&String| match Part::of_reason(reason) {
         Some(Part::Key) => false,
         Some(Part::Witness | Part::Execution) => !is_witness,
-        Some(_) | None => !is_advisory(reason),
+        Some(_) | None => !is_advisory(reason) && Check::of_reason(reason).is_none(),
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use tower::ServiceExt;
 use tracing::{debug, error, warn};
 
-use super::handshake::{Handshake, Stream};
+use super::handshake::{Handshake, IsRevoked, Stream, revoked};
 use super::slots::{Slot, Slots};
 use crate::body::{Budget, Unsent};
 
@@ -168,6 +168,7 @@ struct ConnectionContext {
     limits: Limits,
     half_close: bool,
     handshake: Option<Handshake>,
+    is_revoked: Option<IsRevoked>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -180,6 +181,7 @@ pub struct Listener {
     metrics: Metrics,
     half_close: bool,
     handshake: Option<Handshake>,
+    is_revoked: Option<IsRevoked>,
     /// Number of connections that are kept for peers with few connections.
     reserved: usize,
 }
@@ -204,6 +206,7 @@ impl Listener {
             metrics,
             half_close: false,
             handshake: None,
+            is_revoked: None,
             reserved: 0,
         })
     }
@@ -222,6 +225,17 @@ impl Listener {
     #[must_use]
     pub fn with_handshake(mut self, handshake: Handshake) -> Self {
         self.handshake = Some(handshake);
+        self
+    }
+
+    /// Closes a connection once its certificate is revoked.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn closing_revoked(
+        mut self,
+        is_revoked: impl Fn(&baton_messages::control::ClientCertificate) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.is_revoked = Some(IsRevoked(Arc::new(is_revoked)));
         self
     }
 
@@ -260,11 +274,12 @@ impl Listener {
     ///
     /// Each request carries the address of its peer as a `ConnectInfo<SocketAddr>`.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        let Self { listener, limits, metrics, half_close, handshake, reserved, .. } = self;
+        let Self { listener, limits, metrics, half_close, handshake, is_revoked, reserved, .. } = self;
         let slots = Slots::new(limits.connections, reserved, metrics.open.clone());
         let (stop, stopping) = watch::channel(false);
         let answers = Budget::new(limits.answers);
-        let context = ConnectionContext { router, answers, limits, half_close, handshake, stopping };
+        let context =
+            ConnectionContext { router, answers, limits, half_close, handshake, is_revoked, stopping };
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
@@ -344,7 +359,8 @@ fn refuse(stream: TcpStream) {
 
 /// Serves one connection until the client closes it, it times out, or the server shuts down.
 async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: ConnectionContext, _slot: Slot) {
-    let ConnectionContext { router, answers, limits, half_close, handshake, mut stopping } = context;
+    let ConnectionContext { router, answers, limits, half_close, handshake, is_revoked, mut stopping } =
+        context;
     // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
         debug!(%error, "cannot switch off delays on a connection");
@@ -390,7 +406,8 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
         .keep_alive_interval(PING.0)
         .keep_alive_timeout(PING.1);
     let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-    tokio::pin!(connection);
+    let revoked = revoked(is_revoked, certificate.clone());
+    tokio::pin!(connection, revoked);
     let mut last = None;
     loop {
         // Wake up regularly to check for unread responses. The idle timeout alone is not enough, because a
@@ -407,6 +424,10 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
             _ = stopping.changed(), if last.is_none() => {
                 connection.as_mut().graceful_shutdown();
                 last = Some(Instant::now() + limits.drain);
+            }
+            () = &mut revoked, if last.is_none() => {
+                connection.as_mut().graceful_shutdown();
+                last = Some(Instant::now() + IDLE_CLOSE_TIMEOUT);
             }
             () = tokio::time::sleep_until(due) => {
                 if last.is_some() {

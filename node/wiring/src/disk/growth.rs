@@ -32,6 +32,14 @@ baton_actors::metrics! {
     }
 }
 
+impl GrowthMetrics {
+    /// Returns the time until production stops, or `None` if the disk does not fill up.
+    #[must_use]
+    pub fn time_left(&self) -> Option<Duration> {
+        (self.per_day.get() > 0.0).then(|| Duration::from_secs_f64(self.days_left.get() * DAY_SECONDS))
+    }
+}
+
 /// Recent measurements of the free bytes, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Growth {
@@ -54,8 +62,8 @@ impl Growth {
         let (since, before) = self.samples[0];
         let per_day =
             before.saturating_sub(free) as f64 * DAY_SECONDS / (now - since).max(MIN_SPAN).as_secs_f64();
-        self.metrics.per_day.set(per_day);
         self.metrics.days_left.set((free.saturating_sub(min_free) as f64 / per_day.max(1.0)).min(MAX_DAYS));
+        self.metrics.per_day.set(per_day);
     }
 }
 

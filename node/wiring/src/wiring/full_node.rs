@@ -3,6 +3,7 @@
 use std::mem;
 
 use actix::{Addr, AsyncContext, Recipient};
+use baton_actors::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::checker::Checker;
 use baton_actors::da::Da;
 use baton_actors::da_retriever::{self, DaRetriever};
@@ -15,12 +16,13 @@ use baton_actors::syncer::{self, Syncer, follow, forced};
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::follow::DaHint;
+use baton_messages::p2p::FetchHead;
 use baton_messages::types::DaHeight;
 use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{EnginePorts, PeerPorts, port};
-use crate::following::{Following, FullNode, OnOmission};
+use crate::following::{Following, FullNode, OnOmission, ReadArchive};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
@@ -28,7 +30,10 @@ struct Actors {
     syncer: Addr<Syncer>,
     peer_sync: Addr<PeerSync>,
     p2p: Option<Addr<P2p>>,
-    /// The ports of the peer-to-peer actor or of its replacement. The `peer_sync` actor runs only if this
+    archive: Option<Addr<ArchiveSource>>,
+    /// The newest headers, for a takeover.
+    heads: Option<Recipient<FetchHead>>,
+    /// The ports of the archive, the peer-to-peer actor or its replacement. The `peer_sync` actor runs only if this
     /// field is set.
     peers: Option<PeerPorts>,
     da: Option<Addr<Da>>,
@@ -51,7 +56,17 @@ impl Following {
     /// # Errors
     ///
     /// Returns an error if the store fails or belongs to a different kind of node.
-    pub async fn start_with(mut self, on_omission: OnOmission) -> Result<FullNode, FollowError> {
+    pub async fn start_with(self, on_omission: OnOmission) -> Result<FullNode, FollowError> {
+        self.start_reading(on_omission, None).await
+    }
+
+    /// Like [`Self::start_with`], with an archive as a further source.
+    #[doc(hidden)]
+    pub async fn start_reading(
+        mut self,
+        on_omission: OnOmission,
+        archive: Option<ReadArchive>,
+    ) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
             world: self.parts.world.clone(),
@@ -69,15 +84,24 @@ impl Following {
             (observer_ctx.address(), syncer_ctx.address(), peer_sync_ctx.address());
         let p2p = self.start_p2p(&builder, &syncer, &peer_sync);
         let peers = self.parts.peers.take().or_else(|| p2p.as_ref().map(PeerPorts::of));
+        let source =
+            |read: &ReadArchive, purpose| self.start_source(read, purpose, peers.clone(), p2p.as_ref());
+        let heads = match archive.as_ref().filter(|read| read.purpose != Purpose::Follow) {
+            Some(read) => Some(port(&source(read, Purpose::Confirm { needs_peer: read.needs_peer }))),
+            None => peers.as_ref().map(|peers| peers.head.clone()),
+        };
+        let archive = archive.map(|read| source(&read, read.purpose));
+        let peers = archive.as_ref().map(PeerPorts::of).or(peers);
         let da = self.parts.da.take().map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
         let retriever_ctx = da.is_some().then(context::<DaRetriever>);
         let hint = retriever_ctx.as_ref().map(|ctx| port(&ctx.address()));
-        let actors = Actors { observer, syncer, peer_sync, p2p, peers, da, hint };
+        let actors = Actors { observer, syncer, peer_sync, p2p, archive, peers, heads, da, hint };
 
         let mut following = self.begin_following(&actors).await?;
         let (cursor, strict_from) = (following.cursor(), following.strict_from());
         let engine = self.start_engine(&builder, &actors);
         following = following.with_next_proposer(engine.actor.as_ref().map(port));
+        following = following.reporting_gaps(port(&actors.observer)).with_archive(actors.archive.is_some());
         let reader = builder.store.reader();
         let mut left_out = None;
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
@@ -121,6 +145,26 @@ impl Following {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let links = p2p::Links { gossiped: Some(port(syncer)), peers: vec![port(peer_sync)], members: None };
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
+    }
+
+    /// Starts a reader of the archive in front of the peers.
+    fn start_source(
+        &self,
+        read: &ReadArchive,
+        purpose: Purpose,
+        peers: Option<PeerPorts>,
+        p2p: Option<&Addr<P2p>>,
+    ) -> Addr<ArchiveSource> {
+        let snapshots = p2p.map(|p2p| (port(p2p), port(p2p)));
+        let peers = peers.map(|PeerPorts { head, headers, data, report }| Peers {
+            head,
+            headers,
+            data,
+            report,
+            snapshots,
+        });
+        let (archive, reader) = (read.archive.clone(), self.parts.store.reader());
+        start_blocking(self.parts.threads, move || ArchiveSource::new(archive, purpose, peers, reader))
     }
 
     /// Prepares the store for following a chain. Returns the state that the syncer keeps while it follows.
@@ -167,21 +211,33 @@ impl Following {
     }
 
     fn syncer(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> Syncer {
-        let Actors { observer, p2p, .. } = actors;
-        let downloads = self.settings.snapshots.filter(|_| self.settings.forced.is_none());
-        let snapshots = p2p.as_ref().and_then(|p2p| {
-            let source = builder.snapshot_source(downloads, engine, port(p2p), port(p2p))?;
-            Some(source.reporting(port(p2p)))
-        });
+        let Actors { observer, p2p, archive, .. } = actors;
+        // With DA, the syncer decides when the check of forced inclusion allows a snapshot.
+        let may_download = self.settings.forced.is_none() || actors.da.is_some() || archive.is_some();
+        let downloads = self.settings.snapshots.filter(|_| may_download);
+        let of_peers = p2p.as_ref().map(|p2p| (port(p2p), port(p2p)));
+        let snapshots =
+            archive.as_ref().map(|it| (port(it), port(it))).or(of_peers).and_then(|(find, fetch)| {
+                let source = builder.snapshot_source(downloads, engine, find, fetch)?;
+                Some(syncer::snapshots::Source { report: p2p.as_ref().map(port), ..source })
+            });
         let followed = std::iter::once(port(observer)).chain(p2p.as_ref().map(port)).collect();
         let links = syncer::Links {
             snapshots,
             pruning: builder.pruning(self.settings.keep_blocks, engine, false),
             ..engine.syncer_links(followed, port(observer))
         };
-        Syncer::new(self.settings.syncer.clone(), links, self.metrics.syncer.clone(), builder.store.reader())
-            .with_patience(engine.patience.clone())
-            .with_proofs(p2p.clone().zip(engine.actor.clone()))
+        let syncer = Syncer::new(
+            self.settings.syncer.clone(),
+            links,
+            self.metrics.syncer.clone(),
+            builder.store.reader(),
+        )
+        .with_patience(engine.patience.clone());
+        match archive {
+            Some(_) => syncer.with_proofs(archive.clone().zip(engine.actor.clone())),
+            None => syncer.with_proofs(p2p.clone().zip(engine.actor.clone())),
+        }
     }
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.
@@ -196,7 +252,8 @@ impl Following {
             offer: port(&actors.syncer),
             state: port(&actors.observer),
         };
-        Ok(DaRetriever::new(config, links, self.metrics.retriever.clone()).held(first, held))
+        let retriever = DaRetriever::new(config, links, self.metrics.retriever.clone());
+        Ok(retriever.held(first, held).skipping_pruned(port(da), port(&actors.syncer)))
     }
 
     /// Starts the header checker, and creates the peer sync actor that uses it.
@@ -224,11 +281,11 @@ fn forced_links(actors: &Actors, da: &Addr<Da>, engine: &EnginePorts) -> forced:
 /// Returns the DA height and the hash of the newest header that is included on DA.
 fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreError> {
     let included = reader.da_progress().included;
-    Ok(reader.da_height(Lane::Header, included)?.zip(reader.hash(included)?))
+    Ok(reader.da_height(Lane::Header, included)?.filter(|place| place.0 > 0).zip(reader.hash(included)?))
 }
 
 fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, reader: Reader) -> FullNode {
-    let Actors { observer, syncer, peer_sync, p2p, peers, hint, .. } = actors;
+    let Actors { observer, syncer, peer_sync, p2p, peers, heads, hint, .. } = actors;
     FullNode {
         engine: engine.ports,
         next_proposer: engine.actor.as_ref().map(port),
@@ -239,7 +296,7 @@ fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, rea
         gossiped: port(&syncer),
         peers: peers.is_some().then(|| port(&peer_sync)),
         net_info: p2p.as_ref().map(port),
-        heads: peers.map(|peers| peers.head),
+        heads,
         waits: port(&observer),
         hint,
         disk: vec![port(&observer), port(history)],

@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext, Recipient};
+use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::engine;
 use baton_actors::executor;
@@ -22,10 +23,12 @@ use baton_actors::supervisor::{self, Supervisor};
 use baton_actors::syncer::{self, Syncer, backfill};
 use baton_actors::timekeeper::{self, Timekeeper};
 use baton_messages::app_calls::AppCalls;
+use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
+use baton_messages::da::HasMempool;
 use baton_messages::relay::Acknowledge;
 use baton_messages::signer::GetSignerView;
-use baton_messages::types::{Hash, MemberId};
+use baton_messages::types::{DaHeight, Hash, MemberId};
 
 use super::ports::PoolPorts;
 use super::producers::Producers;
@@ -33,8 +36,8 @@ use super::reads::PlannedBarrier;
 use super::replacing::report_executions;
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
 use super::{
-    Between, ClusterPorts, DaPorts, Links, Node, OnStart, P2pPorts, RaftPorts, SequencerEvents,
-    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
+    Between, ClusterPorts, DaPorts, ExtraPorts, Extras, Links, Node, OnStart, P2pPorts, RaftPorts,
+    SequencerEvents, SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
 };
 use crate::witness::Absent;
 
@@ -53,7 +56,10 @@ struct Actors {
     signer: SignerPorts,
     /// The signer's view, with the keys that the chain needs.
     keys: Recipient<GetSignerView>,
+    key_limits: executor::KeyLimits,
     da: DaPorts,
+    /// `None` if a test replaces the DA adapter.
+    mempool: Option<Recipient<HasMempool>>,
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
     inbox: Option<executor::Inbox>,
@@ -70,7 +76,13 @@ impl Wiring {
 
     /// Like [`Self::start`]. With a lookout, the node produces only once its tip is confirmed (P13).
     #[must_use]
-    pub fn start_with(mut self, lookout: Option<lookout::Setup>) -> Node {
+    pub fn start_with(self, lookout: Option<lookout::Setup>) -> Node {
+        self.start_with_extras(Extras { lookout, ..Extras::default() }).0
+    }
+
+    /// Like [`Self::start`], with optional actors.
+    #[must_use]
+    pub fn start_with_extras(mut self, Extras { lookout, archiver, da_start }: Extras) -> (Node, ExtraPorts) {
         let lookout = lookout.map(|setup| (setup, context::<Lookout>()));
         let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
@@ -93,14 +105,15 @@ impl Wiring {
         let syncer_ctx = context::<Syncer>();
         let actors = self.start_dependencies(
             &builder,
-            reads_da,
+            da_start,
             &sequencer_ctx.address(),
             raft_ctx.address(),
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
         let producers = self.producers(&actors);
-        let supervisor = self.supervisor(&actors, &producers);
+        let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
+        let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         if let Some((setup, ctx)) = lookout {
@@ -115,10 +128,12 @@ impl Wiring {
         if runs_sequencer {
             sequencer_ctx.run(self.sequencer(links.sequencer));
         }
+        let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if runs_syncer {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
             let rules = self.settings.supervisor.settings.rules.clone();
-            let syncer = Syncer::new(config, links.syncer, metrics, builder.store.reader());
+            let syncer = Syncer::new(config, links.syncer, metrics, builder.store.reader())
+                .with_archive(archive.is_some());
             syncer_ctx.run(syncer.with_rules(rules).with_patience(actors.engine.patience.clone()));
         }
         let history = history_ctx.run(self.history(&actors));
@@ -127,7 +142,7 @@ impl Wiring {
         let keys = actors.keys.clone();
         let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
         raft_ctx.run(raft.serving_tips(lookout_address.as_ref().map(port)));
-        node
+        (node, ExtraPorts { archive, checked: port(&supervisor) })
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
@@ -135,12 +150,13 @@ impl Wiring {
     fn start_dependencies(
         &mut self,
         builder: &Builder,
-        reads_da: bool,
+        da_start: DaHeight,
         sequencer: &Addr<Sequencer>,
         raft: Addr<Raft>,
         syncer: &Addr<Syncer>,
         supervisor: &Addr<Supervisor>,
     ) -> Actors {
+        let (reads_da, key_limits) = (self.parts.da.is_some(), self.key_limits());
         let mut sequencer_events =
             self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
@@ -158,11 +174,12 @@ impl Wiring {
             barrier.as_ref(),
         );
         let reads = planned.map(|planned| planned.start(self, &raft, &engine.ports)).unwrap_or_default();
-        let tracking = self.key_tracker_config();
+        let tracking = self.key_tracker_config(&key_limits);
         let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
+        let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
-            Some(layer) => DaPorts::of(&start_da(layer, &self.settings.da, &self.metrics.da)),
+            Some(layer) => DaPorts::of(da_actor.insert(start_da(layer, &self.settings.da, &self.metrics.da))),
             None => DaPorts::of(&Absent.start()),
         });
         let links = timekeeper::Links::new(port(&raft), reads_da.then(|| da.head.clone()), clock_health);
@@ -173,7 +190,7 @@ impl Wiring {
         );
         let timekeeper = context::<Timekeeper>().run(timekeeper);
         let p2p = self.start_p2p(builder, &raft);
-        let inbox = if reads_da { self.start_inbox(&da) } else { None };
+        let inbox = if reads_da { self.start_inbox(&da, da_start) } else { None };
         Actors {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::of(&raft)),
             raft,
@@ -186,7 +203,9 @@ impl Wiring {
             engine,
             signer,
             keys,
+            key_limits,
             da,
+            mempool: da_actor.as_ref().map(port),
             timekeeper,
             p2p,
             inbox,
@@ -263,14 +282,17 @@ impl Wiring {
         SignerPorts::of(&start_blocking(self.parts.threads, move || Signer::open(config, parts, &progress)))
     }
 
-    fn key_tracker_config(&self) -> key_tracker::Config {
+    fn key_limits(&self) -> executor::KeyLimits {
         let keys = self.parts.signer.iter().flat_map(|parts| parts.other_keys.iter().chain([&parts.key]));
-        let usable_from = keys
-            .filter(|key| key.max_message_bytes().is_some())
-            .filter_map(|key| {
-                Some((Hash::of(&key.public()).to_bytes(), self.settings.da_submitter.data_key_from?))
-            })
-            .collect();
+        let limits = keys.filter_map(|key| {
+            let limit = key.max_message_bytes().zip(self.settings.da_submitter.data_key_from)?;
+            Some((Hash::of(&key.public()).to_bytes(), limit))
+        });
+        executor::KeyLimits(limits.collect())
+    }
+
+    fn key_tracker_config(&self, limits: &executor::KeyLimits) -> key_tracker::Config {
+        let usable_from = limits.0.iter().map(|(address, (_, from))| (address.clone(), *from)).collect();
         key_tracker::Config {
             reply_within: self.settings.executor.reply_within,
             usable_from,
@@ -308,13 +330,13 @@ impl Wiring {
 
     /// Starts the inbox if the chain uses forced inclusion. Every member reads forced transactions from DA in
     /// advance. A member that becomes leader then already has the transactions that it must include next.
-    fn start_inbox(&self, da: &DaPorts) -> Option<executor::Inbox> {
+    fn start_inbox(&self, da: &DaPorts, start: DaHeight) -> Option<executor::Inbox> {
         let config = self.settings.inbox.clone()?;
         let every = config.da_block_time;
         let links = inbox::Links { get: da.get.clone(), head: da.head.clone() };
         let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
         let inbox = Inbox::new(config, links, self.metrics.inbox.clone(), world, reader);
-        let inbox = context::<Inbox>().run(inbox);
+        let inbox = context::<Inbox>().run(inbox.with_start(start));
         Some(executor::Inbox { next: port(&inbox), read: port(&inbox), every })
     }
 
@@ -347,6 +369,25 @@ impl Wiring {
         Lookout::new(setup, links, self.parts.world.clone(), self.parts.store.clone())
     }
 
+    fn start_archiver(
+        &self,
+        setup: archiver::Setup,
+        actors: &Actors,
+        syncer: &Addr<Syncer>,
+    ) -> Recipient<GetArchiveView> {
+        let links = archiver::Links {
+            raft: actors.raft_ports.view.clone(),
+            supervisor: actors.supervisor.view.clone(),
+            pruning: port(syncer),
+        };
+        let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
+        let signer = self.settings.da_submitter.signer.clone();
+        let snapshots = self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone());
+        port(&start_blocking(self.parts.threads, move || {
+            Archiver::new(setup, links, world, reader, signer, snapshots)
+        }))
+    }
+
     fn start_notary(&self, actors: &Actors) {
         let links = notary::Links {
             note_signed: actors.signer.note_signed.clone(),
@@ -360,6 +401,8 @@ impl Wiring {
         Producers {
             check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),
             world: self.parts.world.clone(),
+            key_limits: actors.key_limits.clone(),
+            mempool: actors.mempool.clone(),
             check_clock: port(&actors.timekeeper),
             inbox: actors.inbox.clone(),
             reader: self.parts.store.reader(),

@@ -10,6 +10,7 @@ use baton_actors::supervisor::Producer;
 use baton_actors::world::World;
 use baton_messages::chain;
 use baton_messages::clock::CheckClock;
+use baton_messages::da::HasMempool;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::{CheckBacklog, HoldTxs};
@@ -38,7 +39,9 @@ pub(super) struct Producers {
     pub(super) check_backlog: Option<Recipient<CheckBacklog>>,
     pub(super) raft: RaftPorts,
     pub(super) signer: SignerPorts,
+    pub(super) key_limits: executor::KeyLimits,
     pub(super) da: DaPorts,
+    pub(super) mempool: Option<Recipient<HasMempool>>,
     pub(super) supervisor: SupervisorPorts,
     pub(super) p2p: Option<P2pPorts>,
     pub(super) inbox: Option<executor::Inbox>,
@@ -98,7 +101,7 @@ impl Producers {
         let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
         let check_backlog = self.check_backlog.clone();
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
-        let check_clock = self.check_clock.clone();
+        let (check_clock, key_limits) = (self.check_clock.clone(), self.key_limits.clone());
         checking_producer("executor", move |grant| {
             Executor::new(
                 config.clone(),
@@ -112,6 +115,7 @@ impl Producers {
             .with_engine(patience.clone(), info.clone())
             .checking_clock(check_clock.clone())
             .with_pool(check_backlog.clone())
+            .with_key_limits(key_limits.clone())
         })
     }
 
@@ -142,13 +146,15 @@ impl Producers {
     }
 
     fn da_submitter(&self, config: da_submitter::Config, metrics: &Metrics) -> Producer {
-        let (links, patience) = (self.da_submitter_links(), self.patience.clone());
+        let (links, patience, mempool) =
+            (self.da_submitter_links(), self.patience.clone(), self.mempool.clone());
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         producer("da submitter", move |grant| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
             DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
                 .with_patience(patience.clone())
+                .with_mempool(mempool.clone())
         })
     }
 }

@@ -1,5 +1,7 @@
 //! Tests `baton backup`, `baton queue` and the queues in `baton recover`, with real processes.
 
+mod archive;
+mod bucket;
 mod ethereum;
 mod files;
 mod queue;

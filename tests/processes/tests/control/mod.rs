@@ -5,6 +5,7 @@ mod backup;
 mod blue_green;
 mod clients;
 mod cluster;
+mod roster;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

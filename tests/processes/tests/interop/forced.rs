@@ -74,7 +74,7 @@ async fn aggregator(program: &std::path::Path, site: &Site) -> EvNode {
 async fn a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs() {
     let check = "a_full_node_detects_if_ev_nodes_aggregator_omits_forced_txs";
     let Some(program) = evnode(check) else { return };
-    let site = Site::new(&[]).await;
+    let site = Site::new(&[]).await.with_lenient_da().await;
     let mut aggregator = aggregator(&program, &site).await;
     let url = site.da_url();
     let place = [("--da.address", url.as_str()), ("--da.namespace", "interop")];
@@ -138,7 +138,7 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
     let check = "ev_nodes_full_node_detects_if_a_node_omits_forced_txs";
     let Some(program) = evnode(check) else { return };
     let pace = ["--evnode.node.block_time", "200ms", "--evnode.da.block_time", "1s"];
-    let site = Site::new(&[&TESTAPP[..], &pace].concat()).await;
+    let site = Site::new(&[&TESTAPP[..], &pace].concat()).await.with_lenient_da().await;
     let honest = ("BATON_DA_FORCED_INCLUSION_NAMESPACE", "forced".to_owned());
     let mut node = site.start(std::slice::from_ref(&honest));
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
@@ -182,7 +182,7 @@ async fn ev_nodes_full_node_detects_if_a_node_omits_forced_txs() {
 
     // Confirm that ev-node really checks forced inclusion, because the result above depends on it. ev-node
     // must detect a proposer that omits forced transactions.
-    let site = Site::new(&[&TESTAPP[..], &pace].concat()).await;
+    let site = Site::new(&[&TESTAPP[..], &pace].concat()).await.with_lenient_da().await;
     let node = site.start(&[]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     let mut full = full_node(&program, &site, &pace[2..]).await;

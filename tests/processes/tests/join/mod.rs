@@ -24,7 +24,7 @@ const PORTS: u16 = 3;
 
 /// Settings of the node that creates a chain.
 const FOUNDER: &str = "--chain_id joined --da.namespace headers --da.data_namespace bodies --da.block_time 100ms \
-                       --node.block_time 50ms --raft.heartbeat_timeout 2s";
+                       --node.block_time 50ms --raft.heartbeat_timeout 2s --raft.roster=";
 
 /// A working directory with the homes `n0`, `n1` and so on, and a DA server.
 struct Homes {

@@ -77,6 +77,13 @@ async fn survives_each_single_failure(kind: StoreKind, test: &str) {
     members.until("a successful check", check).await;
     let doctor = || async { members.command(1, &["doctor"]).await.1.contains("can be read and written") };
     members.until("a healthy record in the doctor's report", doctor).await;
+    let is_listed = || async {
+        members
+            .answer(0, "/metrics")
+            .await
+            .is_some_and(|(_, text)| text.contains(r#""certificate",subject="record""#))
+    };
+    members.until("the deadline of the store's certificate", is_listed).await;
     lose_the_leader(&mut members).await;
 
     store.signal(Signal::STOP);

@@ -147,6 +147,11 @@ impl Year {
             plan["hosts"][host.to_string()] =
                 json!({ "address": raft.ip(), "role": name(host.role), "settings": yaml(&settings) });
         }
+        for spare in &self.spares {
+            plan["hosts"][spare.to_string()]["spare"] = json!(true);
+            plan["hosts"][spare.to_string()]["priority"] = json!(1);
+            (plan["repair_after"], plan["prefer_after"]) = (json!("5s"), json!("1s"));
+        }
         self.sh.write("cluster.yaml", &format!("{plan:#}"));
         self.change("baton cluster plan cluster.yaml --insecure-fast-kdf").await;
     }

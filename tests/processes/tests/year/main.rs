@@ -38,6 +38,11 @@ fn a_short_year_keeps_every_promise() {
     batch::run(&[Script::parse(1, script)]);
 }
 
+#[test]
+fn a_planned_cluster_repairs_itself() {
+    batch::run(&[Script::parse(1, "three control: self-repair")]);
+}
+
 /// Runs `BATON_SEEDS` years from `BATON_SEED` on. `BATON_YEAR` replaces their scripts.
 #[test]
 #[ignore = "takes minutes per seed"]

@@ -137,9 +137,17 @@ impl Year {
         }
     }
 
+    /// Puts the plan's roster into force.
+    pub async fn apply_roster(&mut self, at: Host) {
+        self.change(&format!("baton cluster roster --file cluster/roster {}", self.at(at))).await;
+    }
+
     /// Lets all other voters join `first` with new homes.
     pub async fn grow(&mut self, first: Host) {
         let others = self.voters_except(first);
+        if !others.is_empty() {
+            self.apply_roster(first).await;
+        }
         for &host in &others {
             self.deploy(host).await;
             self.start(&[host]);

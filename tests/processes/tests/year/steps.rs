@@ -11,6 +11,7 @@ mod old_disks;
 mod record;
 mod recover;
 mod restore;
+mod roster;
 mod rule;
 mod upgrade;
 
@@ -39,11 +40,14 @@ pub const ALL: &[Step] = &[
     procedure("fail-over", CLUSTERS, |year| Box::pin(machines::fail_over(year))),
     procedure("power-cut", SHAPES, |year| Box::pin(machines::power_cut(year))),
     procedure("replace-machine", CLUSTERS, |year| Box::pin(machines::replace_any(year))),
+    procedure("self-repair", CLUSTERS, |year| Box::pin(roster::self_repair(year))),
+    procedure("revoke", SHAPES, |year| Box::pin(roster::revoke(year))),
     procedure("rebuild-full-node", SHAPES, |year| Box::pin(machines::rebuild_full_node(year))),
     procedure(UPGRADE, SHAPES, |year| Box::pin(upgrade::from_last_release(year))),
     procedure("rotate-key", SHAPES, |year| Box::pin(keys::rotate(year))),
     procedure(ROTATE_TO_VAULT, SHAPES, |year| Box::pin(keys::rotate_to_vault(year))),
-    procedure("renew-certificates", CLUSTERS, |year| Box::pin(certificates::renew(year))),
+    procedure("renew-certificates", CLUSTERS, |year| Box::pin(certificates::renew(year, ""))),
+    procedure("replace-authority", CLUSTERS, |year| Box::pin(certificates::replace_authority(year))),
     procedure("schedule-rule", SHAPES, |year| Box::pin(rule::schedule(year))),
     procedure("back-up", SHAPES, |year| Box::pin(backup::take(year))),
     procedure("restore", SHAPES, |year| Box::pin(restore::from_backup(year))),

@@ -43,6 +43,8 @@ pub struct Year {
     pub step: u64,
     /// The settings that the operator has added to the plan.
     pub added_settings: Vec<String>,
+    /// The hosts that the plan marks as spares.
+    pub spares: Vec<Host>,
     _da: Child,
 }
 
@@ -127,6 +129,7 @@ impl Year {
             is_key_in_vault: script.has(Feature::Vault),
             step: 0,
             added_settings: vec![],
+            spares: vec![],
             _da: da,
         };
         year.until("the DA server", async || year.network.da().connect().await.is_ok()).await;

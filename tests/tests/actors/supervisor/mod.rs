@@ -9,6 +9,7 @@ mod health;
 mod pausing;
 mod producers;
 mod settings;
+mod verdict;
 
 use baton_actors::supervisor::peers::Unfit;
 use baton_actors::supervisor::plan::Halt;

@@ -128,3 +128,20 @@ fn data_over_the_size_limit_needs_the_data_key() {
         });
     }
 }
+
+/// Hazard K4.
+#[test]
+fn a_transaction_that_the_key_cannot_sign_waits_for_the_data_key() {
+    cluster_run(7, |seed| {
+        let (mut cluster, _) =
+            start(seed, KeyPlan { max_message_bytes: Some(4_096), data_key_from: Some(80), ..external(&[]) });
+        let leader = cluster.wait_for_leader();
+        for (key, bytes) in [("a", 3_000), ("b", 3_000), ("large", 6_000)] {
+            cluster.submit(leader, &format!("{key}={}", "v".repeat(bytes)));
+        }
+        cluster.reach(100);
+        let heights: Vec<_> = cluster.machine(0).ledger.data().into_keys().map(|height| height.0).collect();
+        assert!(matches!(heights[..], [..80, ..80, 80]), "{heights:?}");
+        cluster.come_to_rest();
+    });
+}

@@ -31,6 +31,8 @@ const MAX_ERROR_CHARS: usize = 300;
 pub mod code {
     /// The method does not exist.
     pub const NO_METHOD: i64 = -32601;
+    /// The client has failed internally.
+    pub(crate) const INTERNAL: i64 = -32603;
     /// geth has given up on a request that outlasted its HTTP write timeout.
     pub const TIMED_OUT: i64 = -32002;
     /// The payload is unknown.

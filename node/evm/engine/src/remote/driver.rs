@@ -2,10 +2,11 @@
 
 use std::cell::Cell;
 
-use alloy_primitives::{B256, Bytes, U64};
+use alloy_primitives::{B256, Bytes, U64, keccak256};
 use baton_messages::engine::EngineError;
 use baton_ports::engine::BlockTimeout;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tracing::{debug, warn};
@@ -158,7 +159,7 @@ impl Driver {
     ///
     /// Returns an error if the request fails.
     pub async fn latest(&self) -> Result<ClientBlock, CallError> {
-        self.eth.call("eth_getBlockByNumber", ("latest", false)).await
+        self.read_block("latest").await
     }
 
     /// Fetches the canonical block with the given number. Returns `None` if the number is above the head.
@@ -167,7 +168,28 @@ impl Driver {
     ///
     /// Returns an error if the request fails.
     pub async fn block(&self, number: u64) -> Result<Option<ClientBlock>, CallError> {
-        self.eth.call("eth_getBlockByNumber", (U64::from(number), false)).await
+        self.read_block(&format!("{number:#x}")).await
+    }
+
+    /// Fetches a block, or else its header: ev-reth 0.5 cannot read a transaction of EIP-7702 from its database.
+    async fn read_block<T: DeserializeOwned + From<ClientBlock>>(&self, block: &str) -> Result<T, CallError> {
+        match self.eth.call("eth_getBlockByNumber", (block, false)).await {
+            Err(error) if self.dialect == Dialect::Evolve && error.code() == Some(code::INTERNAL) => {
+                let raw: Bytes = self.eth.call("debug_getRawHeader", [block]).await.map_err(|other| {
+                    let reason = format!(
+                        "{error}; with `debug` in `--http.api`, the node reads the header alone: {other}"
+                    );
+                    CallError::Unreadable {
+                        url: self.eth.shown(),
+                        method: "eth_getBlockByNumber".to_owned(),
+                        reason,
+                    }
+                })?;
+                let header = alloy_rlp::decode_exact(&raw).map_err(|_| error)?;
+                Ok(ClientBlock { hash: keccak256(&raw), header, transactions: vec![] }.into())
+            }
+            reply => reply,
+        }
     }
 
     /// Checks that the client accepts requests large enough to carry a full block.
@@ -199,8 +221,7 @@ impl Driver {
         };
         match self.engine.call("engine_forkchoiceUpdatedV3", (state, attributes)).await {
             Err(error) if error.code() == Some(code::UNSUPPORTED_FORK) => {
-                let mut attributes = attributes.clone();
-                attributes["slotNumber"] = json!(U64::from(number));
+                let attributes = with_slot(attributes.clone(), number);
                 self.engine.call("engine_forkchoiceUpdatedV4", (state, attributes)).await
             }
             answer => answer,
@@ -305,8 +326,15 @@ impl Driver {
         wanted: &BlockAttributes,
         txs: &[Bytes],
     ) -> Result<Box<RawValue>, BuildError> {
-        let params = (wanted.parent, wanted.attributes(), txs, "0x");
-        match self.builder.call("testing_buildBlockV1", params).await {
+        let build = |attributes: Value| {
+            self.builder.call("testing_buildBlockV1", (wanted.parent, attributes, txs, "0x"))
+        };
+        let mut built = build(wanted.attributes()).await;
+        // geth has no error code for this.
+        if matches!(&built, Err(CallError::Rpc { message, .. }) if message.contains("no slot number")) {
+            built = build(with_slot(wanted.attributes(), wanted.number)).await;
+        }
+        match built {
             Ok(answer) => Ok(answer),
             Err(error) if error.code() == Some(code::NO_METHOD) => Err(Fault::Other(format!(
                 "{error}: switch its namespace on (geth: `--http.api eth,net,web3,txpool,testing`) at an address that users do \
@@ -325,7 +353,7 @@ impl Driver {
 
     /// Tests whether ev-reth can build a payload from `txs`. `label` must be different for different lists.
     ///
-    /// ev-reth caches its last payload under an id that depends on the attributes but not on the transactions.
+    /// ev-reth keeps a payload job under an id that depends on the attributes but not on the transactions.
     /// The label is sent as the beacon block root, which changes the id and which ev-reth's builder ignores.
     pub(super) async fn try_evolve(
         &self,
@@ -393,4 +421,10 @@ impl Driver {
         }
         judged
     }
+}
+
+/// Adds the attribute that Amsterdam requires. As in ev-node, a block's slot is its number.
+fn with_slot(mut attributes: Value, number: u64) -> Value {
+    attributes["slotNumber"] = json!(U64::from(number));
+    attributes
 }

@@ -144,6 +144,7 @@ impl Remote {
         }
         let chain = rules::read(self.driver.eth(), &first).await?;
         self.chain.send_replace(Some(Arc::new(chain.map_err(unavailable)?)));
+        self.detect_osaka().await?;
         if !self.request_size_checked && !self.config.follows {
             self.driver.check_request_size(self.config.block_bytes).await?;
             self.request_size_checked = true;

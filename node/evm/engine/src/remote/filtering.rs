@@ -7,6 +7,7 @@ use alloy_consensus::Transaction;
 use alloy_primitives::{Address, Bytes as Raw};
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::types::Tx;
+use revm::primitives::eip7825::TX_GAS_LIMIT_CAP;
 use serde_json::{Map, Value};
 
 use super::client::CallError;
@@ -39,7 +40,7 @@ fn init_code_size(tx: &PendingTx) -> usize {
 impl Remote {
     /// Selects and orders the transactions for the next block, based on the client's state.
     pub(super) async fn filter(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
-        let (chain, eth, head) = (self.chain()?, self.driver.eth(), self.driver.latest().await?.header);
+        let (eth, head) = (self.driver.eth(), self.driver.latest().await?.header);
         let mut statuses = vec![FilterStatus::Later; request.txs.len()];
         let fit = usize::try_from(head.gas_limit / MIN_GAS).unwrap_or(usize::MAX);
         let (senders, pool) = (&self.senders, &self.pool);
@@ -55,6 +56,10 @@ impl Remote {
         }
         let queued =
             filter::read(pool, senders, &queued[..queued.len().min(fit.saturating_mul(LOOKAHEAD_BLOCKS))]);
+        if queued.iter().flatten().any(|tx| tx.gas_limit > TX_GAS_LIMIT_CAP) {
+            self.detect_osaka().await?;
+        }
+        let chain = self.chain()?;
         let excess = match self.config.dialect {
             Dialect::Evolve => {
                 code_limit::first_excess(eth, queued.iter().flatten().map(|tx| init_code_size(tx))).await?

@@ -16,7 +16,7 @@ pub struct ClientBlock {
     pub hash: B256,
     #[serde(flatten)]
     pub header: Header,
-    /// The hashes of its transactions.
+    /// The hashes of its transactions. Empty if the client can read only the header.
     #[serde(default)]
     pub transactions: Vec<B256>,
 }

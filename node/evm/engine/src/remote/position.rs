@@ -3,6 +3,7 @@
 //! For each executed Baton block, the node's store holds a *record* with the hash of the client's
 //! corresponding block. These client blocks form the *recorded chain*.
 
+use alloy_consensus::proofs::ordered_trie_root_with_encoder;
 use alloy_primitives::B256;
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
@@ -13,7 +14,7 @@ use super::outcome::{BlockOutcome, LEFT_OUT};
 use super::payload::{BlockAttributes, ClientBlock, taken};
 use super::record::{Head, Record};
 use super::verdict::Verdict;
-use super::{Dialect, Remote, unavailable};
+use super::{Dialect, Remote, evolve, unavailable};
 use crate::rules::ev_tx;
 
 /// The client's position relative to the recorded chain.
@@ -119,9 +120,22 @@ impl Remote {
         if position.latest.header.number < wanted.number {
             return Ok(None);
         }
-        let Some(seen) = self.driver.block(wanted.number).await?.filter(|seen| wanted.is(seen)) else {
+        let Some(mut seen) = self.driver.block(wanted.number).await?.filter(|seen| wanted.is(seen)) else {
             return Ok(None);
         };
+        if seen.transactions.is_empty() && seen.header.gas_used > 0 {
+            // The client has returned only the header, which proves the list if nothing was omitted.
+            let listed = evolve::requested(&evolve::screen(&self.senders, txs));
+            if ordered_trie_root_with_encoder(&listed, |tx, out| out.extend_from_slice(tx))
+                != seen.header.transactions_root
+            {
+                return Err(unavailable(format!(
+                    "the engine cannot read its own block {}: give this node an engine with an empty data directory",
+                    wanted.number
+                )));
+            }
+            seen.transactions = listed.iter().map(|tx| ev_tx::hash_of(tx)).collect();
+        }
         let tx_hashes: Vec<B256> = txs.iter().map(|tx| ev_tx::hash_of(&tx.0)).collect();
         let Some(taken) = taken(&tx_hashes, &seen.transactions) else { return Ok(None) };
         if taken.contains(&false) && !self.is_plausible(&position.at, txs, &taken).await {

@@ -64,7 +64,7 @@ pub(crate) fn check(rules: Rules, chain: &Chain, head: &Header, tx: &PendingTx) 
         (Rules::Ethereum | Rules::Extended, Some(sent)) => checks::check(chain, head, sent),
         (Rules::Ethereum | Rules::Extended, None) => Err(Refusal::Type(tx.raw.0[0])),
         (Rules::EvReth, Some(sent)) => checks::check_without_code_limit(chain, head, sent),
-        (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check(chain, head),
+        (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check_from(chain, head, Some(tx.sender)),
     }
 }
 

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use alloy_consensus::transaction::Transaction;
 use alloy_consensus::{Header, Typed2718};
 use alloy_evm::EvmEnv;
-use alloy_primitives::TxKind;
+use alloy_primitives::{Address, TxKind};
 use revm::context::result::InvalidTransaction;
-use revm::handler::validation::validate_initial_tx_gas;
+use revm::context_interface::cfg::gas_params::GasParams;
+use revm::handler::validation::validate_initial_tx_gas_with_gas_params;
+use revm::primitives::hardfork::SpecId;
 
 use super::chain::Chain;
 use super::envelope::Sent;
@@ -25,21 +27,39 @@ use super::tx::Refusal;
 ///
 /// Returns an error for the first check that fails.
 pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    check_in(chain, head, tx, &chain.next(head, head.timestamp))
+    let env = env_after(chain, head);
+    check_in(chain, head, tx, &env, &GasParams::new_spec(env.cfg_env.spec))
 }
 
-/// Like `check`, but accepts init code of any size, for chains that set their own limit.
+/// Like `check`, with ev-reth's prices. Accepts init code of any size, for chains that set their own limit.
 ///
 /// # Errors
 ///
 /// Returns an error for the first check that fails.
 pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    let mut env = chain.next(head, head.timestamp);
+    let mut env = env_after(chain, head);
     env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
-    check_in(chain, head, tx, &env)
+    check_in(chain, head, tx, &env, &ev_tx::prices(env.cfg_env.spec, tx.value()))
 }
 
-fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(), Refusal> {
+/// Returns the rules for the block after `head`.
+///
+/// An external client may run Amsterdam, which `eth_config` does not reveal. Its headers then have a slot number.
+fn env_after(chain: &Chain, head: &Header) -> EvmEnv {
+    let mut env = chain.next(head, head.timestamp);
+    if head.slot_number.is_some() {
+        env.cfg_env.set_spec_and_mainnet_gas_params(SpecId::AMSTERDAM);
+    }
+    env
+}
+
+fn check_in(
+    chain: &Chain,
+    head: &Header,
+    tx: &Sent,
+    env: &EvmEnv,
+    prices: &GasParams,
+) -> Result<(), Refusal> {
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
     let (number, batch) = (head.number + 1, tx.batch());
     let extensions = chain.extensions_at(number);
@@ -54,7 +74,7 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
         return Err(Refusal::Deployer(tx.signer()));
     }
     if tx.is_eip7702() {
-        if !spec.is_enabled_in(revm::primitives::hardfork::SpecId::PRAGUE) {
+        if !spec.is_enabled_in(SpecId::PRAGUE) {
             return Err(Refusal::Type(tx.ty()));
         }
         if tx.authorization_list().is_none_or(<[_]>::is_empty) {
@@ -72,9 +92,12 @@ fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv) -> Result<(),
         return Err(Refusal::FloorGas { have, want });
     }
     if let Some(batch) = batch {
-        return batch.signed().tx.check_gas(spec);
+        return batch.signed().tx.check_gas(spec, Some(tx.signer()));
     }
-    match validate_initial_tx_gas(&as_run, spec, false, false, cap, None) {
+    let transfer = ev_tx::transfer_info(spec, Some(tx.signer()), tx.kind(), tx.value());
+    let has_state_gas = env.cfg_env.enable_amsterdam_eip8037;
+    match validate_initial_tx_gas_with_gas_params(&as_run, spec, prices, false, has_state_gas, cap, transfer)
+    {
         Ok(_) => Ok(()),
         Err(InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas: want, gas_limit: have }) => {
             Err(Refusal::IntrinsicGas { have, want })
@@ -98,7 +121,8 @@ fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(), Refusal> {
 /// Checks the upper bounds of a transaction's gas limit, tip and nonce.
 fn check_bounds(env: &EvmEnv, tx: &impl Transaction) -> Result<(), Refusal> {
     let cap = revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env);
-    if tx.gas_limit() > cap {
+    // With EIP-8037, gas above the cap pays for new state.
+    if tx.gas_limit() > cap && !env.cfg_env.enable_amsterdam_eip8037 {
         return Err(Refusal::GasCap { cap, gas: tx.gas_limit() });
     }
     if tx.gas_limit() > env.block_env.gas_limit {
@@ -122,10 +146,20 @@ impl ev_tx::EvTx {
     ///
     /// Returns an error for the first check that fails.
     pub fn check(&self, chain: &Chain, head: &Header) -> Result<(), Refusal> {
+        self.check_from(chain, head, None)
+    }
+
+    /// Like `check`. Since Amsterdam, a call to the sender itself needs less gas.
+    pub(super) fn check_from(
+        &self,
+        chain: &Chain,
+        head: &Header,
+        sender: Option<Address>,
+    ) -> Result<(), Refusal> {
         self.check_calls()?;
-        let (terms, env) = (self.terms(), chain.next(head, head.timestamp));
+        let (terms, env) = (self.terms(), env_after(chain, head));
         check_chain_id(chain, &terms)?;
         check_bounds(&env, &terms)?;
-        self.check_gas(env.cfg_env.spec)
+        self.check_gas(env.cfg_env.spec, sender)
     }
 }

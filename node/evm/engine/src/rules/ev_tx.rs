@@ -16,7 +16,8 @@ use alloy_consensus::TxEip1559;
 use alloy_eips::eip2930::AccessList;
 use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, keccak256};
 use alloy_rlp::{Decodable, Encodable, RlpDecodable, RlpEncodable};
-use revm::interpreter::gas::calculate_initial_tx_gas;
+use revm::context_interface::cfg::gas_params::{Eip2780TxInfo, GasId, GasParams};
+use revm::interpreter::gas::{ACCESS_LIST_ADDRESS, ACCESS_LIST_STORAGE_KEY};
 use revm::primitives::hardfork::SpecId;
 
 use super::tx::{self, Refusal};
@@ -120,8 +121,8 @@ impl EvTx {
     }
 
     /// Checks the gas limit against the intrinsic gas and the calldata floor.
-    pub(crate) fn check_gas(&self, spec: SpecId) -> Result<(), Refusal> {
-        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(spec));
+    pub(crate) fn check_gas(&self, spec: SpecId, sender: Option<Address>) -> Result<(), Refusal> {
+        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(spec, sender));
         if have < intrinsic {
             return Err(Refusal::IntrinsicGas { have, want: intrinsic });
         }
@@ -133,13 +134,24 @@ impl EvTx {
 
     /// Returns the intrinsic gas and the calldata floor (EIP-7623). Each call counts as a transaction of its
     /// own, and the access list counts once.
-    pub(crate) fn minimum_gas(&self, spec: SpecId) -> (u64, u64) {
-        let slots = self.access_list.iter().map(|item| item.storage_keys.len() as u64).sum();
-        let mut access = Some((self.access_list.len() as u64, slots));
-        self.calls.iter().fold((0, 0), |(intrinsic, floor): (u64, u64), call| {
-            let (accounts, slots) = access.take().unwrap_or_default();
-            let gas =
-                calculate_initial_tx_gas(spec, &call.input, call.to.is_create(), accounts, slots, 0, None);
+    pub(crate) fn minimum_gas(&self, spec: SpecId, sender: Option<Address>) -> (u64, u64) {
+        let slots: u64 = self.access_list.iter().map(|item| item.storage_keys.len() as u64).sum();
+        let accounts = self.access_list.len() as u64;
+        // With several calls, ev-reth keeps Berlin's prices for the access list in every fork.
+        let (list_gas, accounts, slots) = match self.calls.len() {
+            0 | 1 => (0, accounts, slots),
+            _ => (accounts * ACCESS_LIST_ADDRESS + slots * ACCESS_LIST_STORAGE_KEY, 0, 0),
+        };
+        self.calls.iter().fold((list_gas, 0), |(intrinsic, floor): (u64, u64), call| {
+            let transfer = transfer_info(spec, sender, call.to, call.value);
+            let gas = prices(spec, call.value).initial_tx_gas(
+                &call.input,
+                call.to.is_create(),
+                accounts,
+                slots,
+                0,
+                transfer,
+            );
             (intrinsic.saturating_add(gas.initial_total_gas()), floor.saturating_add(gas.floor_gas()))
         })
     }
@@ -158,6 +170,32 @@ impl EvTx {
         sponsor.as_ref().map_or(&[][..], |bytes| &bytes[..]).encode(&mut out);
         out
     }
+}
+
+/// Returns ev-reth's prices for the intrinsic gas of a call with this value. Version 0.5 has an earlier draft of
+/// Amsterdam than `revm` and geth.
+pub(super) fn prices(spec: SpecId, value: U256) -> GasParams {
+    let mut prices = GasParams::new_spec(spec);
+    if spec.is_enabled_in(SpecId::AMSTERDAM) {
+        let transfer_log = if value.is_zero() { 0 } else { 1_756 };
+        prices.override_gas([
+            (GasId::tx_create_access_cost(), 11_000 + transfer_log),
+            (GasId::tx_access_list_address_cost(), 3_000 + 20 * 64),
+            (GasId::tx_access_list_storage_key_cost(), 3_000 + 32 * 64),
+        ]);
+    }
+    prices
+}
+
+/// Returns the inputs of a call's intrinsic gas under EIP-2780, or `None` before Amsterdam.
+pub(super) fn transfer_info(
+    spec: SpecId,
+    sender: Option<Address>,
+    to: TxKind,
+    value: U256,
+) -> Option<Eip2780TxInfo> {
+    let is_self_transfer = sender.map(TxKind::Call) == Some(to);
+    spec.is_enabled_in(SpecId::AMSTERDAM).then_some(Eip2780TxInfo { value, is_self_transfer })
 }
 
 /// Wraps encoded fields in a list, and puts the type before it.

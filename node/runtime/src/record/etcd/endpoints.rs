@@ -125,12 +125,15 @@ impl Endpoints {
 impl EtcdTls {
     /// Reads the files. Blocks on disk I/O.
     pub(in crate::record) fn connector(&self) -> Result<TlsConnector, CredentialsError> {
+        Ok(Arc::new(self.read()?.client_config(b"h2")?).into())
+    }
+
+    pub(in crate::record) fn read(&self) -> Result<Certificates, CredentialsError> {
         let identity = match &self.identity {
             Some((cert, key)) => Some(Identity { cert: Material::read(cert)?, key: Material::read(key)? }),
             None => None,
         };
-        let certificates = Certificates { ca: Material::read(&self.ca)?, identity };
-        Ok(Arc::new(certificates.client_config(b"h2")?).into())
+        Ok(Certificates { ca: Material::read(&self.ca)?, identity })
     }
 }
 

@@ -43,7 +43,7 @@ impl Source {
     }
 
     /// Reads the files. Blocks on disk I/O.
-    pub(super) fn load(&self) -> Result<Access, CredentialsError> {
+    pub(in crate::record) fn load(&self) -> Result<Access, CredentialsError> {
         match self {
             Self::Kubeconfig { path, context } => kubeconfig::load(path, context.as_deref()),
             Self::ServiceAccount { directory, server } => service_account(directory, server),
@@ -67,26 +67,27 @@ fn service_account(directory: &Path, server: &Url) -> Result<Access, Credentials
 
 /// Everything needed to call an API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Access {
+pub(in crate::record) struct Access {
     /// The server's URL, which may have a path. Its host is the name expected in the server's certificate.
-    pub(super) server: Url,
+    pub(in crate::record) server: Url,
     /// The host to connect to, if it differs from the host in `server`.
-    pub(super) connect_to: Option<String>,
+    pub(in crate::record) connect_to: Option<String>,
     /// With `None`, the system's authorities are trusted.
-    pub(super) certificates: Option<Certificates>,
+    pub(in crate::record) certificates: Option<Certificates>,
     /// The bearer token.
-    pub(super) token: Option<Material>,
+    pub(in crate::record) token: Option<Material>,
 }
 
 impl Access {
     /// Builds a client that sends the credentials to this server only: it follows no redirect, and ignores
     /// proxies in the environment.
-    pub(super) fn client(&self) -> Result<Client, CredentialsError> {
+    pub(in crate::record) fn client(&self) -> Result<Client, CredentialsError> {
         let mut headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/json"))]);
         if let Some(token) = &self.token {
             headers.insert(AUTHORIZATION, bearer(token)?);
         }
         let mut builder = http::builder(Proxy::Never)
+            .tls_info(true)
             .default_headers(headers)
             .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")));
         if let Some(certificates) = &self.certificates {

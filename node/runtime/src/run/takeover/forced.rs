@@ -1,13 +1,14 @@
 //! Derives the forced-inclusion position of a restored chain, which only the lost log has recorded.
 //!
 //! Leaders include forced transactions in DA order, and omit only invalid ones and an epoch's surplus. The search starts
-//! at the backup's position and block, and ends at the first owed transaction that the later blocks lack.
+//! at the position and block of the backup or the archive, and ends at the first owed transaction that the later blocks lack.
 
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_tail;
 use baton_actors::inbox::stream::Stream;
 use baton_messages::command::ForcedPosition;
-use baton_messages::da::Namespace;
+use baton_messages::da::{DaError, Namespace};
 use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{ForcedTx, OWED_BYTES};
@@ -38,7 +39,8 @@ pub async fn forced_position(
     mut filter: impl AsyncFnMut(FilterTxs) -> Result<Vec<FilterStatus>, ExitError>,
 ) -> Result<Option<ForcedPosition>, ExitError> {
     let Some(namespace) = &config.da.forced_namespace else { return Ok(None) };
-    let (namespace, point, reader) = (Namespace::of(namespace), store.restore_point()?, store.reader());
+    let (namespace, point, reader) =
+        (Namespace::of(namespace), super::archived::restore_point(config, store).await?, store.reader());
     let (da, within) =
         (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
     let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
@@ -47,7 +49,8 @@ pub async fn forced_position(
         return Err(unreadable(format!("the DA node is at block {head}, but the chain has reached {known}")));
     }
     let (epochs, max_bytes) = (Epochs::of(reader.genesis()), config.da.max_blob_bytes);
-    let mut stream = Stream::new(epochs, point.forced, largest_forced(max_bytes, reader.chain_id()));
+    let from = first_readable(config, da, &reader, epochs.position(point.forced), head).await?;
+    let mut stream = Stream::new(epochs, from, largest_forced(max_bytes, reader.chain_id()));
     let mut chain = Cursor {
         height: point.height.next().max(reader.initial_height()),
         index: 0,
@@ -91,6 +94,30 @@ pub async fn forced_position(
         }
     }
     Ok(gap.or(Some(stream.show(head, 0).end)))
+}
+
+/// Returns `from` or, if DA has pruned it and nothing there can still be owed, the first epoch that DA has whole.
+async fn first_readable(
+    config: &Config,
+    da: &Celestia,
+    reader: &Reader,
+    from: ForcedPosition,
+    head: DaHeight,
+) -> Result<ForcedPosition, ExitError> {
+    let (epochs, start) = (Epochs::of(reader.genesis()), from.da_height.max(DaHeight(1)));
+    let read = async |height| da.get_all(height, &[Namespace::of(&config.da.namespace)]).await;
+    let Err(pruned @ DaError::Pruned(_)) = read(start.min(head)).await else { return Ok(from) };
+    let tail = da_tail::find(start, head, read).await.map_err(unreadable)?;
+    let da_height = da_tail::first_whole_epoch(epochs, tail);
+    // The grace of every skipped epoch ended while the chain was posting.
+    let is_passed = reader.da_progress().da_height.0 >= da_height.0.saturating_add(epochs.size());
+    match is_passed
+        || config.da.start_height >= tail.0
+        || da_tail::has_expired(tail, head, config.da.block_time)
+    {
+        true => Ok(ForcedPosition { da_height, tx_index: 0 }),
+        false => Err(unreadable(pruned)),
+    }
 }
 
 /// Returns the leading transactions of an epoch that full nodes can demand.
@@ -152,10 +179,13 @@ impl Cursor<'_> {
         let Some(signature) = signature.filter(|signature| !signature.is_empty()) else { return Ok(false) };
         let from = self.reader.da_progress().da_height.0.saturating_sub(DA_OVERLAP_BLOCKS);
         let namespaces = [Namespace::of(&self.config.da.namespace)];
-        for height in from.max(self.reader.genesis().da_start_height.0).max(1)..end.0 {
+        for height in (from.max(self.reader.genesis().da_start_height.0).max(1)..end.0).rev() {
             let read =
                 timeout(self.config.da.request_timeout, self.da.get_all(DaHeight(height), &namespaces));
-            let blobs = read.await.map_err(unreadable)?.map_err(unreadable)?;
+            let blobs = match read.await.map_err(unreadable)? {
+                Err(DaError::Pruned(_)) => break,
+                blobs => blobs.map_err(unreadable)?,
+            };
             if blobs.iter().any(|blob| blob.data.windows(signature.len()).any(|part| part == &signature[..]))
             {
                 return Ok(true);

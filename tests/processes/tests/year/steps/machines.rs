@@ -36,6 +36,7 @@ pub async fn replace(year: &mut Year, old: Host) {
     let new = Host { number: year.voters.last().expect("a voter").number + 1, role: old.role };
     year.voters = [year.voters_except(old), vec![new]].concat();
     year.plan().await;
+    year.apply_roster(year.leader().await).await;
     year.deploy(new).await;
     let replace = format!("baton cluster replace {old} {new} --forward {}", year.at(year.leader().await));
     if year.skips("the start of the new machine") {

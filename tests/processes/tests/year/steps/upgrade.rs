@@ -16,6 +16,7 @@ pub async fn from_last_release(year: &mut Year) {
     year.plan().await;
     year.roll(&year.hosts()).await;
     if !year.is_single() {
+        year.apply_roster(member).await;
         year.added_settings.extend(SET_TO_WAIT.iter().map(|(section, key)| format!("{section}.{key}=wait")));
         year.plan().await;
         year.roll(&year.hosts()).await;

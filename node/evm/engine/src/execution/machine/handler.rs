@@ -73,7 +73,8 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         let mut gas = match self.batch {
             Some(batch) => {
                 batch.signed().tx.check_calls().map_err(invalid)?;
-                let (initial_gas, gas_floor) = batch.signed().tx.minimum_gas(evm.ctx.cfg.spec);
+                let (initial_gas, gas_floor) =
+                    batch.signed().tx.minimum_gas(evm.ctx.cfg.spec, Some(evm.ctx.tx.caller));
                 if initial_gas > gas_limit {
                     return Err(
                         InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas, gas_limit }.into()

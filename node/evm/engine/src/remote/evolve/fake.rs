@@ -112,6 +112,8 @@ impl Chain {
             "eth_call" if params[0]["to"] == "0x000000000000000000000000000000000000f101" => {
                 Ok(json!(self.proposer_admin.into_word()))
             }
+            // Only the test for Osaka overrides the state, and this chain runs Prague.
+            "eth_call" if params[2].is_object() => Err((-32003, "EVM error: NotActivated")),
             "eth_call" => match read::<Raw>(&params[0]["data"]).len() {
                 size if size > 2 * self.contract_size_limit.unwrap_or(24_576) => {
                     Err((-32000, "max initcode size exceeded"))

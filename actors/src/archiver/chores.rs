@@ -1,0 +1,142 @@
+//! The leader's long tasks, which run beside its rounds: snapshots, the removal of old objects, and repairs.
+
+use baton_messages::codec;
+use baton_messages::snapshot::Offer;
+use baton_messages::types::Height;
+use baton_storage::Snapshots;
+use baton_storage::snapshots::SnapshotError;
+use futures::{StreamExt, TryStreamExt};
+use tracing::{info, warn};
+
+use super::upload::unless_lost;
+use super::{Error, Task};
+use crate::archive::{Head, Listed, MAX_RUN_BLOCKS, Run, chunk_name, in_time, offer_names, run_name};
+
+/// Number of chunks that are uploaded at once.
+const IN_FLIGHT: usize = 4;
+/// Number of runs after which a repair records its progress, and lets other chores run.
+const RUNS_PER_REPAIR: usize = 256;
+
+impl Task {
+    /// Uploads a snapshot if the archive has none, or none that is recent and has the current key's signature.
+    pub(super) async fn upload_due_snapshot(
+        &self,
+        head: &Head,
+        has_failed: bool,
+    ) -> Result<Option<Listed>, Error> {
+        let Some(snapshots) = &self.snapshots else { return Ok(None) };
+        let height = match head.snapshots.last() {
+            Some(last) => snapshots.newest().filter(|newest| *newest > last.height),
+            None if has_failed => snapshots.newest().filter(|newest| *newest >= head.first),
+            // The oldest one has the most blocks above it, which a restore needs. But it is also the next to go.
+            None => {
+                let complete = snapshots.list()?.into_iter().filter(|stored| stored.is_complete);
+                complete.map(|stored| stored.manifest.height).find(|height| *height >= head.first)
+            }
+        };
+        // A reader verifies the state with the next two blocks.
+        let Some(height) = height.filter(|height| height.next() < head.point.height) else { return Ok(None) };
+        let Some(next) = self.reader.header(height.next())? else { return Ok(None) };
+        let (time, proposer) = (next.time, hex::encode(&next.proposer_address));
+        let is_due =
+            |last: &Listed| last.proposer != proposer || last.time.plus(self.setup.snapshot_interval) <= time;
+        // Across a rotation, those two blocks prove nothing.
+        let is_provable = self
+            .reader
+            .header(height.next().next())?
+            .is_some_and(|it| it.proposer_address == next.proposer_address);
+        if !head.snapshots.last().is_none_or(is_due) || !is_provable {
+            return Ok(None);
+        }
+        let Some(offer) = snapshots.offer(height)? else { return Ok(None) };
+        self.upload_snapshot(snapshots, &offer).await?;
+        Ok(Some(Listed { height, time, proposer, point: head.point.clone() }))
+    }
+
+    async fn upload_snapshot(
+        &self,
+        snapshots: &Snapshots,
+        Offer { manifest, next }: &Offer,
+    ) -> Result<(), Error> {
+        let (archive, height) = (&self.setup.archive, manifest.height);
+        let chunks = futures::stream::iter((0..).zip(manifest.chunks.iter().copied())).map(Ok);
+        let upload = async |(index, hash)| {
+            let chunk = snapshots.chunk(height, index, hash).map_err(SnapshotError::from)?;
+            let (name, chunk) = (chunk_name(height, index), chunk.ok_or(Error::SnapshotGone(height))?);
+            // Among thousands of requests one fails, and the others should not be repeated for it.
+            if archive.put(&name, chunk.clone()).await.is_err() {
+                archive.put(&name, chunk).await?;
+            }
+            Ok::<(), Error>(())
+        };
+        chunks.try_for_each_concurrent(IN_FLIGHT, upload).await?;
+        for (name, content) in offer_names(height).iter().zip([codec::encode(manifest), codec::encode(next)])
+        {
+            archive.put(name, content.into()).await?;
+        }
+        info!(height = height.0, bytes = manifest.bytes, "uploaded a snapshot to the archive");
+        Ok(())
+    }
+
+    /// Removes the objects that the head has given up, and the remains of interrupted snapshots.
+    pub(super) async fn sweep(&self, head: &Head) -> Result<(), Error> {
+        let listed = || head.snapshots.iter().map(|listed| listed.height);
+        let is_stale = |height| Some(height) < listed().max() && listed().all(|kept| kept != height);
+        self.remove("snapshots", 1, is_stale).await?;
+        match self.setup.retention.blocks {
+            0 => Ok(()),
+            _ => self.remove("blocks", 2, |first| first < head.first).await,
+        }
+    }
+
+    /// Removes the objects of a folder by the height in this segment of their names.
+    async fn remove(
+        &self,
+        folder: &str,
+        segment: usize,
+        is_stale: impl Fn(Height) -> bool,
+    ) -> Result<(), Error> {
+        let mut names = self.setup.archive.0.list(folder);
+        while let Some(name) = in_time(folder, 0, names.try_next()).await? {
+            if name
+                .split('/')
+                .nth(segment)
+                .and_then(|text| text.parse().ok())
+                .map(Height)
+                .is_some_and(&is_stale)
+            {
+                self.setup.archive.delete(&name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the lost runs and the snapshots that this member still has. Returns the height at which to continue.
+    pub(super) async fn repair(&self, head: &Head, from: Height) -> Result<Option<Height>, Error> {
+        let (archive, mut open, mut checked) = (&self.setup.archive, Run::new(from.max(head.first)), 0);
+        while open.first() <= head.sealed {
+            if checked >= RUNS_PER_REPAIR {
+                return Ok(Some(open.first()));
+            }
+            if !self.extend(&mut open)? {
+                let next = open.end().next().max(self.reader.first_height_with_body());
+                open = Run::new(Height(next.0.next_multiple_of(MAX_RUN_BLOCKS)));
+            }
+            while let Some(run) = open.seal() {
+                let name = run_name(run.first());
+                if unless_lost(archive.run_in(&name).await)?.as_ref() != Some(&run) {
+                    warn!(name, "replacing a missing or damaged object in the archive");
+                    archive.put(&name, run.encode()).await?;
+                }
+                checked += 1;
+            }
+        }
+        for (snapshots, listed) in self.snapshots.iter().cycle().zip(&head.snapshots) {
+            if let Some(offer) = snapshots.offer(listed.height)? {
+                self.upload_snapshot(snapshots, &offer).await?;
+            }
+        }
+        info!("checked the archive");
+        Ok(None)
+    }
+}

@@ -1,0 +1,75 @@
+//! Decides which snapshots and blocks an archive keeps. This module does no I/O.
+//!
+//! A restored sequencer starts from a snapshot below all the blocks that it must keep: the *anchor*.
+
+use baton_messages::types::Height;
+
+use crate::archive::{Head, Listed, MAX_RUN_BLOCKS};
+
+/// The limits of an archive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// Number of newest snapshots to keep.
+    pub snapshots: usize,
+    /// Number of newest blocks to keep; zero keeps all.
+    pub blocks: u64,
+    /// Number of blocks that the members keep; zero if all.
+    pub member_blocks: u64,
+}
+
+impl Retention {
+    /// Lists a new snapshot, and removes from the head what is no longer needed.
+    pub(super) fn add(&self, head: &mut Head, snapshot: Listed) {
+        if snapshot.height < head.first
+            || head.snapshots.iter().any(|listed| listed.height >= snapshot.height)
+        {
+            return;
+        }
+        head.snapshots.push(snapshot);
+        let depth = self.blocks.max(self.member_blocks);
+        let anchor = head.snapshots_below(depth).next().map(|listed| listed.height);
+        let recent = head.snapshots[head.snapshots.len().saturating_sub(self.snapshots.max(1))].height;
+        // The next anchors are half the depth apart.
+        let mut next = anchor.unwrap_or_default();
+        head.snapshots.retain(|listed| {
+            let is_anchor = listed.height >= next;
+            if is_anchor {
+                next = Height(listed.height.0.saturating_add(depth / 2));
+            }
+            is_anchor || listed.height >= recent
+        });
+        if self.blocks > 0 && anchor.is_some() {
+            // No run crosses such a multiple.
+            head.first = head.first.max(Height(head.snapshots[0].height.0 / MAX_RUN_BLOCKS * MAX_RUN_BLOCKS));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_always_finds_its_blocks_and_the_archive_stays_bounded() {
+        for (blocks, member_blocks) in [(0, 0), (0, 50_000), (300, 0), (80_000, 2_000), (2_000, 80_000)] {
+            let (retention, depth) =
+                (Retention { snapshots: 2, blocks, member_blocks }, blocks.max(member_blocks));
+            let mut head = Head { first: Height(1), ..Head::default() };
+            for height in (1..400).map(|number| number * 1_000) {
+                head.last = Height(height + 30);
+                retention.add(&mut head, Listed { height: Height(height), ..Listed::default() });
+                assert!(head.snapshots.len() <= 5 && head.first <= head.snapshots[0].height, "{head:?}");
+                assert!(
+                    head.snapshots_below(depth).next().is_some()
+                        || (head.first.0 == 1 && height <= depth + 1_000)
+                );
+                assert!(if blocks == 0 {
+                    head.first.0 == 1
+                } else {
+                    height - head.first.0 <= 2 * depth + 2_000
+                });
+            }
+            assert!(head.snapshots.iter().rev().take(2).map(|listed| listed.height.0).eq([399_000, 398_000]));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Decides where the inbox continues after the DA node has pruned its next height.
+//!
+//! Skipping an epoch that full nodes can still read would be censorship, so a young DA node is no reason for it.
+
+use std::time::Duration;
+
+use baton_messages::command::ForcedPosition;
+use baton_messages::da::DaError;
+use baton_messages::types::DaHeight;
+use tracing::warn;
+
+use super::{Error, Inbox};
+use crate::da_tail;
+
+/// Number of epochs before its last DA block at which an old chain begins to force. A full node that switches the
+/// check on looks back as far.
+const LOOK_BACK_EPOCHS: u64 = 5;
+
+impl Inbox {
+    /// Lets the inbox give up the pruned DA heights below `start`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_start(self, start: DaHeight) -> Self {
+        Self { start, ..self }
+    }
+
+    /// Continues at or above `tail`, or returns the reason why the inbox waits for the pruned blocks.
+    pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<Error> {
+        let (logged, next) = (self.reader.forced(), self.stream.next());
+        let head = self.head.map_or(tail, |head| head.height);
+        let block_time = self.pace.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
+        let from = if next >= tail {
+            return None;
+        } else if logged == ForcedPosition::default() {
+            let look_back = self.epochs.size().saturating_mul(LOOK_BACK_EPOCHS);
+            tail.max(DaHeight(self.reader.da_progress().da_height.min(head).0.saturating_sub(look_back)))
+        } else if self.start > next {
+            tail.min(self.start)
+        } else if da_tail::has_expired(tail, head, block_time) {
+            tail
+        } else {
+            return Some(Error::Da(DaError::Pruned(format!("{next}, its oldest is {tail}"))));
+        };
+        let da_height = da_tail::first_whole_epoch(self.epochs, from);
+        warn!(
+            from = next.0,
+            to = da_height.0,
+            "DA has pruned these heights: their forced transactions are skipped"
+        );
+        self.skipped = Some((logged, ForcedPosition { da_height, tx_index: 0 }));
+        self.follow_log();
+        None
+    }
+}

@@ -1,0 +1,48 @@
+//! The verdict on whether this member could take over now, and for how long (P14).
+//!
+//! It joins the health of the node's parts with the periodic checks. Elections, hand-offs, status reports and every
+//! interface for operators use this one list of reasons.
+
+use actix::{Context, Handler};
+use baton_ports::health::{Check, Checked};
+use tracing::{info, warn};
+
+use super::Supervisor;
+
+impl Supervisor {
+    /// Returns the reasons why this member could not take over now.
+    pub(super) fn reasons(&self) -> Vec<String> {
+        let mut reasons = self.plan.reasons();
+        reasons.extend_from_slice(self.found_by(Check::Connections));
+        // A leader without DA is better than none, and has a hand-off rule of its own.
+        let mut voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
+        if self.leads().is_none() && voters.any(|voter| voter.is_eligible() && !voter.has_ended) {
+            reasons.extend_from_slice(self.found_by(Check::Da));
+        }
+        reasons
+    }
+
+    /// Adds the near deadlines. Status reports omit them, because earlier versions take any reason as an obstacle.
+    pub(super) fn verdict(&self) -> Vec<String> {
+        [&self.reasons()[..], self.found_by(Check::Deadline)].concat()
+    }
+
+    fn found_by(&self, check: Check) -> &[String] {
+        self.checks.get(&check).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Handler<Checked> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, Checked { check, reasons, .. }: Checked, ctx: &mut Context<Self>) {
+        match (self.found_by(check), &reasons[..]) {
+            _ if check == Check::Deadline => {}
+            ([], [reason, ..]) => warn!("this node cannot take over leadership: {reason}"),
+            ([_, ..], []) => info!(check = check.name(), "the check passes again"),
+            _ => {}
+        }
+        self.checks.insert(check, reasons);
+        self.review(ctx);
+    }
+}

@@ -1,0 +1,106 @@
+//! Finality across the *gap*: the DA blocks that the DA node had pruned before this node read them.
+//!
+//! Nobody can show any more that a block was posted there. A stored block that is old enough counts as included once
+//! a later header is on DA, because that header commits to it. Its DA height is recorded as zero. Newer blocks must be
+//! seen whole, as always. See `docs/adr/0058-pruned-da.md`.
+
+use std::time::Duration;
+
+use actix::{Context, Handler, Recipient};
+use baton_messages::command::{Command, Lane};
+use baton_messages::da::DaHead;
+use baton_messages::follow::{DaGapChanged, DaPruned};
+use baton_messages::types::{DaHeight, Height, Timestamp};
+use baton_storage::StoreError;
+use tracing::info;
+
+use super::super::{Syncer, forced};
+use super::Following;
+
+/// Time by which the proposer's clock may be ahead of the DA layer's.
+const CLOCK_MARGIN: Duration = Duration::from_secs(600);
+
+/// The unread DA heights from `from` to just below `tail`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Gap {
+    /// The cursor stays here, so that a restart finds the gap again, or reads it from a DA node that has it.
+    pub(super) from: DaHeight,
+    tail: DaHeight,
+    /// A later block cannot have been posted in the gap.
+    newest: Timestamp,
+}
+
+impl Following {
+    /// Sets the recipient of the reason why a gap makes the node unready.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reporting_gaps(self, observer: Recipient<DaGapChanged>) -> Self {
+        Self { gap_observer: Some(observer), ..self }
+    }
+
+    fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
+        let from = self.gap.map_or(self.record.cursor, |gap| gap.from);
+        if self.gap.is_none() {
+            info!(
+                from = from.0,
+                tail = tail.0,
+                "the DA node has pruned old blocks: reading from its oldest one"
+            );
+        }
+        let newest = if time == Timestamp(0) { self.world.wall() } else { time }.plus(CLOCK_MARGIN);
+        self.gap = Some(Gap { from, tail, newest });
+        self.restart = self.restart.map(|restart| restart.max(tail));
+        if let Some(check) = &mut self.check {
+            check.await_recorded(&self.store.reader(), tail);
+        }
+        // A failing store is reported by the next write.
+        let _ = self.review_gap();
+    }
+
+    /// Reports whether the chain has been found above the gap, and forgets the gap once no block can be in it.
+    pub(super) fn review_gap(&mut self) -> Result<(), StoreError> {
+        let (Some(gap), reader) = (self.gap, self.store.reader()) else { return Ok(()) };
+        let done = if self.is_headers_only() { self.floor() } else { reader.da_progress().included };
+        let is_passed = reader.header(done)?.is_some_and(|header| header.time > gap.newest);
+        let is_found =
+            is_passed || self.is_headers_only() || reader.da_height(Lane::Header, done)? >= Some(gap.tail);
+        let reason = (!is_found).then(|| {
+            format!(
+                "the DA node has pruned its blocks below {}, and no later one confirms this node's chain yet: old blocks \
+                 must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)",
+                gap.tail
+            )
+        });
+        self.gap_observer.iter().for_each(|observer| observer.do_send(DaGapChanged(reason.clone())));
+        self.gap.take_if(|_| is_passed);
+        Ok(())
+    }
+
+    /// Returns the commands that include the next blocks, at most `up_to`, if they are lost in the gap.
+    pub(super) fn presume_pruned(&mut self, up_to: Height) -> Vec<Command> {
+        let (Some(gap), Some(read), reader) = (self.gap, self.read, self.store.reader()) else {
+            return vec![];
+        };
+        if self.check.as_ref().is_some_and(forced::Check::holds_finality) {
+            return vec![];
+        }
+        // Only below this height has every blob been seen.
+        let unread = [Some(read.next), self.candidates.dropped_da(), self.restart, self.rewind];
+        let unread = unread.into_iter().flatten().min().unwrap_or_default();
+        let is_old = |height| {
+            height <= up_to
+                && reader.header(height).ok().flatten().is_some_and(|header| header.time <= gap.newest)
+        };
+        self.inclusion.presume(&reader.da_progress(), reader.initial_height(), unread, is_old)
+    }
+}
+
+impl Handler<DaPruned> for Syncer {
+    type Result = ();
+
+    fn handle(&mut self, DaPruned(tail): DaPruned, _: &mut Context<Self>) {
+        if let Some(follow) = &mut self.follow {
+            follow.open_gap(tail);
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Messages of the archiver, which copies signed blocks and snapshots to an object store.
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::types::Height;
+
+/// Get the archive's progress, as of the archiver's last request to the store.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "ArchiveView")]
+pub struct GetArchiveView;
+
+/// The archive as one member sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ArchiveView {
+    /// The last archived block. `None` until the member has read the archive.
+    pub height: Option<Height>,
+    /// The age of the oldest block that is not known to be archived.
+    pub lag_seconds: u64,
+    /// The height of the newest archived snapshot.
+    pub snapshot: Option<Height>,
+    /// The reason why this member cannot read or write the archive.
+    pub trouble: Option<String>,
+}
+
+/// Prune no block above this height; `None` lifts the limit. Sent by the archiver to the syncer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct LimitPruning(pub Option<Height>);

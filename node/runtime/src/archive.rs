@@ -1,0 +1,214 @@
+//! Opens the archive of `archive.url`: a bucket or a directory through `object_store`, or a plain web server.
+
+mod web;
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use baton_actors::archive::{self, Archive, Objects};
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, TryStreamExt};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
+
+use crate::config::archive_url::ArchiveUrl;
+use crate::config::{Settings, table};
+use crate::exit::ExitError;
+
+/// Returns the node's archive, if it has one. Sends no request.
+///
+/// # Errors
+///
+/// Returns a configuration error if the settings or the `AWS_` variables are invalid.
+pub fn open(settings: &Settings) -> Result<Option<Archive>, ExitError> {
+    let invalid = |error: &dyn std::fmt::Display| ExitError::config(format!("archive.url: {error}"));
+    Ok(Some(Archive(match settings.archive_url() {
+        None => return Ok(None),
+        Some(ArchiveUrl::Web(url)) => Arc::new(web::Site { url, clients: web::Clients::new()? }),
+        Some(ArchiveUrl::Directory(root)) => {
+            let prefix = Path::from_absolute_path(&root).map_err(|error| invalid(&error))?;
+            let store = PrefixStore::new(LocalFileSystem::new().with_fsync(true), prefix);
+            Arc::new(Store { store: Box::new(store), root: Some(root) })
+        }
+        Some(ArchiveUrl::Bucket { name, prefix }) => {
+            let prefix = Path::from_url_path(prefix).map_err(|error| invalid(&error))?;
+            Arc::new(Store { store: Box::new(PrefixStore::new(bucket(settings, name)?, prefix)), root: None })
+        }
+    })))
+}
+
+/// Gives an archive's error its exit code.
+#[must_use]
+pub fn failed(error: archive::Error) -> ExitError {
+    match error {
+        archive::Error::Unavailable { .. } => ExitError::retry_later(error),
+        archive::Error::Damaged { .. } => ExitError::integrity(error),
+        _ => ExitError::config(error),
+    }
+}
+
+fn bucket(settings: &Settings, name: String) -> Result<AmazonS3, ExitError> {
+    let mut builder = AmazonS3Builder::from_env();
+    match (
+        settings.non_empty(table::ARCHIVE_ACCESS_KEY_ID),
+        settings.non_empty(table::ARCHIVE_SECRET_ACCESS_KEY),
+    ) {
+        (Some(id), Some(secret)) => {
+            // The environment's session token belongs to other keys.
+            let places = [Key::Endpoint, Key::S3Endpoint, Key::Region, Key::VirtualHostedStyleRequest];
+            let places = places.map(|key| Some((key, builder.get_config_value(&key)?)));
+            builder = places
+                .into_iter()
+                .flatten()
+                .fold(AmazonS3Builder::new(), |it, (key, value)| it.with_config(key, value));
+            builder = builder.with_access_key_id(id.trim()).with_secret_access_key(secret.trim());
+        }
+        (None, None) => {}
+        _ => {
+            return Err(ExitError::config(
+                "set both archive.access_key_id and archive.secret_access_key, or neither",
+            ));
+        }
+    }
+    for (key, setting) in [(Key::S3Endpoint, table::ARCHIVE_ENDPOINT), (Key::Region, table::ARCHIVE_REGION)] {
+        builder =
+            settings.non_empty(setting).into_iter().fold(builder, |it, value| it.with_config(key, value));
+    }
+    // The client would panic at a value that is not valid in a URL or a header.
+    let is_plain =
+        |text: String| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+/=:[]".contains(&byte));
+    builder = builder.with_bucket_name(name);
+    for key in [Key::Bucket, Key::Region, Key::AccessKeyId, Key::Endpoint, Key::S3Endpoint, Key::Token] {
+        if !builder.get_config_value(&key).is_none_or(is_plain) {
+            return Err(ExitError::config(format!(
+                "the archive's {} has an invalid character",
+                key.as_ref().trim_start_matches("aws_")
+            )));
+        }
+    }
+    let sources = [
+        Key::AccessKeyId,
+        Key::WebIdentityTokenFile,
+        Key::ContainerCredentialsRelativeUri,
+        Key::ContainerCredentialsFullUri,
+    ];
+    let has_no_role = settings.non_empty(table::ARCHIVE_ENDPOINT).is_some()
+        || std::env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+    if has_no_role && sources.iter().all(|key| builder.get_config_value(key).is_none()) {
+        builder = builder.with_skip_signature(true);
+    }
+    builder
+        .with_http_connector(web::Clients::new()?)
+        .with_retry(RetryConfig {
+            max_retries: 2,
+            retry_timeout: Duration::from_secs(5),
+            ..RetryConfig::default()
+        })
+        .with_disable_bulk_delete(true)
+        .build()
+        .map_err(|error| ExitError::config(format!("archive.url: {error}")))
+}
+
+/// A bucket or a directory.
+struct Store {
+    store: Box<dyn ObjectStore>,
+    /// The directory. It is never created, because that would hide a missing mount.
+    root: Option<PathBuf>,
+}
+
+baton_ports::debug_with!(Store { root });
+
+impl Store {
+    async fn path(&self, name: &str) -> io::Result<Path> {
+        match &self.root {
+            Some(root) if !tokio::fs::try_exists(root).await? => Err(io::Error::other(format!(
+                "the directory {} does not exist: create or mount it",
+                root.display()
+            ))),
+            _ => Ok(name.into()),
+        }
+    }
+}
+
+/// Reduces an error to its cause. A server's reply can quote the request, with its credentials, and the status is public.
+fn cause(error: impl std::error::Error) -> io::Error {
+    let text = std::iter::successors(error.source(), |error| error.source())
+        .last()
+        .map_or(error.to_string(), ToString::to_string);
+    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
+    let words = text.split(['<', '{']).take(1).chain(code).flat_map(str::chars);
+    io::Error::other(words.filter(|letter| !letter.is_control()).take(200).collect::<String>())
+}
+
+/// Waits for the next part of a reply. The whole request may take minutes, because an object can be large.
+async fn next_part<T>(part: impl Future<Output = T>) -> io::Result<T> {
+    Ok(tokio::time::timeout(Duration::from_secs(10), part).await?)
+}
+
+/// Collects a body of at most `max_bytes`.
+async fn collect(body: impl Stream<Item = io::Result<Bytes>>, max_bytes: usize) -> io::Result<Bytes> {
+    let (mut body, mut all) = (std::pin::pin!(body), vec![]);
+    while let Some(part) = next_part(body.try_next()).await?? {
+        if all.len() + part.len() > max_bytes {
+            return Err(io::Error::new(
+                io::ErrorKind::FileTooLarge,
+                format!("it has more than {max_bytes} bytes"),
+            ));
+        }
+        all.extend_from_slice(&part);
+    }
+    Ok(all.into())
+}
+
+#[async_trait]
+impl Objects for Store {
+    async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
+        match next_part(self.store.get(&self.path(name).await?)).await? {
+            Ok(object) => collect(object.into_stream().map_err(cause), max_bytes).await.map(Some),
+            Err(error @ object_store::Error::NotFound { .. })
+                if !error.to_string().contains("NoSuchBucket") =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(cause(error)),
+        }
+    }
+
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
+        self.store.put(&self.path(name).await?, content.into()).await.map(drop).map_err(cause)
+    }
+
+    async fn delete(&self, name: &str) -> io::Result<()> {
+        match self.store.delete(&self.path(name).await?).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+            Err(error) => return Err(cause(error)),
+        }
+        if let Some((root, (folder, _))) = self.root.as_ref().zip(name.rsplit_once('/')) {
+            // This succeeds for the last object of a folder.
+            let _ = tokio::fs::remove_dir(root.join(folder)).await;
+        }
+        Ok(())
+    }
+
+    fn list(&self, folder: &str) -> BoxStream<'static, io::Result<String>> {
+        self.store.list(Some(&folder.into())).map_ok(|object| object.location.into()).map_err(cause).boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_keeps_the_code_of_a_reply_and_not_the_quoted_request() {
+        let reply = "403 Forbidden: <?xml?><Error><Code>InvalidToken</Code><Token-0>secret</Token-0></Error>";
+        assert_eq!(cause(io::Error::other(reply)).to_string(), "403 Forbidden: InvalidToken");
+    }
+}

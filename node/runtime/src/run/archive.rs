@@ -1,0 +1,62 @@
+//! Connects a starting node to its archive: a member writes it, and the other kinds of node read it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use baton_actors::archive_source::Purpose;
+use baton_actors::archiver::{Metrics, Retention, Setup};
+use baton_storage::Store;
+use tokio::time::timeout;
+
+use super::resources::Resources;
+use crate::archive;
+use crate::config::{Config, table};
+use crate::exit::ExitError;
+use crate::following::ReadArchive;
+
+/// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive. Snapshots need two,
+/// and the store needs room to free any.
+const ROOM_FACTOR: u64 = 4;
+/// Time for which the archive may delay a start.
+const START_WITHIN: Duration = Duration::from_secs(3);
+
+/// Registers the archiver's metrics, and returns its set-up if the member has an archive.
+pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitError> {
+    let (config, metrics) = (&resources.config, Metrics::default());
+    metrics.register(resources.registry.registry());
+    let (settings, publisher) = (&config.settings, resources.publisher.clone());
+    let (free, room) = (resources.about().disk_free, config.min_free_disk.saturating_mul(ROOM_FACTOR));
+    Ok(archive::open(settings)?.map(|archive| Setup {
+        archive,
+        interval: settings.value(table::ARCHIVE_INTERVAL),
+        snapshot_interval: settings.value(table::ARCHIVE_SNAPSHOT_INTERVAL),
+        retention: Retention {
+            snapshots: usize::try_from(settings.value(table::ARCHIVE_KEEP_SNAPSHOTS)).unwrap_or(usize::MAX),
+            blocks: settings.value(table::ARCHIVE_KEEP_BLOCKS),
+            member_blocks: config.node.keep_blocks.unwrap_or(0),
+        },
+        profile: Arc::new(move || publisher.for_archive()),
+        // Zero is also the value before the first measurement.
+        has_room: Arc::new(move || !(1..room).contains(&free.get().unsigned_abs())),
+        metrics,
+    }))
+}
+
+/// Returns the archive of a node that follows the chain. Lowers `snapshot.join_blocks` if its next block is gone there.
+pub(super) async fn reading(config: &mut Config, store: &Store) -> Result<Option<ReadArchive>, ExitError> {
+    let Some(archive) = archive::open(&config.settings)? else { return Ok(None) };
+    let reader = store.reader();
+    if let Ok(Ok(head)) = timeout(START_WITHIN, archive.head()).await {
+        let head = head.of(reader.genesis()).map_err(archive::failed)?;
+        if head.first > reader.next_height() {
+            config.snapshot.join_blocks =
+                config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
+        }
+    }
+    let purpose = match config.node.aggregator {
+        true => Purpose::Restore { keep_blocks: config.node.keep_blocks.unwrap_or(u64::MAX) },
+        false => Purpose::Follow,
+    };
+    let needs_peer = !config.settings.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS);
+    Ok(Some(ReadArchive { archive, purpose, needs_peer }))
+}

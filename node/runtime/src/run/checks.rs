@@ -1,0 +1,119 @@
+//! Runs the periodic checks: `sources -> list of deadlines`, and on a member `checks -> supervisor` (ADR 60).
+//!
+//! They have a thread of their own, because they read files and make TLS handshakes.
+
+mod takeover;
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_rt::Arbiter;
+use baton_actors::world::World;
+use baton_ports::health::Check;
+use baton_web::deadlines::{Deadline, Kind, Metrics};
+use futures::future::{OptionFuture, join_all};
+use tokio::time::sleep;
+use tracing::{debug, warn};
+
+pub(super) use self::takeover::Member;
+use crate::clock::SystemClock;
+use crate::config::Config;
+use crate::deadlines::{Source, sources};
+use crate::disk::GrowthMetrics;
+use crate::expiry::{Trend, forecast};
+use crate::failpoints;
+
+const TICK: Duration = Duration::from_secs(1);
+/// Number of readings per lifetime, so that a renewal is seen before the old deadline is near.
+const READINGS_PER_LIFETIME: i64 = 60;
+const MAX_READ_INTERVAL_SECS: i64 = 60;
+/// The longest interval while a source fails or a deadline is near, so that a repair shows soon.
+const RETRY_INTERVAL_SECS: i64 = 10;
+
+pub(super) fn start(config: Config, metrics: Metrics, disk: GrowthMetrics, member: Option<Member>) {
+    Arbiter::new().spawn_fn(move || {
+        actix_rt::spawn(async move {
+            let world = match &member {
+                Some(member) => member.world.clone(),
+                None => World::new(Arc::new(SystemClock(failpoints::clock_offset())), 0),
+            };
+            let sources = sources(&config, &world);
+            let known = RefCell::new(vec![vec![]; sources.len()]);
+            let checks = Checks { world, known };
+            futures::join!(
+                join_all(sources.into_iter().enumerate().map(|(index, source)| checks.follow(index, source))),
+                checks.publish(&metrics, &disk, member.as_ref()),
+                OptionFuture::from(member.as_ref().map(|member| member.check(&config))),
+            );
+        });
+    });
+}
+
+/// Returns the time in seconds since the Unix epoch.
+fn unix_time(world: &World) -> i64 {
+    i64::try_from(world.now().0 / 1_000_000_000).unwrap_or(i64::MAX)
+}
+
+struct Checks {
+    world: World,
+    /// The last successful reading of each source.
+    known: RefCell<Vec<Vec<Deadline>>>,
+}
+
+impl Checks {
+    async fn follow(&self, index: usize, mut source: Source) {
+        let mut failures = 0;
+        loop {
+            let now = unix_time(&self.world);
+            match source.read(now).await {
+                Ok(found) => (self.known.borrow_mut()[index], failures) = (found, 0),
+                Err(error) => {
+                    failures += 1;
+                    // A single failure may be a renewal in progress.
+                    match failures {
+                        3 => {
+                            warn!(source = source.name(), %error, "cannot read deadlines: keeping the known ones")
+                        }
+                        _ => debug!(source = source.name(), %error, "cannot read deadlines"),
+                    }
+                }
+            }
+            let interval = read_interval(&self.known.borrow()[index], now, failures > 0);
+            sleep(if source.is_reloaded() { 2 * TICK } else { interval }).await;
+        }
+    }
+
+    async fn publish(&self, metrics: &Metrics, disk: &GrowthMetrics, member: Option<&Member>) {
+        let (mut balance, mut funds) = (Trend::default(), None);
+        loop {
+            let (now, mut all) = (unix_time(&self.world), self.known.borrow().concat());
+            all.extend(disk.time_left().map(|left| forecast(Kind::Space, "disk", now, left.as_secs_f64())));
+            if let Some(feed) = member.and_then(|member| member.spending.as_ref()) {
+                let spending = feed.borrow().clone();
+                let computed = spending.days_left.and_then(|days| Some(days.as_f64()? * 86_400.0));
+                // This needs no gas price, so it also holds if the DA node pays more than Baton assumes.
+                let observed = spending.balance_tia.and_then(|tia| balance.seconds_left(now, tia.as_f64()?));
+                let left = computed.into_iter().chain(observed).reduce(f64::min);
+                funds = left
+                    .map(|seconds| forecast(Kind::Funds, "da", now, seconds))
+                    .or(funds.filter(|_| spending.balance_unknown.is_some()));
+            }
+            all.extend(funds.clone());
+            let near = metrics.list.update(all, now);
+            if let Some(member) = member {
+                member.report(Check::Deadline, near);
+                metrics.maintenance.set(member.reader.roster().is_some_and(|it| it.in_maintenance).into());
+            }
+            sleep(TICK).await;
+        }
+    }
+}
+
+fn read_interval(known: &[Deadline], now: i64, has_failed: bool) -> Duration {
+    let is_pressing = has_failed || known.iter().any(|deadline| deadline.is_near(now));
+    let longest = if is_pressing { RETRY_INTERVAL_SECS } else { MAX_READ_INTERVAL_SECS };
+    let seconds =
+        known.iter().map(|deadline| deadline.lifetime() / READINGS_PER_LIFETIME).fold(longest, i64::min);
+    Duration::from_secs(seconds.max(1).unsigned_abs())
+}

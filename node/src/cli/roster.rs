@@ -1,0 +1,88 @@
+//! `baton cluster roster`. It is no `ClusterCommand`, because other programs match that enum exhaustively.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use baton_messages::roster::STATEMENTS;
+use baton_ports::signer::files;
+use baton_web::admin::roster::{PATH, Reply, Request};
+use clap::{ArgMatches, Args, FromArgMatches};
+
+use crate::admin::client;
+use crate::admin::protocol::{MAX_LINE_BYTES, Response};
+use crate::cli::place::home;
+use crate::cli::remote::RemoteArgs;
+use crate::cli::running::refused;
+use crate::exit::ExitError;
+use crate::home::Home;
+use crate::logging::print;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct RosterArgs {
+    #[arg(value_name = "STATEMENT", help = format!("One of: {STATEMENTS}"))]
+    words: Vec<String>,
+
+    /// Apply the statements in this file, one per line, in one step.
+    #[arg(long, value_name = "FILE", conflicts_with = "words")]
+    file: Option<PathBuf>,
+
+    /// The reason for a change, shown in the audit events.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+
+    /// The home directory of the running node [env: BATON_HOME] [default: ~/.baton].
+    #[arg(long, value_name = "DIR")]
+    home: Option<PathBuf>,
+
+    #[command(flatten)]
+    remote: RemoteArgs,
+}
+
+/// Adds the command to `baton cluster`.
+pub(super) fn add_to(baton: clap::Command) -> clap::Command {
+    let about = "Show or change the named members, self-repair, preferred leaders and revoked certificates";
+    let roster = RosterArgs::augment_args(clap::Command::new("roster")).about(about);
+    baton.mut_subcommand("cluster", |cluster| cluster.subcommand(roster))
+}
+
+/// Returns the arguments if the command is this one.
+pub(super) fn args(matches: &ArgMatches) -> Option<RosterArgs> {
+    let args =
+        RosterArgs::from_arg_matches(matches.subcommand_matches("cluster")?.subcommand_matches("roster")?)
+            .ok()?;
+    Some(RosterArgs { home: args.home.or_else(|| matches.get_one("home_before").cloned()), ..args })
+}
+
+pub(super) async fn run(args: RosterArgs) -> Result<(), ExitError> {
+    let text = match &args.file {
+        Some(path) => {
+            let bytes = files::read_public(path, MAX_LINE_BYTES as u64).map_err(ExitError::usage)?;
+            String::from_utf8_lossy(&files::utf8(bytes.into())).into_owned()
+        }
+        None => args.words.join(" "),
+    };
+    let roster = text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
+    let request = serde_json::json!(Request { roster, reason: args.reason.unwrap_or_default() });
+    let reply = match args.remote.client(args.home.as_deref())? {
+        Some(remote) => remote.fetch_within(PATH, Some(&request), REQUEST_TIMEOUT).await?,
+        None => {
+            let root = home(args.home.as_deref())?;
+            client::ask_line(&root, &Home::new(&root).admin_socket(), &request).await.map_err(|error| {
+                match error {
+                    client::Error::Forbidden { .. } => ExitError::usage(error),
+                    _ => ExitError::retry_later(error),
+                }
+            })?
+        }
+    };
+    if let Ok(Response { answer, .. }) = serde_json::from_slice(&reply) {
+        return Err(ExitError::usage(format!(
+            "the node may run a release without a roster, or be restoring: {}",
+            answer.words()
+        )));
+    }
+    let reply: Reply = serde_json::from_slice(&reply).map_err(ExitError::other)?;
+    print(&reply.map_err(|refusal| refused(&refusal))?.to_string())
+}

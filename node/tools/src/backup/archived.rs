@@ -1,0 +1,260 @@
+//! `baton backup verify` and `restore` for an archive.
+//!
+//! A restore is `baton init` for a restored sequencer, with the archive's genesis files and settings. The node then
+//! fetches the chain like a full node, and takes over under the rules of [`crate::catch_up`].
+
+use std::path::Path;
+
+use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE, Run};
+use baton_messages::chain::Header;
+use baton_messages::types::Height;
+use baton_runtime::archive::{failed, open};
+
+use super::RestoreArgs;
+use super::settings::CATCHUP_TIMEOUT;
+use crate::config::archive_url::ArchiveUrl;
+use crate::config::settings::Source;
+use crate::config::{Env, Flags, Settings, config_file, table};
+use crate::exit::ExitError;
+use crate::home::Home;
+use crate::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
+use crate::logging::{note, print};
+use crate::place::{NodeArgs, home_to_write};
+use crate::profile::fetch::{Fetched, Session};
+use crate::profile::keys::KEYS;
+use crate::{init, keys, this_thread};
+
+/// Number of blocks between two lines of progress.
+const PROGRESS_BLOCKS: u64 = 100_000;
+/// Number of faults after which a verification ends.
+const MAX_FAULTS: usize = 20;
+
+/// Returns the value of `archive.url` if `place` is an archive, and not a backup.
+pub(super) fn url(place: &Path) -> Option<String> {
+    match place.to_str()? {
+        text if text.contains("://") => Some(text.to_owned()),
+        _ if [HEAD, HEAD_COPY, PROFILE].iter().any(|name| place.join(name).exists()) => {
+            Some(std::fs::canonicalize(place).ok()?.to_str()?.to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// Reads head and profile.
+async fn connect(settings: &Settings) -> Result<(Archive, Head, Fetched), ExitError> {
+    let rule =
+        settings.value(table::ARCHIVE_URL).parse::<ArchiveUrl>().err().unwrap_or("is not for a witness");
+    let archive = open(settings)?.ok_or_else(|| ExitError::usage(format!("the archive's URL {rule}")))?;
+    let head = archive.head().await.map_err(failed)?;
+    let profile = Session::Archive(archive.clone()).profile().await;
+    let profile = profile.map_err(|error| ExitError::integrity(format!("{PROFILE}: {error}")))?;
+    Ok((archive, head.of(&profile.genesis).map_err(failed)?, profile))
+}
+
+pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> {
+    let (root, mut flags) = (home_to_write(args.node.home.as_deref())?, args.node.flags.clone());
+    flags.0.insert(table::ARCHIVE_URL.name, url);
+    add_saved_settings(&mut flags, args)?;
+    let given = Settings::gather(None, &flags, &Env::of_process())?;
+    let (_, head, profile) = this_thread()?.block_on(connect(&given))?;
+    // `init` would keep another home's settings, and with them could begin a second chain.
+    let is_resumed = |file: Settings| {
+        file.archive_url() == given.archive_url() && !file.value(table::NODE_CATCHUP_TIMEOUT).is_zero()
+    };
+    let file = config_file(&root);
+    if (file.exists() || Home::new(&root).genesis().exists())
+        && !Settings::gather(Some(&file), &Flags::default(), &Env::default()).is_ok_and(is_resumed)
+    {
+        return Err(ExitError::usage(format!(
+            "nothing was changed: {} is another home; set --home to a new directory",
+            root.display()
+        )));
+    }
+    if args.signer_from.is_none() && !keys::is_external(&given) {
+        return Err(ExitError::usage(
+            "an archive has no key: set --signer-from to a directory with signer.json, or give the --signer.* flags",
+        ));
+    }
+    if given.non_empty(table::DA_ADDRESS).is_none() {
+        return Err(ExitError::usage(
+            "an archive has no addresses: set --da.address, and the DA node's token",
+        ));
+    }
+    let start = choose_start(&head, &profile, &given, &mut flags)?;
+    super::restore::confirm(args)?;
+    if given.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
+        flags.0.insert(table::NODE_CATCHUP_TIMEOUT.name, CATCHUP_TIMEOUT.to_owned());
+    }
+    init::run(&InitArgs {
+        chain_id: None,
+        member: false,
+        genesis: None,
+        profile_hash: Some(profile.hash),
+        new_chain: false,
+        signer_from: args.signer_from.clone(),
+        forced_inclusion_epoch: FORCED_INCLUSION_EPOCH,
+        fund: vec![],
+        fund_dev_accounts: false,
+        eth_chain_id: None,
+        insecure_fast_kdf: false,
+        ethereum: Default::default(),
+        node: NodeArgs { home: Some(root), flags },
+    })?;
+    note(&format!(
+        "The node executes the archive's blocks {start} to {}, fetches later ones from DA and p2p.peers, and then produces; \
+         `baton cluster status` shows its progress. If the old cluster had a vote record, delete it.",
+        head.last
+    ));
+    if given.value(table::P2P_PEERS).is_empty() && !given.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS) {
+        note(
+            "A full node can be ahead of the archive: start with --p2p.peers or, if none is left, with --archive.restore_without_peers.",
+        );
+    }
+    Ok(())
+}
+
+/// Adds the machine's settings from a configuration file beside the key, as a backup's restore would keep them.
+fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs) -> Result<(), ExitError> {
+    let mut files = args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), config_file(from)]);
+    let Some(file) = files.find(|file| file.exists()) else { return Ok(()) };
+    // The chain's settings come from the archive, and `init` takes those of the signer.
+    let is_local = |name: &str| {
+        KEYS.iter().all(|key| key.name != name)
+            && table::RESTORE.iter().all(|(key, _)| *key != name)
+            && !name.starts_with("signer.")
+            && name != table::SNAPSHOT_TRUSTED_PROPOSER.name
+    };
+    for setting in Settings::gather(Some(&file), flags, &Env::of_process())?.iter() {
+        if matches!(setting.source, Source::File { .. })
+            && setting.value != setting.key.default_value()
+            && is_local(setting.key.name)
+        {
+            flags.0.insert(setting.key.name, setting.value.to_string());
+        }
+    }
+    note(&format!("took this machine's settings from {}", file.display()));
+    Ok(())
+}
+
+/// Returns the first block that a restored node executes, and adds the flags that let it take the snapshot below.
+fn choose_start(
+    head: &Head,
+    profile: &Fetched,
+    given: &Settings,
+    flags: &mut Flags,
+) -> Result<Height, ExitError> {
+    let [keep, window] = [table::NODE_KEEP_BLOCKS, table::SEQUENCER_REPLAY_WINDOW].map(|key| {
+        let shared = profile.settings.get(key.name).filter(|_| !given.setting(key).is_set());
+        shared.and_then(|value| value.parse().ok()).unwrap_or(given.value(key))
+    });
+    let snapshot = match head.snapshots_below(keep).next().filter(|_| keep > 0) {
+        Some(snapshot) => snapshot,
+        None if head.first <= profile.genesis.initial_height => return Ok(head.first),
+        None => {
+            let needed = window.saturating_mul(2).max(1);
+            let oldest = head.snapshots_below(needed).last().ok_or_else(|| {
+                ExitError::config(format!(
+                    "the archive begins at block {}, and has no snapshot with {needed} later blocks (twice \
+                     sequencer.replay_window): use a backup, or lower that setting",
+                    head.first
+                ))
+            })?;
+            let keep = head.last.0 - oldest.height.0;
+            note(&format!(
+                "the archive begins at block {}, so a restored node has node.keep_blocks {keep}",
+                head.first
+            ));
+            flags.0.insert(table::NODE_KEEP_BLOCKS.name, keep.to_string());
+            oldest
+        }
+    };
+    if given.non_empty(table::SNAPSHOT_TRUSTED_PROPOSER).is_none() {
+        flags.0.insert(table::SNAPSHOT_TRUSTED_PROPOSER.name, snapshot.proposer.clone());
+    }
+    Ok(snapshot.height.next())
+}
+
+pub(super) fn verify(url: String) -> Result<(), ExitError> {
+    let settings =
+        Settings::gather(None, &Flags([(table::ARCHIVE_URL.name, url.clone())].into()), &Env::of_process())?;
+    this_thread()?.block_on(async {
+        let (archive, head, profile) = connect(&settings).await?;
+        let mut faults = Faults(0);
+        faults.add(archive.head_in(HEAD).await)?;
+        if profile.hash.to_string() != head.profile {
+            faults.add::<()>(Err(archive::Error::damaged(PROFILE, "the head names another hash")))?;
+        }
+        if let Some(digest) = &profile.file {
+            let file = Session::Archive(archive.clone()).file(digest).await;
+            faults.add(
+                file.map_err(|error| archive::Error::Missing(format!("the engine's genesis ({error})"))),
+            )?;
+        }
+        for listed in &head.snapshots {
+            let chunks = faults.add(archive.offer(listed.height).await)?.map(|offer| offer.manifest.chunks);
+            for (index, hash) in (0..).zip(chunks.unwrap_or_default()) {
+                faults.add(archive.chunk(listed.height, index, hash).await)?;
+            }
+        }
+        check_blocks(&archive, &head, &mut faults).await?;
+        if faults.0 > 0 {
+            return Err(damaged());
+        }
+        choose_start(&head, &profile, &settings, &mut Flags::default())?;
+        let Head { first, last, snapshots, .. } = head;
+        print(&format!(
+            "{url} is complete: chain {}, blocks {first} to {last}, and {} snapshots\n",
+            profile.genesis.chain_id,
+            snapshots.len()
+        ))
+    })
+}
+
+fn damaged() -> ExitError {
+    ExitError::integrity(format!(
+        "the archive is damaged: delete its {HEAD}, and the leader replaces what it still has"
+    ))
+}
+
+/// The number of reported faults.
+struct Faults(usize);
+
+impl Faults {
+    /// Reports a lost object. Fails at any other error.
+    fn add<T>(&mut self, read: Result<T, archive::Error>) -> Result<Option<T>, ExitError> {
+        match read {
+            Err(error) if error.is_loss() => {
+                note(&error.to_string());
+                self.0 += 1;
+                if self.0 < MAX_FAULTS { Ok(None) } else { Err(damaged()) }
+            }
+            read => read.map(Some).map_err(failed),
+        }
+    }
+}
+
+/// Checks the signature, the data and the parent of every block, up to the first fault.
+async fn check_blocks(archive: &Archive, head: &Head, faults: &mut Faults) -> Result<(), ExitError> {
+    let (mut height, mut parent) = (head.first, None);
+    while height <= head.last {
+        let Some(run) = faults.add(archive.run_with(height, head).await)? else { break };
+        while run.has(height) {
+            let header = checked(&run, height, parent.as_ref());
+            parent = faults.add(header.ok_or_else(|| {
+                archive::Error::damaged(&format!("block {height}"), "it is not part of the chain")
+            }))?;
+            if height.0.is_multiple_of(PROGRESS_BLOCKS) {
+                note(&format!("checked the blocks up to {height} of {}", head.last));
+            }
+            height = height.next();
+        }
+    }
+    Ok(())
+}
+
+fn checked(run: &Run, height: Height, parent: Option<&Header>) -> Option<Header> {
+    let signed = run.header(height)?.signed;
+    signed.verify_signer().ok()?;
+    signed.header.validate_data(&run.data(height)?.data).ok()?;
+    parent.is_none_or(|parent| signed.header.last_header_hash == parent.hash().0[..]).then_some(signed.header)
+}

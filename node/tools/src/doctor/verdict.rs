@@ -1,0 +1,51 @@
+//! Reports near deadlines, and a running member's verdict on whether it could take over.
+//!
+//! These findings are only warnings, because `install.sh` must be able to install the repair.
+
+use baton_runtime::deadlines::sources;
+use baton_web::deadlines::Deadlines;
+use futures::future::join_all;
+
+use super::clock;
+use super::finding::Finding;
+use crate::admin::client;
+use crate::admin::protocol::{Answer, Command};
+use crate::admin::status::behind;
+use crate::config::Config;
+
+const DEADLINE: &str = "deadline";
+const REMEDY: &str = "see \"Deadlines\" in docs/operate/monitor.md";
+
+pub(super) async fn check(config: &Config) -> Vec<Finding> {
+    let world = clock::world();
+    let now = i64::try_from(world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
+    let (mut findings, mut all, mut sources) = (vec![], vec![], sources(config, &world));
+    let readings = join_all(sources.iter_mut().map(|source| source.read(now))).await;
+    for (source, reading) in sources.iter().zip(readings) {
+        match reading {
+            Ok(found) => all.extend(found),
+            Err(error) => findings.push(Finding::warning(
+                DEADLINE,
+                format!("unknown for {}: {error}", source.name()),
+                REMEDY,
+            )),
+        }
+    }
+    let mut near = Deadlines::default().update(all, now);
+    let answer = client::ask(config.files.root(), &config.files.admin_socket(), Command::Status).await;
+    if let Ok(Answer::Status(status)) = answer {
+        findings.push(match behind(&status) {
+            Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
+            None => Finding::ok("takeover", "the running node is ready for a failover"),
+        });
+        // Only a running node has forecasts, and knows the credentials that it has loaded.
+        let notes = status.members.iter().flat_map(|line| &line.notes);
+        let running =
+            Vec::from_iter(notes.filter_map(|note| note.strip_prefix("deadline: ")).map(str::to_owned));
+        if !running.is_empty() {
+            near = running;
+        }
+    }
+    findings.extend(near.iter().map(|text| Finding::warning(DEADLINE, text, REMEDY)));
+    findings
+}

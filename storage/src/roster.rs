@@ -1,0 +1,33 @@
+//! The roster that a member enforces: the log's, or until then its own first one.
+
+use baton_messages::roster::Roster;
+
+use crate::backend::{Family, StoreError};
+use crate::reader::Reader;
+use crate::records::{decode, meta};
+use crate::store::Store;
+
+impl Reader {
+    /// Returns the roster in force on this member. Its revision is zero if it is not in the log.
+    #[must_use]
+    pub fn roster(&self) -> Option<Roster> {
+        self.idempotency_keys().roster().or_else(|| self.inner.first_roster.get().cloned())
+    }
+}
+
+impl Store {
+    /// Sets the roster that is in force until the log has one: that of a restored backup, or else `configured`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the backup's record is damaged.
+    pub fn begin_roster(&self, configured: Option<Roster>) -> Result<(), StoreError> {
+        let restored = self.inner.backend.get(Family::Meta, meta::RESTORED_ROSTER)?;
+        let restored = restored.map(|bytes| decode::<Roster>("restored roster", &bytes)).transpose()?;
+        if let Some(mut roster) = restored.or(configured) {
+            roster.revision = 0;
+            self.inner.first_roster.get_or_init(|| roster);
+        }
+        Ok(())
+    }
+}

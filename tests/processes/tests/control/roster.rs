@@ -1,0 +1,44 @@
+//! Tests revocations in the log.
+
+use std::net::Ipv4Addr;
+
+use sim::process::Wish;
+
+use super::{STEADY, Site, expect};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revocation_holds_on_every_member_and_ends_connections() {
+    let mut site = Site::new(Wish { tls: true, ..Wish::of(3, &STEADY) }, |_| Ipv4Addr::LOCALHOST).await;
+    (0..3).for_each(|number| site.members.start(number, &[]));
+    let (site, members) = (&site, &site.members);
+    let status = async |name, number| site.remote(name, &[number], &["cluster", "status"]).await;
+    let roster =
+        async |name, words: &[&str]| site.remote(name, &[1], &[&["cluster", "roster"], words].concat()).await;
+    members.until("a roster", || async { roster("admin", &["admission", "named"]).await.0 == Some(0) }).await;
+    expect(roster("operator", &["revoke", "admin"]).await, 64, "requires the role admin");
+    expect(roster("admin", &["revoke", "n0", "n1", "n2"]).await, 64, "the leader uses");
+
+    expect(roster("admin", &["maintenance", "on"]).await, 0, "maintenance on");
+    let status = async || site.remote("viewer", &[1], &["cluster", "status"]).await.1;
+    members.until("the note", || async { status().await.contains("in maintenance") }).await;
+    expect(roster("admin", &["revoke", "operator"]).await, 0, "revoke operator");
+    for number in 0..3 {
+        members.until("a refusal", || async { status("operator", number).await.1.contains("revoked") }).await;
+    }
+
+    let fingerprint = "ab".repeat(32);
+    site.set_access(&format!("revoked {fingerprint}\n"));
+    members.until("the file's line", || async { roster("viewer", &[]).await.1.contains(&fingerprint) }).await;
+
+    expect(roster("admin", &["revoke", "n2"]).await, 0, "revoke n2");
+    let is_refused =
+        || site.events(0, "handshake_refused").iter().any(|it| it.to_string().contains("n2 is revoked"));
+    members.until("closed connections", || async { is_refused() }).await;
+    members.until("a lag", || async { site.height(0).await > site.height(2).await + 5 }).await;
+    expect(roster("admin", &["reinstate", "n2"]).await, 0, "admit n2");
+    let height = site.height(0).await;
+    members.until("its return", || async { site.height(2).await > height }).await;
+
+    site.set_access("admin alice // was bob\n");
+    expect(status("admin", 0).await, 64, "invalid");
+}

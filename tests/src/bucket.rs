@@ -1,0 +1,112 @@
+//! An object store in memory. It can be away, and a write that has failed can still land later.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use baton_actors::archive::{Archive, NEWEST, Objects};
+use baton_actors::archiver::{Metrics, Retention, Setup};
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+
+/// The objects and the faults of a [`Bucket`].
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Contents {
+    pub objects: BTreeMap<String, Bytes>,
+    /// Whether requests get no reply.
+    pub hangs: bool,
+    /// The number of writes that succeed before one is delayed.
+    pub delays_after: Option<u64>,
+    delayed: Vec<(String, Bytes)>,
+    /// Whether the members' disks lack room for blocks that wait.
+    pub disks_are_full: bool,
+}
+
+/// The archive of a simulated chain. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Bucket(Arc<Mutex<Contents>>);
+
+impl Bucket {
+    pub fn lock(&self) -> MutexGuard<'_, Contents> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[must_use]
+    pub fn archive(&self) -> Archive {
+        Archive(Arc::new(self.clone()))
+    }
+
+    /// Returns the set-up of members that upload every snapshot, and blocks twice a second.
+    #[must_use]
+    pub fn setup(&self, retention: Retention) -> Setup {
+        let this = self.clone();
+        Setup {
+            archive: self.archive(),
+            interval: Duration::from_millis(500),
+            snapshot_interval: Duration::ZERO,
+            retention,
+            profile: Arc::new(|| Ok(("{}".to_owned(), None))),
+            has_room: Arc::new(move || !this.lock().disks_are_full),
+            metrics: Metrics::default(),
+        }
+    }
+
+    /// Applies the delayed writes.
+    ///
+    /// # Panics
+    ///
+    /// Panics if one changes a sealed run.
+    pub fn land(&self) {
+        let contents = &mut *self.lock();
+        for (name, content) in contents.delayed.drain(..) {
+            let before = contents.objects.insert(name.clone(), content.clone());
+            assert!(
+                !name.starts_with("blocks/") || name == NEWEST || before.is_none_or(|it| it == content),
+                "{name}"
+            );
+        }
+    }
+
+    async fn round_trip(&self) {
+        tokio::time::sleep(Duration::from_millis(15)).await;
+        if self.lock().hangs {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+#[async_trait]
+impl Objects for Bucket {
+    async fn get(&self, name: &str, _: usize) -> io::Result<Option<Bytes>> {
+        self.round_trip().await;
+        Ok(self.lock().objects.get(name).cloned())
+    }
+
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
+        self.round_trip().await;
+        let contents = &mut *self.lock();
+        if contents.delays_after.take_if(|left| *left == 0).is_some() {
+            contents.delayed.push((name.to_owned(), content));
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        contents.delays_after = contents.delays_after.map(|left| left - 1);
+        contents.objects.insert(name.to_owned(), content);
+        Ok(())
+    }
+
+    async fn delete(&self, name: &str) -> io::Result<()> {
+        self.round_trip().await;
+        self.lock().objects.remove(name);
+        Ok(())
+    }
+
+    fn list(&self, folder: &str) -> BoxStream<'static, io::Result<String>> {
+        let names: Vec<_> =
+            self.lock().objects.keys().filter(|name| name.starts_with(folder)).cloned().map(Ok).collect();
+        futures::stream::iter(names).boxed()
+    }
+}

@@ -1,0 +1,77 @@
+//! Celestia's rules for the simulated DA layer: tokens, a gas limit, and a mempool that expires by height.
+//!
+//! The test makes each block, so the network halts when it makes none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use baton_actors::da_cost::Pricing;
+use baton_messages::da::{Blob, DaError};
+use baton_messages::types::DaHeight;
+use uuid::Uuid;
+
+use super::Ledger;
+
+#[derive(Debug, Default)]
+pub(super) struct Mempool {
+    ttl_blocks: u64,
+    max_gas: u64,
+    read_only: BTreeSet<Uuid>,
+    /// By submission number: the last height that may include it, its poster and its blobs.
+    waiting: BTreeMap<u64, (u64, Uuid, Vec<Blob>)>,
+}
+
+impl Ledger {
+    /// Makes submissions of at most `max_gas` wait for [`Self::seal_block`], for up to `ttl_blocks` blocks.
+    pub fn use_mempool(&self, ttl_blocks: u64, max_gas: u64) {
+        self.lock().mempool = Some(Mempool { ttl_blocks, max_gas, ..Mempool::default() });
+    }
+
+    /// Sets the machines whose tokens may not post to the mempool, by their storage UUIDs.
+    pub fn set_read_only(&self, machines: impl IntoIterator<Item = Uuid>) {
+        if let Some(mempool) = &mut self.lock().mempool {
+            mempool.read_only = machines.into_iter().collect();
+        }
+    }
+
+    /// Appends a block with all waiting submissions that have not expired. A congested block has none.
+    pub fn seal_block(&self, is_congested: bool) {
+        let inner = &mut *self.lock();
+        let (height, mut block) = (inner.blocks.len() as u64 + 1, vec![]);
+        let Some(Mempool { waiting, .. }) = &mut inner.mempool else { return };
+        waiting.retain(|_, (last, ..)| *last >= height);
+        for (number, (_, poster, blobs)) in
+            if is_congested { BTreeMap::new() } else { std::mem::take(waiting) }
+        {
+            blobs.iter().for_each(|blob| inner.check_blob(poster, blob));
+            block.extend(blobs);
+            inner.included.insert(number, DaHeight(height));
+        }
+        inner.blocks.push(block);
+    }
+
+    /// Admits a submission, and waits until it is included or expires.
+    pub(super) async fn broadcast(&self, poster: Uuid, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        let number = {
+            let (inner, pricing) = (&mut *self.lock(), Pricing::default());
+            let mempool = inner.mempool.as_mut().expect("the caller has checked");
+            let gas = pricing.submission_gas()
+                + blobs.iter().map(|blob| pricing.blob_gas(blob.data.len())).sum::<u64>();
+            if mempool.read_only.contains(&poster) {
+                return Err(DaError::Rejected(
+                    "missing permission to invoke 'Submit' (need 'write')".to_owned(),
+                ));
+            } else if gas > mempool.max_gas {
+                return Err(DaError::TooBig("not enough gas to pay for blobs".to_owned()));
+            }
+            inner.submissions += 1;
+            let last = inner.blocks.len() as u64 + mempool.ttl_blocks;
+            mempool.waiting.insert(inner.submissions, (last, poster, blobs.to_vec()));
+            inner.submissions
+        };
+        while self.lock().mempool.as_ref().is_some_and(|mempool| mempool.waiting.contains_key(&number)) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        self.lock().included.get(&number).copied().ok_or_else(|| DaError::Other("it was evicted".to_owned()))
+    }
+}

@@ -1,0 +1,210 @@
+//! Tests the archive through failovers, late writes, outages and damage. A full node without peers and DA reads it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use baton_actors::archive::{HEAD, Head};
+use baton_actors::archiver::{Retention, Setup};
+use baton_messages::types::{Hash, Height};
+use sim::{
+    Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
+    sim_run,
+};
+
+use super::highest_tip;
+
+fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
+    let plan = ClusterPlan {
+        snapshots_every: Some(40),
+        keep_blocks,
+        replay_window: 10,
+        snapshot_after: 20,
+        keep_entries: 10,
+        ..ClusterPlan::default()
+    };
+    let (cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+    cluster.machine(0).use_archive(bucket.setup(Retention {
+        snapshots: 2,
+        blocks,
+        member_blocks: keep_blocks.unwrap_or(0),
+    }));
+    (cluster, bucket)
+}
+
+fn head(bucket: &Bucket) -> Head {
+    bucket
+        .lock()
+        .objects
+        .get(HEAD)
+        .map(|text| serde_json::from_slice(text).expect("JSON"))
+        .unwrap_or_default()
+}
+
+/// Waits until the archive has `more` blocks above the current tip.
+fn archive(cluster: &mut Cluster, bucket: &Bucket, more: u64) {
+    let (goal, deadline) = (highest_tip(cluster).0 + more, cluster.elapsed() + Duration::from_secs(120));
+    while head(bucket).last.0 < goal {
+        assert!(cluster.elapsed() < deadline, "{:?}", head(bucket));
+        let leader = cluster.wait_for_leader();
+        cluster.submit(leader, &format!("key={:?}", cluster.elapsed()));
+        cluster.pass(Duration::from_millis(250));
+    }
+}
+
+/// Returns the first and the last block that a new node gets from the archive alone.
+fn read(chain: &Machine, takes_snapshots: bool) -> (Height, Height) {
+    let plan = FollowPlan {
+        reads_da: false,
+        snapshots_every: takes_snapshots.then_some(40),
+        clock_offset: 1_000_000_000_000,
+        ..FollowPlan::on(chain.another(9), Power::default())
+    };
+    sim_run(1, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("on");
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(node.alarms(), [""; 0]);
+        (node.reader().first_height_with_body(), node.tip().height)
+    })
+}
+
+#[test]
+fn failovers_and_late_writes_leave_no_hole() {
+    listed_seeds("failovers_and_late_writes_leave_no_hole", 4, |seed| {
+        let (chain, bucket) = cluster_run(seed, |seed| {
+            let (mut cluster, bucket) = start(seed, Some(30), 0);
+            for draw in Hash::of(&seed.to_le_bytes()).0.map(u64::from).into_iter().take(10) {
+                let leader = cluster.wait_for_leader();
+                bucket.lock().delays_after = Some(draw % 8);
+                cluster.pass(Duration::from_millis(draw * 4));
+                if draw % 3 == 0 {
+                    cluster.partition(&[leader])
+                } else {
+                    cluster.kill(leader)
+                }
+                cluster.pass(Duration::from_secs(1));
+                if draw % 3 == 0 {
+                    cluster.heal()
+                } else {
+                    cluster.restart(leader)
+                }
+                archive(&mut cluster, &bucket, draw / 8);
+                bucket.land();
+            }
+            archive(&mut cluster, &bucket, 50);
+            assert!(highest_tip(&cluster).0 - head(&bucket).last.0 <= 10, "a round and one block");
+            (cluster.machine(0), bucket)
+        });
+        let head = head(&bucket);
+        let (first, last) = read(&chain, false);
+        assert!(
+            (first, head.first) == (Height(1), Height(1)) && last >= head.last,
+            "{first} to {last}: {head:?}"
+        );
+        assert_eq!(read(&chain, true), (head.snapshots[head.snapshots.len() - 1].height, last));
+    });
+}
+
+#[test]
+fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
+    let (chain, bucket) = cluster_run(2, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        let outage = |cluster: &mut Cluster| {
+            let (before, time) = (highest_tip(cluster), ClusterPlan::default().block_time * 150);
+            bucket.lock().hangs = true;
+            cluster.pass(time);
+            assert!(highest_tip(cluster).0 >= before.0 + 149);
+            bucket.lock().hangs = false;
+            (0..3).map(|index| cluster.reader(index).pruned() > before).collect::<Vec<_>>()
+        };
+        archive(&mut cluster, &bucket, 70);
+        assert_eq!(outage(&mut cluster), [false; 3]);
+        archive(&mut cluster, &bucket, 150);
+        assert!(head(&bucket).first == Height(1) && cluster.reader(0).pruned() > Height(200));
+        bucket.lock().disks_are_full = true;
+        assert_eq!(outage(&mut cluster), [true; 3]);
+        archive(&mut cluster, &bucket, 0);
+        archive(&mut cluster, &bucket, 60);
+        (cluster.machine(0), bucket)
+    });
+    assert!(head(&bucket).first > Height(300) && read(&chain, true).1 >= head(&bucket).last);
+}
+
+#[test]
+fn followers_upload_what_the_leader_has_pruned() {
+    cluster_run(6, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        archive(&mut cluster, &bucket, 20);
+        cluster
+            .machine(0)
+            .use_archive(Setup { has_room: Arc::new(|| false), ..bucket.setup(Retention::default()) });
+        cluster.kill(0);
+        bucket.lock().hangs = true;
+        cluster.restart(0);
+        cluster.reach_everywhere(highest_tip(&cluster).0 + 120);
+        cluster.elect(0);
+        assert!(cluster.reader(0).pruned() > head(&bucket).last);
+        bucket.lock().hangs = false;
+        archive(&mut cluster, &bucket, 20);
+        assert_eq!((head(&bucket).first, cluster.leader()), (Height(1), Some(0)));
+    });
+}
+
+#[test]
+fn old_objects_are_removed_and_a_broken_snapshot_is_passed_over() {
+    let (chain, bucket) = cluster_run(3, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 50);
+        bucket.lock().objects.insert("snapshots/7/000000".to_owned(), "of a killed upload".into());
+        archive(&mut cluster, &bucket, 430);
+        (cluster.machine(0), bucket)
+    });
+    let head = head(&bucket);
+    let has = |prefix: &str| bucket.lock().objects.keys().any(|name| name.starts_with(prefix));
+    assert!(
+        head.first == Height(256) && !has("blocks/0") && !has("snapshots/7/") && !has("snapshots/40/"),
+        "{head:?}"
+    );
+    let [.., older, newest] = &head.snapshots[..] else { panic!("{head:?}") };
+    bucket.lock().objects.insert(format!("snapshots/{}/000000", newest.height), "damaged".into());
+    let (first, last) = read(&chain, true);
+    assert!(first == older.height && last >= head.last, "{first} to {last}");
+}
+
+#[test]
+fn a_deleted_head_makes_the_leader_replace_lost_objects() {
+    for repairs in [false, true] {
+        let chain = cluster_run(4, move |seed| {
+            let (mut cluster, bucket) = start(seed, None, 0);
+            archive(&mut cluster, &bucket, 70);
+            bucket
+                .lock()
+                .objects
+                .insert("blocks/000000/000000000016".to_owned(), "damaged".into())
+                .expect("a run");
+            bucket.lock().objects.remove("blocks/000000/000000000032").expect("a run");
+            // Between two rounds.
+            let written = head(&bucket);
+            cluster.until("a round", |_| head(&bucket) != written);
+            bucket.lock().objects.retain(|name, _| !repairs || name != HEAD);
+            archive(&mut cluster, &bucket, 30);
+            cluster.machine(0)
+        });
+        let (_, last) = read(&chain, false);
+        assert!(if repairs { last >= Height(100) } else { last == Height(15) }, "{last}");
+    }
+}
+
+#[test]
+fn a_second_history_of_the_chain_overwrites_nothing() {
+    let bucket = cluster_run(5, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 0);
+        archive(&mut cluster, &bucket, 20);
+        bucket
+    });
+    cluster_run(5, move |seed| {
+        let (mut cluster, before) = (Cluster::start(3, seed), bucket.lock().objects.clone());
+        let setup = bucket.setup(Retention::default());
+        cluster.machine(0).use_archive(setup.clone());
+        cluster.reach_everywhere(60);
+        assert!(setup.metrics.height.get() < 60 && bucket.lock().objects == before);
+    });
+}
