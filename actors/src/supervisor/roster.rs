@@ -75,7 +75,8 @@ impl Supervisor {
     fn health_of(&self, id: MemberId, votes: bool) -> Health {
         // A spare without DA still restores the quorum's margin.
         let is_minor = |reason: &String| !votes && Check::of_reason(reason) == Some(Check::Da);
-        let is_witness = |reason: &String| Part::of_reason(reason) == Some(Part::Witness);
+        let is_witness =
+            |reason: &String| matches!(Part::of_reason(reason), Some(Part::Witness | Part::Execution));
         match self.peers.recent(id, self.now(), self.config.times.election_max) {
             _ if id == self.sources.member => Health::Storing,
             None => Health::Silent,

@@ -75,6 +75,21 @@ fn an_empty_disk_and_then_the_right_one_get_the_vote() {
 }
 
 #[test]
+fn a_witness_with_an_empty_disk_gets_its_vote_back() {
+    cluster_run(2, |seed| {
+        let mut cluster =
+            Cluster::start_with(3, seed, ClusterPlan { witness: Some(2), ..ClusterPlan::default() });
+        cluster.reach_everywhere(5);
+        cluster.edit_roster(&["members n0 n1 n2", "repair-after 2s"]).expect("a roster");
+        advance(&mut cluster);
+        cluster.kill(2);
+        cluster.wipe(2);
+        cluster.restart(2);
+        cluster.until("the empty disk to vote", |it| it.votes(2) && members(it) == 3);
+    });
+}
+
+#[test]
 fn the_right_disk_keeps_its_vote_if_it_returns_in_time() {
     cluster_run(3, |seed| {
         let mut cluster = repairing(seed, 0);
