@@ -246,6 +246,12 @@ impl DaSubmitter {
         self.lanes.get_mut(&lane).expect("both lanes are there from the beginning")
     }
 
+    /// Returns the lane's highest block on DA.
+    fn done(&self, lane: Lane) -> Height {
+        let progress = self.reader.da_progress();
+        if lane == Lane::Header { progress.headers } else { progress.data }
+    }
+
     /// Returns whether the lane should post now. The batching strategy decides; a batch that became due stays
     /// due until all of it is posted.
     fn is_due(&mut self, lane: Lane) -> Result<bool, StoreError> {
@@ -314,8 +320,7 @@ impl DaSubmitter {
         }
         let gone = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
         let lost = self.reader.da_notes(lane).lost.into_iter().find(|(_, to)| *to > gone);
-        let progress = self.reader.da_progress();
-        let done = if lane == Lane::Header { progress.headers } else { progress.data };
+        let done = self.done(lane);
         let progress = self.lane(lane);
         let (what, step) = (progress.what(lost), progress.step(done));
         if (what, step) == (Target::Next, Step::Post) {
@@ -489,10 +494,12 @@ impl DaSubmitter {
         self.metrics.last_failure.get_or_create(&label).set(seconds);
         self.metrics.resends.inc();
         let is_of_da = matches!(error, Error::Da(_) | Error::NoReply { callee: Error::DA_LAYER, .. });
+        let (shortest, longest) = (Duration::from_millis(100), self.config.da_block_time);
         if is_of_da {
             self.report_failure(lane, error, *sent);
+            let done = self.done(lane);
+            self.lane(lane).loss_monitor.went_away(done, longest);
         }
-        let (shortest, longest) = (Duration::from_millis(100), self.config.da_block_time);
         let pool_blocks = self.config.pool_blocks;
         let progress = self.lane(lane);
         progress.busy = true;
@@ -604,8 +611,7 @@ impl DaSubmitter {
     }
 
     fn report_failure(&self, lane: Lane, error: &Error, sent: Option<Sent>) {
-        let progress = self.reader.da_progress();
-        let done = if lane == Lane::Header { progress.headers } else { progress.data };
+        let done = self.done(lane);
         let next = done.next();
         let heights = sent.map_or((next, next), |sent| (sent.first, sent.last));
         let size = sent.map_or((0, 0), |sent| (sent.blobs, sent.bytes));

@@ -171,6 +171,14 @@ impl LossMonitor {
         self.next = Instant::now() + block_time * CHECK_RETRY_BLOCKS;
     }
 
+    /// Schedules a check of the blocks up to `done`, because DA is away and may return without them.
+    ///
+    /// By the next submission a reset layer can have passed its old height, so that no decrease shows.
+    pub(super) fn went_away(&mut self, done: Height, block_time: Duration) {
+        self.check.get_or_insert(LossCheck { up_to: done, went_back: false });
+        self.next = self.next.min(Instant::now() + block_time * CHECK_RETRY_BLOCKS);
+    }
+
     /// Schedules an immediate check of the blocks up to `up_to`, because the DA height has decreased.
     ///
     /// The lane posts blocks in ranges. `was` is the DA height of the previous range, which is higher than

@@ -194,6 +194,12 @@ impl Posting {
         match self.links.get.send(get).timeout(self.config.submit_within).await {
             Ok(Ok(blobs)) => Ok(Some(blobs.iter().any(|blob| holds(self.lane, &header, &blob.data)))),
             Ok(Err(DaError::FromTheFuture(_))) if went_back => Ok(Some(false)),
+            // The next submission could land above that height, and hide a reset.
+            Ok(Err(error @ DaError::FromTheFuture(_)))
+                if place.0 <= self.head().await?.height.0.saturating_add(self.config.pool_blocks) =>
+            {
+                Err(Error::Da(error))
+            }
             Ok(Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_)))) => Err(Error::Da(error)),
             Ok(Err(_)) => Ok(None),
             Err(source) => Err(Error::NoReply { callee: Error::DA_LAYER, source }),

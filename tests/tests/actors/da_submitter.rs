@@ -621,6 +621,24 @@ fn a_submission_that_a_pool_has_lost_is_sent_again() {
     });
 }
 
+#[test]
+fn a_reset_is_found_although_da_has_passed_its_old_height() {
+    sim_run(1, || async {
+        let (mut rig, is_away) = (Rig::new(20, 20, 20), Rc::new(Cell::new(false)));
+        let fails = is_away.clone();
+        rig.refuse(move |_| fails.get().then(|| DaError::Unavailable("scripted".to_owned())));
+        let _submitter = rig.start();
+        pass(5_000).await;
+        is_away.set(true);
+        rig.grow(5);
+        pass(300).await;
+        rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);
+        is_away.set(false);
+        pass(5_000).await;
+        assert_eq!((rig.header_blobs(), header_notes(&rig).lost), (25, vec![]));
+    });
+}
+
 /// The submitter must post all blocks again if the DA layer has lost them. That happens if the DA layer is
 /// restored from a backup. It also happens when `docker compose restart` restarts a DA layer that runs in
 /// memory.
