@@ -206,7 +206,7 @@ impl Posting {
         let da_height = match blobs.is_empty() {
             true => self.reader.da_progress().da_height,
             false => {
-                let since = self.announce().await?;
+                let since = self.announce(self.head).await?;
                 sent = Some(Sent { since, first, last: to, blobs: count, bytes });
                 let failed = |error| Failed { error, sent };
                 let submit = SubmitBlobs { grant: self.grant, blobs };
@@ -214,6 +214,11 @@ impl Posting {
                 let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
                 let taken =
                     taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
+                if let (Err(DaError::Rejected(_)), Some(since)) = (&taken, since) {
+                    // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
+                    let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
+                    self.announce(Some(DaHeight(expired))).await.map_err(failed)?;
+                }
                 taken.map_err(|error| failed(Error::Da(error)))?
             }
         };
@@ -237,12 +242,12 @@ impl Posting {
     /// The start of a lane's first submission cannot be recorded. The log entry must refer to a block that is
     /// already recorded as posted, and no such block exists yet. To be safe, a new leader assumes that a
     /// submission is in flight if the log has no entry for the lane.
-    async fn announce(&self) -> Result<Option<DaHeight>, Error> {
+    async fn announce(&self, head: Option<DaHeight>) -> Result<Option<DaHeight>, Error> {
         let done = self.done();
         if self.what == Target::Next && done < self.reader.initial_height() {
-            return Ok(self.head);
+            return Ok(head);
         }
-        let since = match self.head {
+        let since = match head {
             Some(head) => head,
             None => self.head().await?.height,
         };
