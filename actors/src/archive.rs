@@ -23,6 +23,7 @@ use baton_messages::types::{Hash, Height, Timestamp};
 pub use baton_ports::archive::Objects;
 use baton_storage::RestorePoint;
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
 pub use self::run::Run;
@@ -43,6 +44,9 @@ pub const NEWEST: &str = "blocks/newest";
 pub const MAX_TEXT_BYTES: usize = 256 << 10;
 /// Maximum size of a run or a chunk.
 const MAX_OBJECT_BYTES: usize = 64 << 20;
+
+/// Number of chunks that are read or written at once.
+pub(crate) const CHUNKS_IN_FLIGHT: usize = 4;
 
 /// A request fails after this time, and one more second for each `MIN_BYTES_PER_SECOND` that it may carry.
 const BASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -238,6 +242,13 @@ impl Archive {
             && offer.manifest.precedes(&offer.next.header)
             && offer.next.verify_signer().is_ok();
         if is_whole { Ok(offer) } else { Err(Error::damaged(&manifest, "no signed header commits to it")) }
+    }
+
+    /// Reads a whole snapshot, to find a lost object.
+    pub async fn check_snapshot(&self, height: Height) -> Result<(), Error> {
+        let chunks = futures::stream::iter((0..).zip(self.offer(height).await?.manifest.chunks)).map(Ok);
+        let check = async |(index, hash)| self.chunk(height, index, hash).await.map(drop);
+        chunks.try_for_each_concurrent(CHUNKS_IN_FLIGHT, check).await
     }
 
     /// Reads the chunk of a snapshot that has this hash.

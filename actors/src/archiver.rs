@@ -7,6 +7,7 @@
 //! Two writers do no harm. So if the archive stands still, a follower uploads until another member writes again.
 
 mod chores;
+mod repair;
 mod retention;
 mod upload;
 
@@ -131,7 +132,7 @@ enum Round {
 #[derive(Clone, Debug)]
 enum Done {
     Snapshot(Listed),
-    Repair { from: Height, next: Option<Height> },
+    Repair(repair::Repaired),
 }
 
 /// A problem that lasts until the same work succeeds.
@@ -267,7 +268,7 @@ impl Archiver {
                 return Ok(Some(Done::Snapshot(listed)));
             }
             if let Some(from) = head.repair_from {
-                return Ok(Some(Done::Repair { from, next: task.repair(&head, from).await? }));
+                return Ok(Some(Done::Repair(task.repair(&head, from).await?)));
             }
             if sweeps {
                 task.sweep(&head).await?;

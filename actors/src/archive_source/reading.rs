@@ -105,7 +105,17 @@ impl Reading {
             return Err(none);
         }
         let run = match self.run_with(from, &head).await {
-            Err(Error::Missing(_)) if !(head.first..=head.last).contains(&from) => return Err(none),
+            Err(Error::Missing(_)) if !(head.first..=head.last).contains(&from) => {
+                if from < head.first && self.throttle.borrow_mut().should_log("lost") {
+                    warn!(
+                        block = from.0,
+                        first = head.first.0,
+                        "the archive begins after the next block: this node needs a snapshot (snapshot.join_blocks), or \
+                         a peer with old blocks"
+                    );
+                }
+                return Err(none);
+            }
             run => run.map_err(|error| self.failed(&error))?,
         };
         let heights = (from.0..from.0.saturating_add(count)).map(Height);

@@ -1,4 +1,4 @@
-//! The leader's long tasks, which run beside its rounds: snapshots, the removal of old objects, and repairs.
+//! The leader's long tasks, which run beside its rounds: snapshots, and the removal of old objects.
 
 use baton_messages::codec;
 use baton_messages::snapshot::Offer;
@@ -6,16 +6,10 @@ use baton_messages::types::Height;
 use baton_storage::Snapshots;
 use baton_storage::snapshots::SnapshotError;
 use futures::{StreamExt, TryStreamExt};
-use tracing::{info, warn};
+use tracing::info;
 
-use super::upload::unless_lost;
 use super::{Error, Task};
-use crate::archive::{Head, Listed, MAX_RUN_BLOCKS, Run, chunk_name, in_time, offer_names, run_name};
-
-/// Number of chunks that are uploaded at once.
-const IN_FLIGHT: usize = 4;
-/// Number of runs after which a repair records its progress, and lets other chores run.
-const RUNS_PER_REPAIR: usize = 256;
+use crate::archive::{CHUNKS_IN_FLIGHT, Head, Listed, chunk_name, in_time, offer_names};
 
 impl Task {
     /// Uploads a snapshot if the archive has none, or none that is recent and has the current key's signature.
@@ -53,7 +47,7 @@ impl Task {
         Ok(Some(Listed { height, time, proposer, point: head.point.clone() }))
     }
 
-    async fn upload_snapshot(
+    pub(super) async fn upload_snapshot(
         &self,
         snapshots: &Snapshots,
         Offer { manifest, next }: &Offer,
@@ -69,7 +63,7 @@ impl Task {
             }
             Ok::<(), Error>(())
         };
-        chunks.try_for_each_concurrent(IN_FLIGHT, upload).await?;
+        chunks.try_for_each_concurrent(CHUNKS_IN_FLIGHT, upload).await?;
         for (name, content) in offer_names(height).iter().zip([codec::encode(manifest), codec::encode(next)])
         {
             archive.put(name, content.into()).await?;
@@ -109,34 +103,5 @@ impl Task {
             }
         }
         Ok(())
-    }
-
-    /// Replaces the lost runs and the snapshots that this member still has. Returns the height at which to continue.
-    pub(super) async fn repair(&self, head: &Head, from: Height) -> Result<Option<Height>, Error> {
-        let (archive, mut open, mut checked) = (&self.setup.archive, Run::new(from.max(head.first)), 0);
-        while open.first() <= head.sealed {
-            if checked >= RUNS_PER_REPAIR {
-                return Ok(Some(open.first()));
-            }
-            if !self.extend(&mut open)? {
-                let next = open.end().next().max(self.reader.first_height_with_body());
-                open = Run::new(Height(next.0.next_multiple_of(MAX_RUN_BLOCKS)));
-            }
-            while let Some(run) = open.seal() {
-                let name = run_name(run.first());
-                if unless_lost(archive.run_in(&name).await)?.as_ref() != Some(&run) {
-                    warn!(name, "replacing a missing or damaged object in the archive");
-                    archive.put(&name, run.encode()).await?;
-                }
-                checked += 1;
-            }
-        }
-        for (snapshots, listed) in self.snapshots.iter().cycle().zip(&head.snapshots) {
-            if let Some(offer) = snapshots.offer(listed.height)? {
-                self.upload_snapshot(snapshots, &offer).await?;
-            }
-        }
-        info!("checked the archive");
-        Ok(None)
     }
 }

@@ -62,8 +62,8 @@ impl Task {
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         match done {
             Some(Done::Snapshot(snapshot)) => self.setup.retention.add(head, snapshot),
-            Some(Done::Repair { from, next }) if head.repair_from == Some(from) => head.repair_from = next,
-            Some(Done::Repair { .. }) | None => {}
+            Some(Done::Repair(step)) => step.record(head),
+            None => {}
         }
         let text = Bytes::from(serde_json::to_vec_pretty(head).expect("texts and numbers are valid JSON"));
         if is_resumed
@@ -109,9 +109,7 @@ impl Task {
             }
         };
         if lost_head {
-            warn!(
-                "the archive's head.json is missing or damaged: checking all objects that this member can replace"
-            );
+            warn!("the archive's head.json is missing or damaged: checking all objects");
             (head.profile, head.repair_from) = (String::new(), Some(head.first));
         }
         Ok(Upload { head, open, point: None, has_backlog: false })

@@ -194,6 +194,27 @@ fn a_deleted_head_makes_the_leader_replace_lost_objects() {
 }
 
 #[test]
+fn a_repair_gives_up_what_is_pruned_and_uploads_a_new_snapshot() {
+    for (lost, first) in [("snapshots/40/000000", 1), ("blocks/000000/000000000064", 128)] {
+        let (chain, bucket) = cluster_run(4, move |seed| {
+            let (mut cluster, bucket) = start(seed, Some(30), 0);
+            let snapshot_interval = Duration::from_secs(3_600);
+            cluster.machine(0).use_archive(Setup { snapshot_interval, ..bucket.setup(Retention::default()) });
+            archive(&mut cluster, &bucket, 300);
+            bucket.lock().objects.remove(lost).expect("an object");
+            let written = head(&bucket);
+            cluster.until("a round", |_| head(&bucket) != written);
+            bucket.lock().objects.remove(HEAD);
+            archive(&mut cluster, &bucket, 100);
+            (cluster.machine(0), bucket)
+        });
+        let (head, (from, to)) = (head(&bucket), read(&chain, true));
+        assert_eq!((head.first.0, head.snapshots.len(), head.repair_from), (first, 1, None), "{head:?}");
+        assert!(from > Height(200) && to >= head.last, "{from} to {to}: {head:?}");
+    }
+}
+
+#[test]
 fn a_second_history_of_the_chain_overwrites_nothing() {
     let bucket = cluster_run(5, |seed| {
         let (mut cluster, bucket) = start(seed, None, 0);
