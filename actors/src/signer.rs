@@ -93,7 +93,7 @@ pub struct Signer {
     /// The chain progress used in the last guard check.
     progress: Progress,
     /// The last refusal in the audit log. Repeats are not written, so that retries cannot fill the disk.
-    last_refused: Option<(Height, SignError)>,
+    last_refused: Option<(Option<Height>, SignError)>,
 }
 
 impl fmt::Debug for Signer {
@@ -418,7 +418,8 @@ impl Signer {
             return answer;
         }
         self.metrics.refused.inc();
-        let refused = Some((height, reason.clone()));
+        // The DA submitter asks for many heights at once.
+        let refused = Some(((!matches!(reason, SignError::Invalid(_))).then_some(height), reason.clone()));
         if self.last_refused != refused {
             self.last_refused = refused;
             warn!(what, height = height.0, %hash, %reason, "refused to sign");

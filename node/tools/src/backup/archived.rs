@@ -4,6 +4,7 @@
 //! fetches the chain like a full node, and takes over under the rules of [`crate::catch_up`].
 
 use std::path::Path;
+use std::time::Duration;
 
 use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE, Run};
 use baton_messages::chain::Header;
@@ -28,6 +29,8 @@ use crate::{init, keys, this_thread};
 const PROGRESS_BLOCKS: u64 = 100_000;
 /// Number of faults after which a verification ends.
 const MAX_FAULTS: usize = 20;
+/// Maximum time for which a restore watches the archive for a running member.
+const LONGEST_WATCH: Duration = Duration::from_secs(10);
 
 /// Returns the value of `archive.url` if `place` is an archive, and not a backup.
 pub(super) fn url(place: &Path) -> Option<String> {
@@ -56,7 +59,8 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
     flags.0.insert(table::ARCHIVE_URL.name, url);
     add_saved_settings(&mut flags, args)?;
     let given = Settings::gather(None, &flags, &Env::of_process())?;
-    let (_, head, profile) = this_thread()?.block_on(connect(&given))?;
+    let thread = this_thread()?;
+    let (archive, mut head, profile) = thread.block_on(connect(&given))?;
     // `init` would keep another home's settings, and with them could begin a second chain.
     let is_resumed = |file: Settings| {
         file.archive_url() == given.archive_url() && !file.value(table::NODE_CATCHUP_TIMEOUT).is_zero()
@@ -80,8 +84,19 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
             "an archive has no addresses: set --da.address, and the DA node's token",
         ));
     }
-    let start = choose_start(&head, &profile, &given, &mut flags)?;
     super::restore::confirm(args)?;
+    thread.block_on(check_at_rest(&archive, &head, &given))?;
+    // The node trusts the snapshots of one key, so it could not fall back across a rotation by itself.
+    let start = loop {
+        let mut chosen = flags.clone();
+        let Some(snapshot) = choose_snapshot(&head, &profile, &given, &mut chosen)? else { break head.first };
+        note(&format!("checking the snapshot at block {snapshot}"));
+        if Faults(0).add(thread.block_on(archive.check_snapshot(snapshot)))?.is_some() {
+            flags = chosen;
+            break snapshot.next();
+        }
+        head.snapshots.retain(|listed| listed.height != snapshot);
+    };
     if given.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
         flags.0.insert(table::NODE_CATCHUP_TIMEOUT.name, CATCHUP_TIMEOUT.to_owned());
     }
@@ -113,6 +128,17 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
     Ok(())
 }
 
+/// Refuses if a member uploads blocks within two rounds.
+async fn check_at_rest(archive: &Archive, before: &Head, given: &Settings) -> Result<(), ExitError> {
+    tokio::time::sleep((given.value(table::ARCHIVE_INTERVAL) * 2).min(LONGEST_WATCH)).await;
+    match archive.head().await.map_err(failed)?.last {
+        last if last > before.last => Err(ExitError::config(format!(
+            "nothing was changed: a sequencer still runs, and has just uploaded block {last}. Let a new member join it instead"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Adds the machine's settings from a configuration file beside the key, as a backup's restore would keep them.
 fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs) -> Result<(), ExitError> {
     let mut files = args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), config_file(from)]);
@@ -136,20 +162,20 @@ fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs) -> Result<(), ExitE
     Ok(())
 }
 
-/// Returns the first block that a restored node executes, and adds the flags that let it take the snapshot below.
-fn choose_start(
+/// Returns the snapshot from which a restored node starts, if any, and adds the flags that let it take that one.
+fn choose_snapshot(
     head: &Head,
     profile: &Fetched,
     given: &Settings,
     flags: &mut Flags,
-) -> Result<Height, ExitError> {
+) -> Result<Option<Height>, ExitError> {
     let [keep, window] = [table::NODE_KEEP_BLOCKS, table::SEQUENCER_REPLAY_WINDOW].map(|key| {
         let shared = profile.settings.get(key.name).filter(|_| !given.setting(key).is_set());
         shared.and_then(|value| value.parse().ok()).unwrap_or(given.value(key))
     });
     let snapshot = match head.snapshots_below(keep).next().filter(|_| keep > 0) {
         Some(snapshot) => snapshot,
-        None if head.first <= profile.genesis.initial_height => return Ok(head.first),
+        None if head.first <= profile.genesis.initial_height => return Ok(None),
         None => {
             let needed = window.saturating_mul(2).max(1);
             let oldest = head.snapshots_below(needed).last().ok_or_else(|| {
@@ -171,7 +197,7 @@ fn choose_start(
     if given.non_empty(table::SNAPSHOT_TRUSTED_PROPOSER).is_none() {
         flags.0.insert(table::SNAPSHOT_TRUSTED_PROPOSER.name, snapshot.proposer.clone());
     }
-    Ok(snapshot.height.next())
+    Ok(Some(snapshot.height))
 }
 
 pub(super) fn verify(url: String) -> Result<(), ExitError> {
@@ -191,16 +217,13 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
             )?;
         }
         for listed in &head.snapshots {
-            let chunks = faults.add(archive.offer(listed.height).await)?.map(|offer| offer.manifest.chunks);
-            for (index, hash) in (0..).zip(chunks.unwrap_or_default()) {
-                faults.add(archive.chunk(listed.height, index, hash).await)?;
-            }
+            faults.add(archive.check_snapshot(listed.height).await)?;
         }
         check_blocks(&archive, &head, &mut faults).await?;
         if faults.0 > 0 {
             return Err(damaged());
         }
-        choose_start(&head, &profile, &settings, &mut Flags::default())?;
+        choose_snapshot(&head, &profile, &settings, &mut Flags::default())?;
         let Head { first, last, snapshots, .. } = head;
         print(&format!(
             "{url} is complete: chain {}, blocks {first} to {last}, and {} snapshots\n",

@@ -132,7 +132,8 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     let restore =
         [&["backup", "restore", show(archive.path()), &da, &token, "--da.mempool_ttl=1"], &key[..]].concat();
     run_in(&safe.path().join("home"), 64, &restore).await.reports("--others-are-gone");
-    let restored = Newcomer::made_by(&[&restore[..], &["--others-are-gone"]].concat()).await;
+    let restore = [&restore[..], &["--others-are-gone"]].concat();
+    let restored = Newcomer::made_by(&restore).await;
     let waiting = restored.start(&[]);
     let asks = |status: &Value| status["reasons"].to_string().contains("archive.restore_without_peers");
     restored
@@ -143,7 +144,7 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     let (members, eth) = (&cluster.members, Eth::new(restored.port + 1));
     assert!(restored.log().contains("imported a snapshot"), "{}", restored.log());
     waiting.kill().await;
-    let _producing = restored.start(&["--archive.restore_without_peers", "--node.keep_blocks=2000"]);
+    let producing = restored.start(&["--archive.restore_without_peers", "--node.keep_blocks=2000"]);
     restored.until("production", |status| status["supervisor"]["grant"].is_u64()).await;
     mined(members, &eth, &transfer(1, 2)).await;
     eth.get("eth_sendRawTransaction", json!([transfer(0, 0)])).await;
@@ -158,4 +159,25 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     let public = Eth::new(full.port + 1);
     mined(members, &public, &transfer(0, 0)).await;
     assert_eq!((public.block(tip).await, public.nonce(Key::of(1).address(), "latest").await), (last, 3));
+
+    run_in(&safe.path().join("home"), 78, &restore).await.reports("a sequencer still runs");
+    producing.kill().await;
+    restore_without_da_and_snapshots(&mut network, archive.path(), &restore).await;
+}
+
+/// What was final stays so, although the node is told to skip the pruned DA blocks.
+async fn restore_without_da_and_snapshots(
+    network: &mut DaNetwork,
+    archive: &std::path::Path,
+    restore: &[&str],
+) {
+    let head: Value =
+        serde_json::from_slice(&fs::read(archive.join("head.json")).expect("a head")).expect("JSON");
+    fs::remove_dir_all(archive.join("snapshots")).expect("there are snapshots");
+    let tail = network.height().await + 3;
+    network.prune(tail).await;
+    let (node, skip) = (Newcomer::made_by(restore).await, format!("--da.start_height={tail}"));
+    let _running = node.start(&["--archive.restore_without_peers", &skip]);
+    let status = node.until("the takeover", |status| status["supervisor"].is_object()).await;
+    assert_eq!(status["da"]["included"], head["included"], "{status}");
 }

@@ -40,7 +40,9 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
         return Ok(());
     };
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
-    if matches!(da.header(record.cursor.max(DaHeight(1))).await, Err(DaError::Pruned(_))) {
+    // The cursor alone does not tell, because `da.start_height` moves it past the pruned blocks.
+    let unread = record.cursor.min(progress.da_height.max(reader.genesis().da_start_height));
+    if matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_))) {
         let lanes = [(Lane::Header, progress.headers), (Lane::Data, progress.data)].into_iter();
         let ranges = lanes.filter(|(_, done)| *done < to).map(|(lane, done)| {
             Command::Submitted(Submitted {
