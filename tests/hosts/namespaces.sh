@@ -14,6 +14,7 @@ finish() {
     make_host node4
     echo '  node4: 10.0.0.4' >>cluster.yaml
     baton cluster plan cluster.yaml
+    baton cluster roster --file cluster/roster --home node1
     scp -q "$(command -v baton)" root@node4:/usr/local/bin/
     scp -qr cluster/hosts/node4 root@node4:
     start=$(ssh root@node4 'rm -r /run/systemd /etc/systemd && sh node4/install.sh' | tail -n 1 | cut -d '`' -f 2)

@@ -40,15 +40,15 @@ async fn goes_away_and_comes_back(signal: Signal) {
     let mut site = Site::new(&FLAGS).await;
     let node = site.started().await;
     let load = Load::start(&site.kv_url(), &site.oracle, 2, Duration::from_millis(20));
+    let before = site.height().await;
     site.drain().await;
 
     let mut da = site.take_da();
     da.signal(signal);
     da.ended(PATIENCE).await.expect("the DA server ends");
-    let before = site.height().await;
     site.until("the backlog to be full", || async { pause(&site).await.is_some() }).await;
     let paused_at = site.height().await;
-    assert!(paused_at > before, "blocks go on while there is room for them");
+    assert!(paused_at > before + LIMIT, "blocks go on while there is room for them");
 
     // The backlog must stay at its limit. The pause must be visible in the status, the readiness check, the
     // metrics and the log.

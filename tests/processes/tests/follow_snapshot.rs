@@ -74,7 +74,8 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
 
     let peers = members.peer_address(1).await;
     let flags = [&SNAPSHOTS[..], &["--evnode.p2p.peers", &peers]].concat();
-    let mut late = Follower::new(&genesis, &da, &flags).await;
+    // DA could deliver this short chain before the peer is connected.
+    let mut late = Follower::new(&genesis, "", &flags).await;
     late.start();
     late.until("its first answer", || async { late.status().await.is_object() }).await;
     late.until("a snapshot", || async { taken(&late).await.0 > 0 }).await;

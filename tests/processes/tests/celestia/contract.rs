@@ -96,16 +96,20 @@ async fn refusals(network: &DaNetwork) {
         (
             200_000,
             50_000,
-            "not enough gas to pay for blobs (minimum: 425984, got: …): insufficient fee code: 13",
+            "not enough gas to pay for blobs (minimum: 430080, got: …): insufficient fee code: 13",
         ),
         (0, 8 << 20, "error:  code: 21"),
         (0, 12 << 20, "request bigger than maximum 16777216 allowed"),
     ] {
-        match client(network, "http", json!({ "gas": gas })).submit(&[blob(NAMESPACE, bytes)]).await {
+        // A single blob would be posted again with the DA node's estimate.
+        let blobs = [blob(NAMESPACE, bytes), blob(NAMESPACE, 2)];
+        match client(network, "http", json!({ "gas": gas })).submit(&blobs).await {
             Err(DaError::TooBig(error)) => assert_refused(Err::<(), _>(error), text),
             other => panic!("{other:?} does not split the batch for {text:?}"),
         }
     }
+    let single = client(network, "http", json!({ "gas": 10_000 })).submit(&[blob("single", 1)]).await;
+    single.expect("one blob overrides a fixed gas limit");
     assert_eq!((network.balance(poor).await, network.balance(unfunded).await), (200, 0));
     assert_refused(
         network.ask("state.BalanceForAddress", json!([mistyped])).await,
