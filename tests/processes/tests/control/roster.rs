@@ -19,8 +19,7 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
     expect(roster("admin", &["revoke", "n0", "n1", "n2"]).await, 64, "the leader uses");
 
     expect(roster("admin", &["maintenance", "on"]).await, 0, "maintenance on");
-    let status = async || site.remote("viewer", &[1], &["cluster", "status"]).await.1;
-    members.until("the note", || async { status().await.contains("in maintenance") }).await;
+    members.until("the note", || async { status("viewer", 1).await.1.contains("in maintenance") }).await;
     expect(roster("admin", &["revoke", "operator"]).await, 0, "revoke operator");
     for number in 0..3 {
         members.until("a refusal", || async { status("operator", number).await.1.contains("revoked") }).await;
