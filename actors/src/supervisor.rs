@@ -673,6 +673,10 @@ pub use self::NOT_A_VOTER as NO_SAY;
 /// the differences.
 pub const DIFFERS: &str = "this node's settings differ from the cluster's";
 
+/// Begins the problem of a member whose new connections reach a majority only with the leader. It can take a hand-off.
+#[doc(hidden)]
+pub const NEEDS_LEADER: &str = "if the leader fails, ";
+
 /// Maximum number of reasons in a status report.
 const MAX_REASONS: usize = 8;
 const MAX_REASON_BYTES: usize = 200;

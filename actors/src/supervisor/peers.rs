@@ -8,6 +8,7 @@ use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 use baton_ports::health::Check;
 
+use super::NEEDS_LEADER;
 use super::plan::{Part, is_advisory};
 use crate::tally::Tally;
 
@@ -304,7 +305,8 @@ impl Peers {
         }
         // A member of an earlier version compares its settings with the leader's, even if the leader differs.
         let has_cluster_settings = cluster_config.is_some() && condition.command_version < SHARED_VERSION;
-        if condition.is_eligible() || (has_cluster_settings && differs_in_settings_only(condition)) {
+        let is_fit = !condition.witness && condition.reasons.iter().all(|it| it.contains(NEEDS_LEADER));
+        if is_fit || (has_cluster_settings && differs_in_settings_only(condition)) {
             return Ok(());
         }
         Err(condition.reasons.first().cloned().map_or(Unfit::Witness, Unfit::Reported))
@@ -369,17 +371,23 @@ impl Peers {
         }
         let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
         let has_successor = others.any(|report| report.reasons.iter().all(|reason| is_advisory(reason)));
-        match self.best(position, cluster_config, now, within) {
+        let stands_alone = |id| self.needs_leader(id).map_or(Ok(()), |it| Err(Unfit::Reported(it.clone())));
+        match self.best_of(position, cluster_config, now, within, stands_alone) {
             Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
             Ok(_) | Err(_) => Ok(()),
         }
+    }
+
+    /// Returns the reason why a member has a majority only while the leader runs.
+    fn needs_leader(&self, id: MemberId) -> Option<&String> {
+        self.reports.get(&id)?.condition.reasons.iter().find(|reason| reason.contains(NEEDS_LEADER))
     }
 
     /// Selects the best hand-off target (hazard S5).
     ///
     /// The criteria, in order of priority, are:
     ///
-    /// 1. No hand-off to the voter has failed recently.
+    /// 1. No hand-off to the voter has failed recently, and it has a majority without this node.
     /// 2. The voter has the highest priority in the roster, and is not far behind.
     /// 3. The voter is caught up.
     /// 4. The voter is next in round-robin order.
@@ -420,11 +428,11 @@ impl Peers {
         }
         let in_turn = |id: MemberId| (self.last_target.is_some_and(|last| id <= last), id);
         let order = |id: &MemberId| {
-            let cooling = self.is_cooling(*id, now);
+            let doubts = (self.is_cooling(*id, now), self.needs_leader(*id).is_some());
             let behind = !self.recent(*id, now, within).is_some_and(|report| position.is_matched_by(report));
             let is_near = self.recent(*id, now, within).is_some_and(|report| position.is_near(report));
             let priority = self.priorities.get(&self.name(*id).to_lowercase()).filter(|_| is_near);
-            (cooling, std::cmp::Reverse(priority.copied().unwrap_or(0)), behind, in_turn(*id))
+            (doubts, std::cmp::Reverse(priority.copied().unwrap_or(0)), behind, in_turn(*id))
         };
         match fit.into_iter().min_by_key(order) {
             Some(best) => Ok(best),

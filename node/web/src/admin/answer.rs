@@ -148,8 +148,14 @@ impl AdminService {
                 let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
                 // A failing store must not hide the status, which reports that failure.
                 let signing = self.links.keys.as_ref().and_then(|keys| keys.signing().ok());
-                let maintenance = self.roster().is_some_and(|roster| roster.in_maintenance);
-                let status = Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
+                let roster = self.roster().unwrap_or_default();
+                let maintenance = roster.in_maintenance;
+                let mut status =
+                    Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
+                for line in status.members.iter_mut().filter(|line| roster.revokes(&line.name)) {
+                    line.reasons.push("connections: the roster revokes its name".to_owned());
+                    line.eligible = Some(false);
+                }
                 Ok(Answer::Status(Box::new(status)))
             }
             Command::Keys => {

@@ -34,6 +34,9 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
         || site.events(0, "handshake_refused").iter().any(|it| it.to_string().contains("n2 is revoked"));
     members.until("closed connections", || async { is_refused() }).await;
     members.until("a lag", || async { site.height(0).await > site.height(2).await + 5 }).await;
+    for (number, text) in [(0, "revokes its name"), (2, "n2 is revoked")] {
+        members.until(text, || async { status("viewer", number).await.1.contains(text) }).await;
+    }
     expect(roster("admin", &["reinstate", "n2"]).await, 0, "admit n2");
     let height = site.height(0).await;
     members.until("its return", || async { site.height(2).await > height }).await;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use actix::Recipient;
+use baton_actors::supervisor::NEEDS_LEADER;
 use baton_actors::world::World;
-use baton_messages::cluster::{GetCluster, MemberView};
+use baton_messages::cluster::{ClusterView, GetCluster, MemberView};
 use baton_messages::da::GetDaHead;
 use baton_ports::health::{Check, Checked, MIN_SILENCE};
 use baton_storage::Reader;
@@ -54,7 +55,7 @@ impl Member {
     async fn check_connections(&self, config: &Config, cluster: &Cluster) {
         let Ok(Some(files)) = config.raft.tls.files() else { return };
         let (security, name) = (Security::Tls(files), &config.raft.node_id);
-        let (mut inquirer, mut has_failed, mut due) = (None, false, Instant::now());
+        let (mut inquirer, mut failed_at, mut due) = (None, None::<Instant>, Instant::now());
         loop {
             if self.certificate.get() < 0 {
                 self.report(Check::Connections, ["this node's certificate has expired".to_owned()]);
@@ -62,38 +63,39 @@ impl Member {
             } else if Instant::now() >= due {
                 // Like the transport, keep the last files that were valid.
                 inquirer = Inquirer::new(&security, name, &self.world).ok().or(inquirer);
-                let problem = self.connect_to_voters(inquirer.as_ref(), name, cluster).await;
+                let problem = self.connect_to_voters(inquirer.as_ref(), name, cluster, failed_at).await;
                 // A single failure may be a restart or a renewal in progress.
-                let is_repeated = std::mem::replace(&mut has_failed, problem.is_some());
+                let is_repeated = failed_at.is_some();
+                failed_at = problem.is_some().then(|| failed_at.unwrap_or_else(Instant::now));
                 self.report(Check::Connections, problem.filter(|_| is_repeated));
-                due = Instant::now() + if has_failed { 2 * TICK } else { INTERVAL };
+                due = Instant::now() + if failed_at.is_some() { 2 * TICK } else { INTERVAL };
             }
             sleep(EXPIRY_INTERVAL).await;
         }
     }
 
-    /// Returns a problem if running voters accept no new connection, and the rest would be no majority after a failover.
+    pub(super) async fn view(&self) -> Option<ClusterView> {
+        self.cluster.send(GetCluster).timeout(REPLY_TIMEOUT).await.ok()
+    }
+
+    /// Tests new connections. `failed_at` is the time since which the tests have failed.
     async fn connect_to_voters(
         &self,
         inquirer: Option<&Inquirer>,
         own: &str,
         cluster: &Cluster,
+        failed_at: Option<Instant>,
     ) -> Option<String> {
-        let (inquirer, view) = (inquirer?, self.cluster.send(GetCluster).timeout(REPLY_TIMEOUT).await.ok()?);
-        let voters = view.members.iter().filter(|line| line.voter);
-        let silence = view.silent_after_ms.max(MIN_SILENCE.as_secs() * 1_000);
-        // The status already reports a silent voter.
-        let is_running = |line: &&MemberView| line.told_ms_ago.is_some_and(|ms| ms <= silence);
-        let others = voters
-            .clone()
-            .filter(is_running)
-            .filter(|line| line.member.name != own && !line.member.is_record());
-        let tried = join_all(others.clone().map(|line| connect(inquirer, line, cluster))).await;
-        let is_leader =
-            |line: &MemberView| view.leader.as_ref().is_some_and(|it| it.name == line.member.name);
-        let connected = others.zip(&tried).filter(|(line, problem)| problem.is_none() && !is_leader(line));
-        let votes = 1 + connected.count() + voters.clone().filter(|line| line.member.is_record()).count();
-        tried.into_iter().flatten().next().filter(|_| votes <= voters.count() / 2)
+        let failing_for = failed_at.map_or(Duration::MAX, |at| at.elapsed());
+        let (inquirer, view) = (inquirer?, self.view().await?);
+        let others =
+            view.members.iter().filter(|it| it.voter && it.member.name != own && !it.member.is_record());
+        // A silent voter is usually down. If all are silent, they may be refusing this node.
+        let is_alone = !others.clone().any(|line| is_running(&view, line));
+        let others = others.filter(|line| is_alone || is_running(&view, line));
+        let tried =
+            join_all(others.map(|line| async move { (line, connect(inquirer, line, cluster).await) })).await;
+        judge(&view, &tried, failing_for)
     }
 
     /// Reports a problem only once another member has posted meanwhile, since no failover cures a shared outage.
@@ -121,8 +123,39 @@ impl Member {
     }
 }
 
+pub(super) fn is_running(view: &ClusterView, line: &MemberView) -> bool {
+    line.told_ms_ago.is_some_and(|ms| ms <= view.silent_after_ms.max(MIN_SILENCE.as_secs() * 1_000))
+}
+
+/// Returns a problem if failed connections to live voters leave this node without a majority, now or after a failover.
+fn judge(
+    view: &ClusterView,
+    tried: &[(&MemberView, Option<InquiryError>)],
+    failing_for: Duration,
+) -> Option<String> {
+    let voters = view.members.iter().filter(|line| line.voter);
+    let connected = tried.iter().filter(|(_, error)| error.is_none()).map(|(line, _)| &line.member.name);
+    let has_leader = view.leader.as_ref().is_some_and(|it| connected.clone().any(|name| *name == it.name));
+    let votes = 1 + connected.count() + voters.clone().filter(|line| line.member.is_record()).count();
+    let quorum = voters.count() / 2 + 1;
+    tried.iter().find_map(|(line, error)| {
+        let (name, error) = (&line.member.name, error.as_ref()?);
+        // A voter that has sent nothing since the first failure has ended, which the status reports.
+        let has_sent = line.told_ms_ago.is_some_and(|ms| Duration::from_millis(ms) < failing_for);
+        let is_alive = matches!(error, InquiryError::Refused(_)) || (has_sent && is_running(view, line));
+        // No verdict counts on a voter that reports its own fault.
+        let mut reasons = line.condition.iter().flat_map(|it| &it.reasons);
+        let is_at_fault =
+            reasons.any(|it| Check::of_reason(it) == Some(Check::Connections) && !it.contains(NEEDS_LEADER));
+        let needs_leader = votes == quorum && has_leader && !is_at_fault;
+        let limit = if needs_leader { NEEDS_LEADER } else { "" };
+        (is_alive && (votes < quorum || needs_leader))
+            .then(|| format!("{limit}cannot connect to {name}: {error}"))
+    })
+}
+
 /// Tries the addresses that the transport would, and returns the problem if none works.
-async fn connect(inquirer: &Inquirer, voter: &MemberView, cluster: &Cluster) -> Option<String> {
+async fn connect(inquirer: &Inquirer, voter: &MemberView, cluster: &Cluster) -> Option<InquiryError> {
     let (name, mut problem) = (&voter.member.name, None);
     let mut addresses = vec![cluster.dial.get(name).unwrap_or(&voter.member.address)];
     if let (BootstrapMode::Peers(peers), None) = (&cluster.first, cluster.dial.get(name)) {
@@ -132,8 +165,46 @@ async fn connect(inquirer: &Inquirer, voter: &MemberView, cluster: &Cluster) -> 
     for address in addresses {
         match inquirer.connect(address).await {
             Ok(_) | Err(InquiryError::Unsupported) => return None,
-            Err(error) => problem = Some(format!("cannot connect to {name}: {error}")),
+            Err(error) => problem = Some(error),
         }
     }
     problem
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::cluster::{Condition, LeaderHint};
+
+    use super::*;
+
+    /// Returns the verdict of `a`, which has failed to connect to `c` for two seconds. `b` leads.
+    fn verdict(reaches_leader: bool, heard_ms: u64, reason: &str) -> Option<String> {
+        let voter = |name: &str| {
+            let member = baton_messages::types::Member { name: name.to_owned(), ..Default::default() };
+            let condition = Some(Condition { reasons: vec![reason.to_owned()], ..Condition::default() });
+            MemberView {
+                member,
+                condition,
+                voter: true,
+                told_ms_ago: Some(heard_ms),
+                ..MemberView::default()
+            }
+        };
+        let leader = Some(LeaderHint { name: "b".to_owned(), ..LeaderHint::default() });
+        let members = ["a", "b", "c"].map(voter).to_vec();
+        let view = ClusterView { leader, members, silent_after_ms: 5_000, ..ClusterView::default() };
+        let error = || InquiryError::Unreachable("x".to_owned());
+        let tried = [(&view.members[1], (!reaches_leader).then(error)), (&view.members[2], Some(error()))];
+        judge(&view, &tried, 2 * TICK)
+    }
+
+    #[test]
+    fn a_member_is_not_blamed_for_a_dead_or_faulty_voter() {
+        assert_eq!(verdict(true, 2_400, ""), None);
+        assert_eq!(verdict(true, 10, "connections: expired"), None);
+        assert_eq!(verdict(false, 10, "connections: expired").unwrap(), "cannot connect to b: x");
+        for reason in ["", &format!("connections: {NEEDS_LEADER}x")] {
+            assert!(verdict(true, 10, reason).unwrap().starts_with(NEEDS_LEADER));
+        }
+    }
 }
