@@ -119,3 +119,61 @@ tests:
               runbook: "docs/operate/monitor.md#deadlines"
               summary: "a: 30s left for the token of signer"
       - { eval_time: 3m, alertname: BatonDeadline }
+  - name: a repair turns the page into tickets
+    interval: 1m
+    input_series:
+      - { series: 'up{job="baton", instance="b"}', values: 0x10 }
+      - { series: 'evnode_node_leader{chain_id="c", instance="a"}', values: 1x10 }
+      - { series: 'evnode_roster_votes{chain_id="c", instance="a", member="b"}', values: 1x2 0x7 }
+      - { series: 'evnode_roster_lacks_spare{chain_id="c", instance="a"}', values: 0x2 1x7 }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BatonMemberDown
+        exp_alerts:
+          - exp_labels: { job: baton, instance: b, severity: page }
+            exp_annotations:
+              runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
+              summary: "b does not respond"
+      - { eval_time: 3m, alertname: BatonMemberDown }
+      - eval_time: 4m
+        alertname: BatonLearnerDown
+        exp_alerts:
+          - exp_labels: { job: baton, instance: b, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/roster.md#self-repair"
+              summary: "b, a spare or a replaced voter, does not respond"
+      - eval_time: 8m
+        alertname: BatonSparesUsedUp
+        exp_alerts:
+          - exp_labels: { chain_id: c, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/roster.md#self-repair"
+              summary: "Chain c has no spare left to replace a voter"
+  - name: a source alerts if it stays unreadable
+    interval: 1m
+    input_series:
+      - { series: 'evnode_deadline_unreadable_sources{instance="a"}', values: 1 0 1x6 }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: BatonDeadlineUnknown }
+      - eval_time: 7m
+        alertname: BatonDeadlineUnknown
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/monitor.md#deadlines"
+              summary: "a cannot read a certificate, token or quota; `baton doctor` names it"
+  - name: more space ends a disk's alert, and a restart does not
+    interval: 1m
+    input_series:
+      - { series: 'evnode_deadline_seconds{instance="a", kind="space", subject="disk", urgency="page"}', values: 7200 stale }
+      - { series: 'process_cpu_seconds_total{instance="a"}', values: 99 0+1x60 }
+      - { series: 'evnode_disk_free_bytes{instance="a"}', values: 100x40 900x9 }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: BatonDeadline
+        exp_alerts:
+          - exp_labels: { instance: a, kind: space, subject: disk, urgency: page, severity: page }
+            exp_annotations:
+              runbook: "docs/operate/monitor.md#deadlines"
+              summary: "a: 2h 0m 0s left for the space of disk"
+      - { eval_time: 45m, alertname: BatonDeadline }

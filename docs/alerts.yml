@@ -84,12 +84,27 @@ groups:
   - name: baton-members
     rules:
       - alert: BatonMemberDown
-        expr: up{job="baton"} == 0
+        # A learner is recognised if `instance` is its name, as in the file that a plan writes.
+        expr: up{job="baton"} == 0 unless on (instance) label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
         for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "{{ $labels.instance }} does not respond"
+      - alert: BatonLearnerDown
+        expr: up{job="baton"} == 0 and on (instance) label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/roster.md#self-repair"
+          summary: "{{ $labels.instance }}, a spare or a replaced voter, does not respond"
+      - alert: BatonSparesUsedUp
+        expr: max by (chain_id) (evnode_roster_lacks_spare and on (instance) evnode_node_leader == 1) == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/roster.md#self-repair"
+          summary: "Chain {{ $labels.chain_id }} has no spare left to replace a voter"
       - alert: BatonNotReady
         expr: evnode_node_ready == 0
         for: 1m
@@ -176,11 +191,23 @@ groups:
           description: "The loss of the other machine would stop the chain. `baton cluster status` on this member shows the reason."
       - alert: BatonDeadline
         # The node raises the urgency from none to ticket, and then to page.
-        expr: evnode_deadline_seconds{urgency!="none"}
+        # A restarted node needs up to two hours for a new forecast of its disk. The old one holds unless space was added.
+        expr: >-
+          evnode_deadline_seconds{urgency!="none"} or on (instance, subject) (
+          last_over_time(evnode_deadline_seconds{subject="disk", urgency!="none"}[2h])
+          and on (instance) (up == 0 or resets(process_cpu_seconds_total[2h]) > 0)
+          unless on (instance) evnode_disk_free_bytes > 1.5 * min_over_time(evnode_disk_free_bytes[2h]))
         labels: { severity: "{{ $labels.urgency }}" }
         annotations:
           runbook: "docs/operate/monitor.md#deadlines"
           summary: "{{ $labels.instance }}: {{ $value | humanizeDuration }} left for the {{ $labels.kind }} of {{ $labels.subject }}"
+      - alert: BatonDeadlineUnknown
+        expr: evnode_deadline_unreadable_sources > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/monitor.md#deadlines"
+          summary: "{{ $labels.instance }} cannot read a certificate, token or quota; `baton doctor` names it"
       - alert: BatonEventsNotRecorded
         expr: increase(evnode_journal_failed_total[10m]) > 0
         labels: { severity: ticket }

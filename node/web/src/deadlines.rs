@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -18,6 +19,10 @@ const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
 /// Seconds for which a forecast must stay near before it is announced, so that a burst of load raises no alert.
 const FORECAST_DELAY: i64 = HOUR / 2;
+
+/// Ends the note of a node that runs on certificates which its files no longer hold.
+#[doc(hidden)]
+pub const UNUSABLE_FILES: &str = "has unusable files, so a restart would fail: see `baton doctor`";
 
 /// The kind of thing that ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -205,6 +210,9 @@ baton_ports::metrics! {
         prefix "" {
             pub list: Deadlines => "deadline_seconds", "Time until something expires or fills up, by kind, subject and urgency";
             pub maintenance: Gauge => "roster_maintenance", "1 while the roster suspends repairs";
+            pub unreadable: Gauge => "deadline_unreadable_sources", "Files and services whose deadlines cannot be read";
+            pub votes: Family<Vec<(&'static str, String)>, Gauge> => "roster_votes", "1 for each voter, and 0 for each learner";
+            pub lacks_spare: Gauge => "roster_lacks_spare", "1 while repairs are on and spares are named, but none of them runs";
         }
     }
 }

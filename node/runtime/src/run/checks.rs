@@ -2,16 +2,18 @@
 //!
 //! They have a thread of their own, because they read files and make TLS handshakes.
 
+mod spares;
 mod takeover;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_rt::Arbiter;
 use baton_actors::world::World;
 use baton_ports::health::Check;
-use baton_web::deadlines::{Deadline, Kind, Metrics};
+use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
 use futures::future::{OptionFuture, join_all};
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -40,11 +42,12 @@ pub(super) fn start(config: Config, metrics: Metrics, disk: GrowthMetrics, membe
             };
             let sources = sources(&config, &world);
             let known = RefCell::new(vec![vec![]; sources.len()]);
-            let checks = Checks { world, known };
+            let checks = Checks { world, known, failing: RefCell::default() };
             futures::join!(
                 join_all(sources.into_iter().enumerate().map(|(index, source)| checks.follow(index, source))),
                 checks.publish(&metrics, &disk, member.as_ref()),
                 OptionFuture::from(member.as_ref().map(|member| member.check(&config))),
+                OptionFuture::from(member.as_ref().map(|member| spares::publish(member, &metrics))),
             );
         });
     });
@@ -59,6 +62,8 @@ struct Checks {
     world: World,
     /// The last successful reading of each source.
     known: RefCell<Vec<Vec<Deadline>>>,
+    /// The sources whose last reading failed, each with a note if a start needs it.
+    failing: RefCell<BTreeMap<usize, Option<String>>>,
 }
 
 impl Checks {
@@ -67,9 +72,14 @@ impl Checks {
         loop {
             let now = unix_time(&self.world);
             match source.read(now).await {
-                Ok(found) => (self.known.borrow_mut()[index], failures) = (found, 0),
+                Ok(found) => {
+                    (self.known.borrow_mut()[index], failures) = (found, 0);
+                    self.failing.borrow_mut().remove(&index);
+                }
                 Err(error) => {
                     failures += 1;
+                    let note = source.is_reloaded().then(|| format!("{} {UNUSABLE_FILES}", source.name()));
+                    self.failing.borrow_mut().insert(index, note);
                     // A single failure may be a renewal in progress.
                     match failures {
                         3 => {
@@ -100,10 +110,11 @@ impl Checks {
                     .or(funds.filter(|_| spending.balance_unknown.is_some()));
             }
             all.extend(funds.clone());
-            let near = metrics.list.update(all, now);
+            let mut near = metrics.list.update(all, now);
+            near.extend(self.failing.borrow().values().flatten().cloned());
+            metrics.unreadable.set(i64::try_from(self.failing.borrow().len()).unwrap_or(i64::MAX));
             if let Some(member) = member {
                 member.report(Check::Deadline, near);
-                metrics.maintenance.set(member.reader.roster().is_some_and(|it| it.in_maintenance).into());
             }
             sleep(TICK).await;
         }

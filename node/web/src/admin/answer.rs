@@ -22,6 +22,7 @@ use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
+use crate::deadlines::UNUSABLE_FILES;
 use crate::logging;
 use crate::pool::PoolGauges;
 use crate::spending::SpendingFeed;
@@ -184,7 +185,7 @@ impl AdminService {
             }
             Command::CanStop => {
                 ask("the supervisor", prepare_stop, PrepareStop { force: false }, look).await??;
-                Ok(Answer::CanStop)
+                self.check_restart().await.map(|()| Answer::CanStop)
             }
             Command::LogLevel { to } => match logging::change(to.as_deref()) {
                 Ok(now) => Ok(Answer::LogLevel { now }),
@@ -256,6 +257,15 @@ impl AdminService {
                 Ok(Answer::Changed { version })
             }
         }
+    }
+
+    /// Refuses while this node could not start again.
+    async fn check_restart(&self) -> Result<(), Refusal> {
+        let found =
+            ask("the status board", &self.links.node_status, GetNodeStatus, self.patience.look).await?;
+        let mut reasons = found.supervisor.iter().flat_map(|view| &view.eligibility.reasons);
+        let unusable = reasons.find(|reason| reason.ends_with(UNUSABLE_FILES));
+        unusable.map_or(Ok(()), |reason| Err(Refusal::new(Kind::Refused, reason.clone())))
     }
 
     /// Refuses to give a vote to a learner that could not take over. Raft checks its lag.

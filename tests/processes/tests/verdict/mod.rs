@@ -78,6 +78,14 @@ async fn no_member_may_stop_while_new_connections_fail() {
     until_spare(&members, 1).await;
     members.reach_everywhere(2).await;
 
+    write_secret(&beside_homes(&members, &format!("{}-tls", members.name(0))).join("node.pem"), "damaged");
+    for words in [&CAN_STOP[..], &["cluster", "status"]] {
+        until_prints(&members, 0, words, "raft.tls has unusable files").await;
+    }
+    assert!(members.command(0, &["doctor"]).await.1.contains("node.pem"));
+    certify(&members, 0, &authority, 600);
+    members.until("usable files", || async { members.command(0, &CAN_STOP).await.0 == Some(0) }).await;
+
     // These files are valid by themselves, so only a handshake shows the problem.
     let leader = members.leader().await;
     certify(&members, (leader + 1) % 3, &other, 600);
