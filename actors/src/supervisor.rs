@@ -608,11 +608,7 @@ impl Supervisor {
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.reasons();
         reasons.truncate(MAX_REASONS);
-        for reason in &mut reasons {
-            let end =
-                (0..=MAX_REASON_BYTES.min(reason.len())).rev().find(|end| reason.is_char_boundary(*end));
-            reason.truncate(end.unwrap_or_default());
-        }
+        reasons.iter_mut().for_each(verdict::shorten);
         Condition {
             member: self.sources.member,
             boot: self.sources.boot,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberChange};
+use baton_messages::cluster::{ChangeError, ConditionReceived, ForwardedTxs, MemberChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
@@ -28,6 +28,7 @@ use crate::members::transport::{Caller, Serve};
 use crate::members::validate::{self, Known};
 use crate::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
 use crate::raft::change;
+use crate::raft::membership::Refusal;
 use crate::raft::succession;
 
 /// Returns the transport's request handler.
@@ -434,6 +435,19 @@ async fn join(
         Ok(version) => {
             info!(name = %caller.name, storage = %caller.storage, version = version.0, "a node joined as a learner");
             Ok(())
+        }
+        Err(ChangeError::Refused(reason))
+            if reason == Refusal::OtherStorage(caller.name.clone()).to_string()
+                && shared
+                    .reader()
+                    .roster()
+                    .is_some_and(|it| it.repair_after.is_some() && it.names(&caller.name)) =>
+        {
+            Err(JoinRefusal::Refused(format!(
+                "member {} exists with another storage: outside maintenance, the leader adds the new disk at that \
+                 member's address once the old one has been silent for `repair-after`",
+                caller.name
+            )))
         }
         Err(error) => {
             warn!(name = %caller.name, storage = %caller.storage, %error, "cannot add a node that requested to join");

@@ -7,7 +7,7 @@ use actix::{Context, Handler};
 use baton_ports::health::{Check, Checked};
 use tracing::{info, warn};
 
-use super::Supervisor;
+use super::{MAX_REASON_BYTES, Supervisor};
 
 impl Supervisor {
     /// Returns the reasons why this member could not take over now.
@@ -44,5 +44,30 @@ impl Handler<Checked> for Supervisor {
         }
         self.checks.insert(check, reasons);
         self.review(ctx);
+    }
+}
+
+/// Fits a reason into a status report. It ends after a word, unless that would lose half of it.
+pub(super) fn shorten(reason: &mut String) {
+    if reason.len() > MAX_REASON_BYTES {
+        let kept = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES - '…'.len_utf8())];
+        match kept.rfind(' ').filter(|space| *space > MAX_REASON_BYTES / 2) {
+            Some(space) => reason.replace_range(space.., " …"),
+            None => reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_reason_ends_after_a_word() {
+        for shift in 0..8 {
+            let mut reason = "x".repeat(shift) + &" größe".repeat(40);
+            shorten(&mut reason);
+            assert!(reason.ends_with(" größe …") && reason.len() <= MAX_REASON_BYTES, "{reason}");
+        }
     }
 }

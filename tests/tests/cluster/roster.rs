@@ -253,3 +253,16 @@ fn statements_are_read_as_meant_or_refused() {
         assert!(Roster::default().edited(&[wrong]).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn an_empty_disk_is_told_to_wait_for_its_repair() {
+    cluster_run(3, |seed| {
+        let mut cluster = repairing(seed, 0);
+        cluster.edit_roster(&["repair-after 1h"]).unwrap();
+        cluster.kill(2);
+        cluster.wipe(2);
+        cluster.restart(2);
+        cluster.pass(SECOND * 5);
+        assert!(cluster.view(2).waits_for.unwrap().contains("repair-after"));
+    });
+}
