@@ -416,3 +416,13 @@ fn a_foreign_comment_in_the_access_file_is_reported() {
     assert!(check("--control.strict_access=false 2>&1").unwrap().contains("only # starts a comment"));
     assert!(check("").unwrap_err().contains("only # starts a comment"));
 }
+
+#[test]
+fn a_new_home_refuses_a_variable_with_a_mistyped_section() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    site.install("w", "w", &[]).unwrap();
+    let check = |words: &str| site.run("sh", &["-c", &format!("{words} baton config check --home w")]);
+    assert!(check("BATON_RAFTT_NODE_ID=w").unwrap_err().contains("BATON_RAFTT_NODE_ID"));
+    check("BATON_RAFTT_NODE_ID=w BATON_NODE_STRICT_ENV=false").unwrap();
+    check("BATON_RAFT_NODE_ID=w").unwrap();
+}

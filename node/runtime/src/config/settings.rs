@@ -138,6 +138,13 @@ impl Settings {
             let key = find(name).expect("flags are made from the table");
             settings.set(key, text, Source::Flag((*name).to_owned()))?;
         }
+        let is_mistyped =
+            |name: &&String| with_other_section(name).is_some() && KEYS.iter().all(|key| key.env() != **name);
+        if settings.value(table::NODE_STRICT_ENV)
+            && let Some(name) = env.0.keys().find(is_mistyped)
+        {
+            return Err(ConfigError::UnknownKey { key: name.clone(), from: Source::Env(name.clone()) });
+        }
         Ok(settings)
     }
 

@@ -121,6 +121,8 @@ settings! {
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
     NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "try").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block."),
         recommended("wait", Nodes::Members, "an old or emptied disk cannot replace a final block while DA is away");
+    NODE_STRICT_ENV = own("node.strict_env", Bool, "false")
+        .doc("Refuse an environment variable with a mistyped section, instead of warning. `baton init` sets it.");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")

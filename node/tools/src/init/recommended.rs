@@ -17,10 +17,11 @@ pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
 /// Returns `flags` with values for the recommended settings that `config` leaves unset.
 pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
     let has_chain = has_chain(config, args);
-    // `config check` recommends neither: the roster is in the log, and a doubtful name has its own warning.
+    // `config check` recommends none: the roster is in the log, and a doubtful name has its own warning.
     for (key, value, applies) in [
         (table::RAFT_ROSTER.name, "admission named", !has_chain),
         (table::CONTROL_STRICT_ACCESS.name, "true", config.node.aggregator),
+        (table::NODE_STRICT_ENV.name, "true", true),
     ] {
         if applies && !config.settings.get(key).is_set() {
             flags.0.insert(key, value.to_owned());

@@ -17,12 +17,13 @@ const INSTALL: &str = include_str!("../../../../contrib/install.sh");
 
 /// Settings that the first release with plans refuses as unknown. A host's file has them only if they are set, so that
 /// running a plan again breaks no host that is not upgraded yet.
-const LATER_SETTINGS: [&str; 7] = [
+const LATER_SETTINGS: [&str; 8] = [
     "archive.",
     "control.strict_access",
     "eth.announced_proposer",
     "eth.client_backlog",
     "eth.proof_blocks",
+    "node.strict_env",
     "node.trust",
     "raft.roster",
 ];

@@ -131,6 +131,9 @@ impl<'a> Draft<'a> {
         };
         draft.or_set(table::KV_LISTEN, &app)?;
         draft.or_set(table::ETH_ADDRESS, &eth)?;
+        if advice.contains(&table::RAFT_ROSTER.name) {
+            draft.or_set(table::NODE_STRICT_ENV, "true")?;
+        }
         if draft.is_voter() {
             draft.or_set(table::RAFT_ENABLE, "true")?;
             if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
