@@ -17,7 +17,7 @@ use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 use super::requests::{pausing, read_index, relaying};
-use super::{roster, settings_record};
+use super::{membership, roster, settings_record};
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::services::{
     Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
@@ -28,7 +28,6 @@ use crate::members::transport::{Caller, Serve};
 use crate::members::validate::{self, Known};
 use crate::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
 use crate::raft::change;
-use crate::raft::membership::Refusal;
 use crate::raft::succession;
 
 /// Returns the transport's request handler.
@@ -437,7 +436,7 @@ async fn join(
             Ok(())
         }
         Err(ChangeError::Refused(reason))
-            if reason == Refusal::OtherStorage(caller.name.clone()).to_string()
+            if reason == membership::Refusal::OtherStorage(caller.name.clone()).to_string()
                 && shared
                     .reader()
                     .roster()
