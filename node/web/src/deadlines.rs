@@ -22,7 +22,7 @@ const FORECAST_DELAY: i64 = HOUR / 2;
 
 /// Ends the note of a node that runs on certificates which its files no longer hold.
 #[doc(hidden)]
-pub const UNUSABLE_FILES: &str = "has unusable files, so a restart would fail: see `baton doctor`";
+pub const UNUSABLE_FILES: &str = "has unusable files, so a restart would fail: see `baton config check`";
 
 /// The kind of thing that ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

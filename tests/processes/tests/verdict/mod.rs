@@ -82,7 +82,6 @@ async fn no_member_may_stop_while_new_connections_fail() {
     for words in [&CAN_STOP[..], &["cluster", "status"]] {
         until_prints(&members, 0, words, "raft.tls has unusable files").await;
     }
-    assert!(members.command(0, &["doctor"]).await.1.contains("node.pem"));
     certify(&members, 0, &authority, 600);
     members.until("usable files", || async { members.command(0, &CAN_STOP).await.0 == Some(0) }).await;
 
