@@ -9,7 +9,7 @@ usage() {
 usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
   --certificates    only replace the certificates in an existing home
-  --if-empty        only make the home again, if its disk was lost; with repair_after, the unit runs this
+  --if-empty        only make the home again, if its disk was lost; otherwise keep its keys for that case
   --home DIR        only make the home DIR, as the current user, without systemd
   --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
 END
@@ -43,7 +43,6 @@ while [ $# -gt 0 ]; do
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
 [ -z "$certificates$if_empty" ] || [ -z "$new_chain$backup" ] || usage
-if [ -n "$if_empty" ] && [ -e "$home/data/baton" ]; then exit 0; fi
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 
@@ -64,6 +63,31 @@ put() { # source, path in the home
     # shellcheck disable=SC2016  # the inner shell expands $1
     as_node sh -c 'umask 077 && mkdir -p "${1%/*}" && cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1"' - "$home/$2" <"$1"
 }
+
+# A node loads a new key only at a start, so this directory has each key before the chain can need it.
+keep() { # path in the home, which is read with the node's rights
+    copy=$from/home/$1
+    mkdir -p "${copy%/*}" && as_node cat "$home/$1" >"$from/key.new" && sync "$from/key.new" && mv "$from/key.new" "$copy"
+}
+keep_keys() {
+    for file in "$home"/config/keys/*/signer.yaml "$home"/config/keys/*/signer.pub "$home"/config/keys/*/signer.json; do
+        name=${file#"$home/"}
+        [ ! -f "$file" ] || [ -e "$from/home/$name" ] || keep "$name" || return
+    done
+    if is_retired "$home" && ! is_retired "$from/home"; then keep config/signer.pub || return; fi
+    if is_retired "$home" && [ ! -e "$home/config/signer.json" ]; then rm -f "$from/home/config/signer.json"; fi
+    # An old or damaged disk lacks keys too, so only a recorded retirement removes one.
+    for key in "$from"/home/config/keys/*; do
+        if [ ! -d "$key" ] || [ -e "$home/config/keys/${key##*/}" ]; then continue; fi
+        grep -qs "key_retired.*${key##*/}" "$home"/audit.jsonl* && rm -r "$key" || return
+    done
+}
+if [ -n "$if_empty" ] && [ -e "$home/data/baton" ]; then
+    if ! { cmp -s "$home/config/node_key.json" "$from/home/config/node_key.json" && keep_keys; }; then
+        echo "install.sh: warning: $from and $home have different keys: deploy this host again" >&2
+    fi
+    exit 0
+fi
 
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }

@@ -426,3 +426,21 @@ fn a_new_home_refuses_a_variable_with_a_mistyped_section() {
     check("BATON_RAFTT_NODE_ID=w BATON_NODE_STRICT_ENV=false").unwrap();
     check("BATON_RAFT_NODE_ID=w").unwrap();
 }
+
+#[test]
+fn an_empty_disk_gets_the_keys_of_the_last_start() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let start = |home: &str| site.install("a", home, &["--if-empty"]).unwrap();
+    let keys = |words: &str| site.run("sh", &["-c", &format!("baton keys {words}")]).unwrap();
+    start("old");
+    start("a");
+    let added = keys("add --home a --generate --signer.passphrase_file out/hosts/a/passphrase");
+    for home in ["a", "old", "second"] {
+        start(home);
+    }
+    assert!(keys("list --home second").contains(added.trim()));
+    keys(&format!("retire --home a {added}"));
+    start("a");
+    start("third");
+    assert!(!keys("list --home third").contains(added.trim()));
+}
