@@ -21,6 +21,6 @@ say "== $built is built for devnets; for production and benchmarks, run 'make re
 engine=${ENGINE:-evm}
 # Each engine has its own chain directory.
 home=${DEVNET_HOME:-$target/devnet$([ "$engine" = kv ] || printf -- '-%s' "$engine")}
-say "== devnet in $home; Ctrl-C stops it, the next run resumes the chain"
+say "== devnet in $home; the next run resumes the chain"
 # shellcheck disable=SC2086  # split the flags into words
 exec "$built" devnet --engine "$engine" --nodes "${NODES:-3}" --home "$home" --sample ${FOR:+--for "$FOR"} ${DEVNET_FLAGS:-}

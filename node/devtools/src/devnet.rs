@@ -13,6 +13,7 @@ pub mod plan;
 pub mod printer;
 pub mod probe;
 pub mod process;
+mod readiness;
 pub mod report;
 pub mod sample;
 pub mod succession;

@@ -7,7 +7,8 @@ use std::process::Stdio;
 use baton::devnet::TIME_OVER;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
-use sim::process::{CALM, Devnet, PATIENCE, free_ports, pid};
+use sim::process::{CALM, Devnet, PATIENCE, baton, free_ports, pid};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -113,4 +114,26 @@ async fn a_taken_port_is_named_before_anything_starts() {
         assert!(stderr_text.contains(&format!("port {taken} (")), "{stderr_text}");
         assert!(!home.exists(), "nothing was made");
     }
+}
+
+#[tokio::test]
+async fn the_text_shows_the_url_the_sample_and_the_next_step() {
+    let (directory, port) = (tempfile::tempdir().expect("a temporary directory"), free_ports(14));
+    let mut command = Command::new(baton());
+    command
+        .args(["devnet", "--sample", "--base-port", &port.to_string(), "--home"])
+        .arg(directory.path().join("net"));
+    command.envs(CALM).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.spawn().expect("the program can be started");
+    let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+    let mut text = String::new();
+    while !text.contains("first-chain.md") {
+        let line = timeout(PATIENCE, lines.next_line()).await.expect(&text).expect("text").expect(&text);
+        text.extend([line.as_str(), "\n"]);
+    }
+    assert!(text.starts_with("one URL") && text.contains("executed \"hello=world\""), "{text}");
+    assert!(!text.contains("is starting") && !text.contains("is learner"), "{text}");
+    let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)).expect("it runs");
+    kill_process(id, Signal::TERM).expect("it is a child");
+    assert!(timeout(PATIENCE, child.wait()).await.expect("it ends").expect("it was a child").success());
 }

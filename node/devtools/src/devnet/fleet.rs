@@ -19,7 +19,8 @@ use crate::devnet::member_state::{Change, Seen, State};
 use crate::devnet::plan::{Member, Role, http_url};
 use crate::devnet::printer::{self, Printer};
 use crate::devnet::probe::{NodeView, Probe};
-use crate::devnet::report::{Detail, Event, Listening};
+use crate::devnet::readiness::Readiness;
+use crate::devnet::report::{Detail, Event, Listening, next_step_text, readiness_text};
 use crate::devnet::succession::{Succession, TakenOver, longest};
 use crate::devnet::table::{self, Row};
 use crate::devnet::{Error, StopSignals, TIME_OVER, home, process, sample};
@@ -50,6 +51,8 @@ struct Running {
     role: Option<(String, Option<u64>)>,
     /// The readiness that was last printed.
     ready: Option<bool>,
+    /// The readiness for the text output, which omits short changes.
+    readiness: Readiness,
     /// The first height observed after the process started listening.
     first_height: Option<u64>,
     /// Whether the `producing` event has been printed.
@@ -68,6 +71,7 @@ impl Running {
             view: None,
             role: None,
             ready: None,
+            readiness: Readiness::Ready,
             first_height: None,
             reported_producing: false,
             failover: None,
@@ -82,6 +86,7 @@ impl Running {
     fn forget(&mut self) {
         (self.view, self.role, self.ready) = (None, None, None);
         (self.first_height, self.reported_producing) = (None, false);
+        self.readiness = Readiness::Ready;
     }
 }
 
@@ -96,6 +101,7 @@ pub(super) struct Fleet {
     front: Front,
     sample: Sample,
     succession: Succession,
+    showed_next_step: bool,
 }
 
 /// The state of the sample transaction, which the devnet posts once as a demonstration.
@@ -118,7 +124,17 @@ impl Fleet {
         members.reverse();
         let sample = if sample { Sample::Wanted } else { Sample::Done };
         let succession = Succession::default();
-        Self { executable, waiting: members, running: vec![], printer, probe, front, sample, succession }
+        Self {
+            executable,
+            waiting: members,
+            running: vec![],
+            printer,
+            probe,
+            front,
+            sample,
+            succession,
+            showed_next_step: false,
+        }
     }
 
     /// Starts and monitors all processes until the devnet should stop. Returns the stop reason.
@@ -153,6 +169,7 @@ impl Fleet {
         let nodes = self.running.iter().filter(|running| running.member.role == Role::Node);
         self.front.observe(nodes.map(|node| node.view.as_ref()));
         self.sample().await;
+        self.print_notes();
         self.printer.table(|| {
             let mut rows: Vec<_> = self.running.iter().map(row).collect();
             table::compare(&mut rows);
@@ -164,7 +181,7 @@ impl Fleet {
     /// Starts the next member once all earlier ones are listening. The wait ensures that the DA server is up
     /// before any node starts.
     async fn start_next(&mut self) -> Result<(), Error> {
-        if self.running.iter().any(|running| matches!(running.state, State::Starting(_))) {
+        if self.is_starting() {
             return Ok(());
         }
         let Some(member) = self.waiting.last() else {
@@ -187,6 +204,31 @@ impl Fleet {
         let member = self.waiting.pop().expect("the next member is still there");
         self.running.push(Running::new(member, child, pid));
         Ok(())
+    }
+
+    /// Reports nodes that stay not ready, and prints the next step once the chain runs.
+    fn print_notes(&mut self) {
+        // A new cluster forms only once all of its nodes listen.
+        if !self.waiting.is_empty() || self.is_starting() {
+            return;
+        }
+        for Running { member, view, readiness, .. } in &mut self.running {
+            if let Some(NodeView { ready: Some(ready), reasons, .. }) = view.as_ref()
+                && readiness.see(*ready, Instant::now())
+            {
+                let reasons: &[String] = if *ready { &[] } else { reasons.as_slice() };
+                self.printer.note(&readiness_text(&member.name, reasons));
+            }
+        }
+        let runs = self.running.iter().any(|running| running.ready == Some(true));
+        if runs && matches!(self.sample, Sample::Done) && !self.showed_next_step {
+            self.showed_next_step = true;
+            self.printer.note(&next_step_text(&http_url(self.front.port)));
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        self.running.iter().any(|running| matches!(running.state, State::Starting(_)))
     }
 
     /// Returns the process id of the leader.

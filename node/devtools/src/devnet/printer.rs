@@ -73,6 +73,13 @@ impl<W: Write> Printer<W> {
         }
     }
 
+    /// Prints a text, except in JSON mode.
+    pub(super) fn note(&mut self, text: &str) {
+        if self.style != Style::Json {
+            self.line(text);
+        }
+    }
+
     /// Prints the buffered events and stops buffering. Call this once startup has finished or failed.
     pub fn release(&mut self) {
         for line in self.held.take().unwrap_or_default() {
@@ -152,6 +159,24 @@ mod tests {
         assert_eq!(lines[0]["role"], "da");
         assert_eq!(lines[1]["event"], "started");
         assert_eq!(lines[2]["event"], "stopping");
+    }
+
+    #[test]
+    fn routine_events_are_only_in_json_and_notes_only_in_text() {
+        let [text, json] = [Style::Text, Style::Json].map(|style| {
+            let mut printer = Printer::to(Vec::<u8>::new(), style);
+            printer.event("started", "node1", Detail::Process { pid: 4, log: "/log".to_owned() });
+            printer.event("not_ready", "node1", Detail::Ready { reasons: vec!["no blocks yet".to_owned()] });
+            for role in ["learner", "leader"] {
+                printer.event("role", "node1", Detail::Role { role: role.to_owned(), term: Some(1) });
+            }
+            printer.event("producing", "node2", Detail::Block { height: 2 });
+            printer.release();
+            printer.note("next");
+            printer
+        });
+        assert_eq!(String::from_utf8(text.out).unwrap(), "node1 is the leader\nnext\n");
+        assert_eq!(lines(json).len(), 5);
     }
 
     #[test]

@@ -168,9 +168,23 @@ impl Event {
 
 /// Formats a listening process as text.
 pub fn listening_text(listening: &Listening) -> String {
-    let kv = listening.kv.as_ref().map(|url| format!("  kv {url}")).unwrap_or_default();
-    let eth = listening.eth.as_ref().map(|url| format!("  wallets {url}")).unwrap_or_default();
-    format!("{} is listening: pid {}  rpc {}{kv}{eth}", listening.name, listening.pid, listening.rpc)
+    format!("{} is listening: pid {}  rpc {}", listening.name, listening.pid, listening.rpc)
+}
+
+/// Returns the last lines of a successful start.
+pub(super) fn next_step_text(url: &str) -> String {
+    format!(
+        "\nthe chain is running: open {url} to see its blocks; Ctrl-C stops it\n\
+         next, create a chain of your own: docs/start/first-chain.md"
+    )
+}
+
+/// Formats a node's readiness as text. A ready node has no reasons.
+pub(super) fn readiness_text(name: &str, reasons: &[String]) -> String {
+    match reasons {
+        [] => format!("{name} is ready"),
+        _ => format!("{name} is not ready: {}", reasons.join("; ")),
+    }
 }
 
 /// Returns the wallet setup instructions for an Ethereum chain.
@@ -185,7 +199,8 @@ fn wallets_text(chain_id: u64) -> String {
 pub(super) fn is_routine(event: &Event) -> bool {
     match &event.detail {
         Detail::Role { role, .. } => role != "leader",
-        detail => matches!(detail, Detail::Initialised { .. } | Detail::Block { .. }),
+        Detail::Process { .. } => event.event == "started",
+        detail => matches!(detail, Detail::Initialised { .. } | Detail::Ready { .. } | Detail::Block { .. }),
     }
 }
 
@@ -202,15 +217,19 @@ pub fn event_text(event: &Event) -> String {
             format!("{name} was restarted by hand: pid {pid} (its log is where it was started, not in {log})")
         }
         Detail::Process { pid, log } => format!("{name} is starting: pid {pid}, log {log}"),
+        // The log does not explain a `kill -9`.
+        Detail::Ended { pid, ending: Ending { signal: Some(9), .. }, restart, .. } => {
+            format!("{name} was killed by signal 9 (pid {pid}); restart it with:\n    {restart}")
+        }
         Detail::Ended { pid, ending, restart, log, tail } => {
             let tail: String = tail.iter().map(|line| format!("    | {line}\n")).collect();
             let how = ending_text(*ending);
             format!("{name} {how} (pid {pid}); the end of {log}:\n{tail}  restart it with:\n    {restart}")
         }
+        Detail::Role { role, .. } if role == "leader" => format!("{name} is the leader"),
         Detail::Role { role, term: Some(term) } => format!("{name} is {role} in term {term}"),
         Detail::Role { role, term: None } => format!("{name} is {role}"),
-        Detail::Ready { reasons } if reasons.is_empty() => format!("{name} is ready"),
-        Detail::Ready { reasons } => format!("{name} is not ready: {}", reasons.join("; ")),
+        Detail::Ready { reasons } => readiness_text(name, reasons),
         Detail::Failover { from, term, height, gap_ms } => {
             format!(
                 "{name} took over from {from} in term {term}: {gap_ms} ms between two blocks, height {height}"
@@ -306,6 +325,17 @@ mod tests {
             "restart": "/bin/baton start --home '/n/my node'", "log": "/n/node1/log", "tail": ["x"],
         });
         assert_eq!(serde_json::to_value(event).unwrap(), wanted);
+    }
+
+    #[test]
+    fn the_log_is_shown_after_a_crash_but_not_after_a_kill() {
+        for (signal, is_shown) in [(6, true), (9, false)] {
+            let (ending, tail) = (Ending { code: None, signal: Some(signal) }, vec!["last line".to_owned()]);
+            let text =
+                event_text(&Event::ended("T".to_owned(), &node(), Path::new("/bin/baton"), 5, ending, tail));
+            assert_eq!(text.contains("last line"), is_shown, "{text}");
+            assert!(text.contains("/bin/baton start"), "{text}");
+        }
     }
 
     #[test]
