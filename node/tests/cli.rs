@@ -329,7 +329,7 @@ fn an_invalid_setup_exits_78_before_the_store_is_opened() {
     refused(&[], "signer.json");
     fs::remove_file(home.signer()).unwrap();
     refused(&[], "signer.json");
-    replace(&home.config(), "block_time: 1s", "blocktime: 1s");
+    replace(&home.config(), "\nnode:\n", "\nnode:\n  blocktime: 1s\n");
     refused(&[], "blocktime");
     fs::remove_file(home.config()).unwrap();
     refused(&[], "baton init");

@@ -73,6 +73,13 @@ fn a_new_chain_gets_all_recommended_values() {
 }
 
 #[test]
+fn init_writes_no_default_that_was_not_chosen() {
+    let settings = Homes::with_first("--node.block_time 1s", &[]).settings("first");
+    let defaults = settings.iter().filter(|one| one.is_set() && one.value == one.key.default_value());
+    assert_eq!(defaults.map(|one| one.key.name).collect::<Vec<_>>(), ["node.block_time", "da.address"]);
+}
+
+#[test]
 fn flags_and_variables_override_recommended_values() {
     let homes = Homes::with_first("--eth.order arrival", &[("BATON_ETH_SENDER_TXS", "0")]);
     assert_eq!(homes.pool("first"), ["arrival", "1", "0"]);

@@ -31,7 +31,9 @@ use futures::executor::block_on;
 use record::Record;
 use uuid::Uuid;
 
-use crate::config::template::template;
+use crate::config::recommended::is_plain_default;
+use crate::config::settings::Source;
+use crate::config::template::partial_template;
 use crate::config::value::reachable;
 use crate::config::{Config, Env, Flags, Settings, Warning, config_file, table};
 use crate::exit::ExitError;
@@ -126,7 +128,10 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     // arguments apply.
     record.write(files, Overwrite::Replace)?;
     let path = config_file(root);
-    let text = template(&config.settings);
+    // ev-node writes all of its keys, so a default in its file is no choice.
+    let text = partial_template(&config.settings, |one| {
+        !(one.key.is_evnode() && matches!(one.source, Source::File { .. }) && is_plain_default(one))
+    });
     put_file(&path, text.as_bytes(), Path::new("the settings of the old home and the command line"))?;
     put_file(&files.genesis(), &old.genesis_bytes, &from.join("config/genesis.json"))?;
     keys::copy_keys(&old.files, files, &config.settings)?;
@@ -237,6 +242,7 @@ fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<(Config, V
     // ev-node's key-value app has its own format of state roots, so the new node must use that format too.
     if !is_evm(&flags)
         && is_unset(&flags, table::ENGINE_KV_ROOTS.name)
+        && old.settings.value(table::ENGINE_KIND) == "kv"
         && !old.settings.setting(table::ENGINE_KV_ROOTS).is_set()
     {
         flags.0.insert(table::ENGINE_KV_ROOTS.name, "testapp".to_owned());

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use baton::config::{Env, Flags, Settings};
 use baton::home::Home;
 use baton::import::judge::Refusal;
 use baton_messages::genesis::Genesis;
@@ -459,13 +460,9 @@ async fn the_chain_of_a_single_sequencer_goes_on_in_a_cluster() {
 
 /// Returns the header and data namespaces from a home's configuration.
 fn target_namespaces(home: &Home) -> [String; 2] {
-    let text = fs::read_to_string(home.config()).expect("there is one");
-    let value = |key: &str| {
-        let line = text.lines().find(|line| line.trim_start().starts_with(&format!("{key}:")));
-        let value = line.and_then(|line| line.split_once(':')).expect("it is set").1;
-        value.trim().trim_matches(['"', '\'']).to_owned()
-    };
-    [value("namespace"), value("data_namespace")]
+    let settings =
+        Settings::gather(Some(&home.config()), &Flags::default(), &Env::default()).expect("it is valid");
+    ["da.namespace", "da.data_namespace"].map(|key| settings.text(key))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -506,10 +503,17 @@ async fn what_cannot_be_imported_is_refused_and_nothing_is_made() {
     let output = output.expect("the program can be started");
     assert_eq!(output.status.code(), Some(64), "{}", String::from_utf8_lossy(&output.stderr));
 
+    // ev-node's file lists its defaults.
+    write("instrumentation:\n  max_open_connections: 3\n");
     // Simulate an interrupted import. `init` must refuse to start a new chain in that home, and a second
     // import must complete the first.
     let (code, printed) = target.command(0, &words(&import_args(&site.home, &passphrase))).await;
     assert_eq!(code, 0, "{printed}");
+    let imported = fs::read_to_string(target.home(0).config()).expect("the import wrote it");
+    assert!(
+        !imported.contains("max_open_connections:") && imported.contains("kv_roots: \"tree\""),
+        "{imported}"
+    );
     fs::remove_dir_all(target.home(0).store()).expect("it is there");
     let (code, printed) = target.command(0, &["init"]).await;
     assert_eq!(code, 78, "{printed}");

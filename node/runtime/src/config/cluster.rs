@@ -117,7 +117,7 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
             return Err(contradiction(s, member, table::NODE_AGGREGATOR, rule));
         }
     }
-    // `raft.enable: false` conflicts with being a member only if the operator chose that value. A generated
+    // `raft.enable: false` conflicts with being a member only if the operator chose that value. An older generated
     // `evnode.yaml` contains the value by default. Only a flag or an environment variable therefore counts as
     // the operator's choice.
     let is_explicit = matches!(s.setting(table::RAFT_ENABLE).source, Source::Flag(_) | Source::Env(_));

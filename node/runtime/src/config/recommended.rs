@@ -7,6 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::config::scope::SharedKey;
+use crate::config::settings::Setting;
 use crate::config::template::yaml;
 use crate::config::{Settings, table};
 
@@ -121,6 +122,14 @@ const fn is_among(name: &str, mut keys: &[SharedKey]) -> bool {
         keys = rest;
     }
     false
+}
+
+/// Returns whether a value taken from another node can be left unset. The default of a setting with a recommendation
+/// cannot, because it records that the chain has the weaker choice.
+#[doc(hidden)]
+#[must_use]
+pub fn is_plain_default(setting: &Setting) -> bool {
+    setting.value == setting.key.default_value() && RECOMMENDED.iter().all(|one| one.key != setting.key.name)
 }
 
 /// Returns the recommendations for this node whose setting no flag, variable or file sets.

@@ -18,6 +18,8 @@ const HEAD: &str = "# Settings
 3. the file;
 4. the default.
 
+A generated file holds the values that were chosen or differ from the default. To change another setting, add it under its section; a section may appear only once.
+
 An unknown key or an invalid value ends the program with exit code 78 before anything is opened, even if another source overrides the value. An unknown flag exits with 64. The last line on stderr
 names the key, the value, its source and the violated rule. `baton config check` checks settings, genesis, keys and certificates; `baton config show` prints all values and
 sources, without secrets.

@@ -92,7 +92,7 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
     let heartbeat_timeout = settings.setting(table::RAFT_HEARTBEAT_TIMEOUT);
     let overridden = own.into_iter().all(|key| !settings.value(key).is_zero());
     // `raft.heartbeat_timeout` has no effect if the heartbeat interval and both election timeouts are set.
-    // Warn only about a non-default value, because `baton init` writes the default into `evnode.yaml`.
+    // Warn only about a non-default value, because older generated files contain the default.
     if overridden && heartbeat_timeout.value != heartbeat_timeout.key.default_value() {
         warnings.push(warning(heartbeat_timeout, "the other three Raft times are set"));
     }

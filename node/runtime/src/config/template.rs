@@ -1,13 +1,17 @@
-//! Generates the commented configuration file of a new home.
+//! Generates the commented configuration file of a new home. It omits the settings that are left at their default.
 
 use std::fmt::Write;
 
 use serde_yaml_ng::Value as Yaml;
 
-use crate::config::recommended::RECOMMENDED;
 use crate::config::settings::{Setting, Settings, Source};
 use crate::config::value::Value;
 use crate::config::{signer, table};
+
+const HEAD: &str =
+    "# Settings of a Baton node; all others have their default. Paths are relative to the home.
+# `baton config show` prints every value, and `baton config reference` explains them.
+";
 
 /// Renders the configuration file. Loading it yields the same values, except for secrets that came from the
 /// environment.
@@ -19,9 +23,9 @@ pub fn template(settings: &Settings) -> String {
 /// Renders a configuration file with only the selected settings.
 #[doc(hidden)]
 pub fn partial_template(settings: &Settings, is_selected: impl Fn(&Setting) -> bool) -> String {
-    let mut text = "# Settings of a Baton node. Paths are relative to the home; `baton config reference` has more details.\n".to_owned();
+    let mut text = HEAD.to_owned();
     let mut open: Vec<&str> = vec![];
-    for setting in settings.iter().filter(|setting| is_selected(setting) && has_effect(settings, setting)) {
+    for setting in settings.iter().filter(|setting| is_selected(setting) && is_written(settings, setting)) {
         let mut path: Vec<_> = setting.key.name.split('.').collect();
         let name = path.pop().expect("a name has a last part");
         let shared = open.iter().zip(&path).take_while(|(one, two)| one == two).count();
@@ -33,27 +37,27 @@ pub fn partial_template(settings: &Settings, is_selected: impl Fn(&Setting) -> b
         }
         let indent = "  ".repeat(path.len());
         let _ = writeln!(text, "{indent}# {}", setting.key.doc);
-        // Keep secrets from the environment out of the file, because the file gets copied and backed up.
-        let stays_out = setting.key.secret && matches!(setting.source, Source::Env(_));
-        let value = if stays_out { setting.key.default_value() } else { setting.value.clone() };
-        // An unset setting with a recommendation stays unset, so that `config check` still recommends it.
-        let stays_unset = !setting.is_set() && RECOMMENDED.iter().any(|one| one.key == setting.key.name);
-        // With an external client, an unset address has another default, because the client uses this one.
-        let is_taken = !setting.is_set()
-            && setting.key.name == table::ETH_ADDRESS.name
-            && settings.value(table::ENGINE_KIND) == "engine-api";
-        let comment = if stays_unset || is_taken { "# " } else { "" };
-        let _ = writeln!(text, "{indent}{comment}{name}: {}", yaml(&value));
+        let _ = writeln!(text, "{indent}{name}: {}", yaml(&setting.value));
         open = path;
     }
     text
 }
 
-/// Returns whether the setting belongs in the file. Baton ignores some keys of ev-node, and does not support
-/// some others. Such a key is omitted if it has its default value, and so is a key of another type of signer.
-fn has_effect(settings: &Settings, setting: &Setting) -> bool {
-    let is_used = setting.key.has_effect() && !signer::is_unused(settings, setting.key.name);
-    is_used || setting.value != setting.key.default_value()
+/// Returns whether the setting belongs in the file.
+///
+/// A chosen default is written, because the presence of a key can matter: it ends a recommendation, for example.
+fn is_written(settings: &Settings, setting: &Setting) -> bool {
+    let key = setting.key;
+    // Keep secrets from the environment out of the file, because the file gets copied and backed up.
+    if key.secret && matches!(setting.source, Source::Env(_)) {
+        return false;
+    }
+    // `baton import` assumes ev-node's state roots for a key-value chain whose file names none.
+    let names_roots = key.name == table::ENGINE_KV_ROOTS.name && settings.value(table::ENGINE_KIND) == "kv";
+    // The address must be filled in. If a backup lacks this line, `backup verify` assumes that it was withheld.
+    let is_required = key.name == table::DA_ADDRESS.name;
+    let is_used = key.has_effect() && !signer::is_unused(settings, key.name);
+    names_roots || is_required || (setting.is_set() && is_used) || setting.value != key.default_value()
 }
 
 /// Formats a value as YAML.
@@ -93,13 +97,36 @@ mod tests {
         assert!(!template(&settings).contains("token-1"));
     }
 
+    /// Returns the sorted keys of the file that these flags generate.
+    fn written(given: &[(&'static str, &str)]) -> Vec<&'static str> {
+        let flags = Flags(given.iter().map(|(key, value)| (*key, (*value).to_owned())).collect());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, template(&Settings::gather(None, &flags, &Env::default()).unwrap())).unwrap();
+        let read = Settings::gather(Some(file.path()), &Flags::default(), &Env::default()).unwrap();
+        let mut keys: Vec<_> = read.iter().filter(|one| one.is_set()).map(|one| one.key.name).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    #[test]
+    fn only_chosen_values_with_an_effect_are_written() {
+        let given = [("engine.kind", "evm"), ("node.block_time", "1s"), ("clear_cache", "false")];
+        assert_eq!(written(&given), ["da.address", "engine.kind", "node.block_time"]);
+    }
+
+    #[test]
+    fn a_key_value_chain_always_names_its_state_roots() {
+        assert_eq!(written(&[]), ["da.address", "engine.kv_roots"]);
+    }
+
     #[test]
     fn an_external_clients_port_is_not_written_as_the_nodes() {
-        for (kind, is_written) in [("evm", true), ("engine-api", false)] {
-            let flags = Flags([("engine.kind", kind.to_owned())].into_iter().collect());
-            let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
-            assert_eq!(template(&settings).contains("\n  address: \"127.0.0.1:8545\""), is_written, "{kind}");
-        }
+        let external = ("engine.kind", "engine-api");
+        assert_eq!(written(&[external]), ["da.address", "engine.kind"]);
+        assert_eq!(
+            written(&[external, ("eth.address", "127.0.0.1:8545")]),
+            ["da.address", "engine.kind", "eth.address"]
+        );
     }
 
     #[test]

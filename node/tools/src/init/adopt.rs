@@ -9,7 +9,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
 use baton_transport::inquiry::InquiryError;
 
-use crate::config::recommended::RECOMMENDED;
+use crate::config::recommended::is_plain_default;
 use crate::config::text::quoted;
 use crate::config::{Config, Env, Flags, Settings, table};
 use crate::exit::{ExitCode, ExitError};
@@ -36,7 +36,7 @@ pub(super) enum Given<'a> {
 pub(super) struct Adopted {
     address: String,
     fetched: Fetched,
-    /// The values of the settings that were not given.
+    /// The values of the settings that were not given, without plain defaults.
     pub(super) flags: Flags,
     /// The engine's file, unless the home has it or needs none.
     file: Option<Vec<u8>>,
@@ -205,6 +205,7 @@ impl Given<'_> {
             adopted.0.insert(window.name, seconds.max(given.value(window)).to_string());
         }
         let (config, _) = Config::without_file(root, &with(&adopted), env)?;
+        adopted.0.retain(|name, _| !is_plain_default(config.settings.get(name)));
         Ok((adopted, config))
     }
 }
@@ -234,11 +235,7 @@ impl Adopted {
             fetched.hash, fetched.genesis.chain_id
         ));
         for setting in flags.0.keys().map(|name| config.settings.get(name)) {
-            // Here the default is the weaker choice, so the operator must see it.
-            let has_recommendation = RECOMMENDED.iter().any(|one| one.key == setting.key.name);
-            if has_recommendation || setting.value != setting.key.default_value() {
-                note(&format!("  {}: {}", setting.key.name, setting.shown()));
-            }
+            note(&format!("  {}: {}", setting.key.name, setting.shown()));
         }
         if !fetched.ignored.is_empty() {
             note(&format!(

@@ -6,7 +6,7 @@ use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
-use crate::config::template::partial_template;
+use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::keys::layout;
@@ -14,19 +14,6 @@ use crate::profile::chain_file;
 
 const UNIT: &str = include_str!("../../../../contrib/baton.service");
 const INSTALL: &str = include_str!("../../../../contrib/install.sh");
-
-/// Settings that the first release with plans refuses as unknown. A host's file has them only if they are set, so that
-/// running a plan again breaks no host that is not upgraded yet.
-const LATER_SETTINGS: [&str; 8] = [
-    "archive.",
-    "control.strict_access",
-    "eth.announced_proposer",
-    "eth.client_backlog",
-    "eth.proof_blocks",
-    "node.strict_env",
-    "node.trust",
-    "raft.roster",
-];
 
 /// The first line of a derived file.
 pub(super) const GENERATED: &str = "# Written by `baton cluster plan`. Change the plan, not this file.\n";
@@ -55,10 +42,7 @@ pub(super) fn check_role(node: &Node<'_>) -> Result<(), ExitError> {
 /// Writes all files of a host but its own keys and certificates.
 pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> Result<Change, ExitError> {
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
-    let is_later = |name: &str| LATER_SETTINGS.iter().any(|prefix| name.starts_with(prefix));
-    let settings = |settings| {
-        format!("{GENERATED}{}", partial_template(settings, |one| one.is_set() || !is_later(one.key.name)))
-    };
+    let settings = |settings: &Settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
     let key = (role == Role::Member).then_some(&chain.key);
     let unit = unit(key.is_some_and(|key| key.passphrase.is_some()));
