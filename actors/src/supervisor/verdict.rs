@@ -50,10 +50,11 @@ impl Handler<Checked> for Supervisor {
 /// Fits a reason into a status report. It ends after a word, unless that would lose half of it.
 pub(super) fn shorten(reason: &mut String) {
     if reason.len() > MAX_REASON_BYTES {
-        let kept = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES - '…'.len_utf8())];
+        let floor = |end: usize| (0..=end).rfind(|end| reason.is_char_boundary(*end)).unwrap_or_default();
+        let kept = &reason[..floor(MAX_REASON_BYTES - '…'.len_utf8())];
         match kept.rfind(' ').filter(|space| *space > MAX_REASON_BYTES / 2) {
             Some(space) => reason.replace_range(space.., " …"),
-            None => reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES)),
+            None => reason.truncate(floor(MAX_REASON_BYTES)),
         }
     }
 }

@@ -75,14 +75,17 @@ async fn a_full_node_joins_a_cluster_by_a_snapshot() {
     let peers = members.peer_address(1).await;
     let flags = [&SNAPSHOTS[..], &["--evnode.p2p.peers", &peers]].concat();
     // DA could deliver this short chain before the peer is connected.
-    let mut late = Follower::new(&genesis, "", &flags).await;
+    let namespaces = [("--da.namespace", "chaos-headers"), ("--da.data_namespace", "chaos-data")];
+    let mut late = Follower::of(&genesis, &namespaces, &flags).await;
     late.start();
     late.until("its first answer", || async { late.status().await.is_object() }).await;
     late.until("a snapshot", || async { taken(&late).await.0 > 0 }).await;
+    assert_eq!(taken(&late).await.1, 0);
+    late.terminate().await;
+    late.start_with(&[("BATON_DA_ADDRESS", da.clone())]);
     let height = members.height().await;
     late.reach(height + 5).await;
     load.stop().await;
-    assert_eq!(taken(&late).await.1, 0);
 
     // Restore a second node from the copy. This node downloads no snapshot, and syncs only from DA.
     let alone = ["--evnode.snapshot.join_blocks", "0"];
