@@ -10,6 +10,7 @@ node.scrape_interval: duration
 node.max_clock_drift: duration
 node.catchup_timeout: duration
 node.confirm_tip: text
+node.strict_env: bool
 node.trust_tip: text
 node.trusted_block: text
 node.archive: bool
@@ -35,6 +36,16 @@ da.batch_min_items: number
 da.start_height: number
 da.max_blob_bytes: bytes
 da.max_response_bytes: bytes
+archive.url: text
+archive.endpoint: text
+archive.region: text
+archive.access_key_id: text
+archive.secret_access_key: text
+archive.interval: duration
+archive.snapshot_interval: duration
+archive.keep_snapshots: number
+archive.keep_blocks: number
+archive.restore_without_peers: bool
 p2p.listen_address: text
 p2p.peers: text
 p2p.blocked_peers: text
