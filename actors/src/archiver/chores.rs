@@ -1,5 +1,6 @@
 //! The leader's long tasks, which run beside its rounds: snapshots, and the removal of old objects.
 
+use baton_messages::chain::Header;
 use baton_messages::codec;
 use baton_messages::snapshot::Offer;
 use baton_messages::types::Height;
@@ -19,27 +20,31 @@ impl Task {
         has_failed: bool,
     ) -> Result<Option<Listed>, Error> {
         let Some(snapshots) = &self.snapshots else { return Ok(None) };
-        let height = match head.snapshots.last() {
-            Some(last) => snapshots.newest().filter(|newest| *newest > last.height),
-            None if has_failed => snapshots.newest().filter(|newest| *newest >= head.first),
-            // The oldest one has the most blocks above it, which a restore needs. But it is also the next to go.
-            None => {
-                let complete = snapshots.list()?.into_iter().filter(|stored| stored.is_complete);
-                complete.map(|stored| stored.manifest.height).find(|height| *height >= head.first)
-            }
+        let is_due = |header: &Header| {
+            head.snapshots.last().is_none_or(|last| {
+                last.proposer != hex::encode(&header.proposer_address)
+                    || last.time.plus(self.setup.snapshot_interval) <= header.time
+            })
         };
-        // A reader verifies the state with the next two blocks.
-        let Some(height) = height.filter(|height| height.next() < head.point.height) else { return Ok(None) };
+        if !self.reader.header(head.last)?.is_some_and(|last| is_due(&last)) {
+            return Ok(None);
+        }
+        // A reader verifies the state with the next two blocks, which the very newest snapshot may always lack.
+        let usable =
+            head.snapshots.last().map_or(head.first, |last| last.height.next())..head.point.height.previous();
+        let complete = snapshots.list()?.into_iter().filter(|stored| stored.is_complete);
+        let heights = complete.map(|stored| stored.manifest.height).filter(|height| usable.contains(height));
+        // The oldest one has the most blocks above it, which a restore needs. But it is also the next to go.
+        let height = if head.snapshots.is_empty() && !has_failed { heights.min() } else { heights.max() };
+        let Some(height) = height else { return Ok(None) };
         let Some(next) = self.reader.header(height.next())? else { return Ok(None) };
         let (time, proposer) = (next.time, hex::encode(&next.proposer_address));
-        let is_due =
-            |last: &Listed| last.proposer != proposer || last.time.plus(self.setup.snapshot_interval) <= time;
         // Across a rotation, those two blocks prove nothing.
         let is_provable = self
             .reader
             .header(height.next().next())?
             .is_some_and(|it| it.proposer_address == next.proposer_address);
-        if !head.snapshots.last().is_none_or(is_due) || !is_provable {
+        if !is_due(&next) || !is_provable {
             return Ok(None);
         }
         let Some(offer) = snapshots.offer(height)? else { return Ok(None) };

@@ -61,6 +61,9 @@ impl Task {
         self.upload_profile(head).await?;
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         match done {
+            // The archive may have been emptied since the upload.
+            Some(Done::Snapshot(snapshot))
+                if unless_lost(archive.offer(snapshot.height).await)?.is_none() => {}
             Some(Done::Snapshot(snapshot)) => self.setup.retention.add(head, snapshot),
             Some(Done::Repair(step)) => step.record(head),
             None => {}

@@ -215,6 +215,18 @@ fn a_repair_gives_up_what_is_pruned_and_uploads_a_new_snapshot() {
 }
 
 #[test]
+fn snapshots_are_uploaded_although_each_round_finds_a_newer_one() {
+    cluster_run(7, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 0);
+        let interval = ClusterPlan::default().block_time * 40;
+        cluster.machine(0).use_archive(Setup { interval, ..bucket.setup(Retention::default()) });
+        archive(&mut cluster, &bucket, 400);
+        let head = head(&bucket);
+        assert!(head.snapshots.last().is_some_and(|it| it.height.0 + 160 >= head.last.0), "{head:?}");
+    });
+}
+
+#[test]
 fn a_second_history_of_the_chain_overwrites_nothing() {
     let bucket = cluster_run(5, |seed| {
         let (mut cluster, bucket) = start(seed, None, 0);
