@@ -270,6 +270,7 @@ impl Lookout {
             waits_for_da: self.setup.waits_for_da,
             waited,
         };
+        let is_applying = facts.end > facts.tip && self.reader.is_sole_voter();
         let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
             Ok(None) => (TipDoubted::default(), false),
             Ok(Some(source)) => (self.confirm(&source), false),
@@ -277,6 +278,10 @@ impl Lookout {
                 (TipDoubted::new(doubt.to_string(), doubt != Doubt::Applying), false)
             }
             Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
+            // An election is about to commit another block, which would make the code void.
+            Err(_) if is_applying && waited < PATIENCE => {
+                (TipDoubted::new(Doubt::Looking.to_string(), true), true)
+            }
             Err(doubt) => {
                 let unused =
                     if self.setup.trusted_tip.is_empty() { "" } else { "; node.trust_tip has another code" };
