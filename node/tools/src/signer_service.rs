@@ -123,7 +123,7 @@ pub fn prepare(args: &ServeArgs) -> Result<(Config, GuardedKey), ExitError> {
 /// Returns an error if a certificate file is invalid, or a port cannot be bound.
 pub async fn serve(config: Config, key: GuardedKey, stop: impl Future<Output = ()>) -> Result<(), ExitError> {
     if config.allowed.is_empty() {
-        warn!("every certificate of the authority can sign: list the members with --allow");
+        warn!("every node certificate of the authority can sign: list the members with --allow");
     }
     let server = Server::bind(config, key).await.map_err(|error| match error {
         StartError::Tls(error) => {

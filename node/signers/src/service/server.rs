@@ -195,8 +195,9 @@ fn admit(allowed: &[String], client: &ClientCertificate, now: i64) -> Result<(),
     if (allowed.is_empty() && client.can_serve) || allowed.iter().any(matches) {
         return Ok(());
     }
+    let fault = if allowed.is_empty() { "not a node's, and not" } else { "not" };
     Err(Status::permission_denied(format!(
-        "the certificate of {name:?} is not in the service's --allow list"
+        "the certificate of {name:?} is {fault} in the service's --allow list"
     )))
 }
 
