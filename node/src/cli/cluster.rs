@@ -22,7 +22,7 @@ use crate::plan::{self, PlanArgs};
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
 pub struct HandOffArgs {
-    /// The new leader [default: the voter with the smallest lag].
+    /// The new leader [default: a caught-up voter with the highest priority].
     #[arg(long, value_name = "NODE")]
     pub to: Option<String>,
 
