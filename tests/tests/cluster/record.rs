@@ -293,3 +293,18 @@ fn a_record_that_cannot_be_written_stays_unusable() {
         wait_for_spare(cluster);
     });
 }
+
+/// A full etcd serves reads, and a follower has no reason of its own to write.
+#[test]
+fn both_members_notice_a_store_that_takes_no_writes() {
+    with_record(2, |cluster, store, _| {
+        store.set_fault(None, Some(RecordFault::Late(3_600_000)));
+        cluster.pass(SECOND * 17);
+        for _ in 0..24 {
+            assert_eq!([0, 1].map(|index| cluster.metrics(index).raft.record_usable.get()), [0, 0]);
+            cluster.pass(SECOND / 2);
+        }
+        store.heal();
+        wait_for_spare(cluster);
+    });
+}

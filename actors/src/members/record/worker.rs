@@ -22,6 +22,8 @@ use crate::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError};
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of writes per request that may end in a conflict.
 const MAX_ATTEMPTS: usize = 4;
+/// Time without a write after which a member tests one. A full or read-only store still serves reads.
+const WRITE_TEST_INTERVAL: Duration = Duration::from_secs(15);
 
 pub(super) async fn call<T>(reply: Reply<T>) -> Result<T, VoteStoreError> {
     let late = || VoteStoreError::Unavailable(format!("no reply within {CALL_TIMEOUT:?}"));
@@ -60,9 +62,18 @@ struct Session {
     store: Arc<dyn VoteStore>,
     /// The object as the previous request left it. A write can start from it, because a conflict reveals a change.
     known: Option<(Stored, RecordState)>,
+    /// The time of the last write, or else of the session's start. `None` after a failed write: a read then proves nothing.
+    writable_at: Option<Instant>,
 }
 
 impl Session {
+    /// Replaces the object. A conflict also shows that the store takes writes.
+    async fn write(&mut self, stored: &Stored, value: String) -> Result<Stored, VoteStoreError> {
+        let written = call(self.store.replace(stored, value)).await;
+        self.writable_at = matches!(written, Ok(_) | Err(VoteStoreError::Conflict)).then(Instant::now);
+        written
+    }
+
     /// Reads the record, and checks that it may still vote.
     async fn read(&self, link: &RecordLink) -> Result<(Stored, RecordState), Trouble> {
         let stored = call(self.store.read()).await?.ok_or(Trouble::Missing)?;
@@ -101,7 +112,7 @@ impl Session {
             if planted(Mutation::RecordWithoutCas) {
                 stored = call(self.store.read()).await?.unwrap_or(stored);
             }
-            match call(self.store.replace(&stored, next.encode())).await {
+            match self.write(&stored, next.encode()).await {
                 Ok(written) => {
                     metrics.record_writes.inc();
                     return Ok(self.known.insert((written, next)).1);
@@ -113,10 +124,10 @@ impl Session {
         Err(VoteStoreError::Conflict.into())
     }
 
-    /// Writes the record back unchanged, to test the permission. A conflict shows the permission too.
+    /// Writes the record back unchanged, as a test.
     async fn rewrite(&mut self) -> Result<(), Trouble> {
         let Some((stored, _)) = self.known.take() else { return Ok(()) };
-        match call(self.store.replace(&stored, stored.value.clone())).await {
+        match self.write(&stored, stored.value.clone()).await {
             Ok(_) | Err(VoteStoreError::Conflict) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -130,13 +141,11 @@ pub(crate) struct Worker {
     metrics: Metrics,
     session: Option<Session>,
     throttle: LogThrottle,
-    /// Whether the store has denied access and no write has succeeded since. A read proves nothing then.
-    is_denied: bool,
 }
 
 impl Worker {
     pub(crate) fn new(link: Arc<RecordLink>, access: ThirdVote, metrics: Metrics) -> Self {
-        Self { link, access, metrics, session: None, throttle: LogThrottle::default(), is_denied: false }
+        Self { link, access, metrics, session: None, throttle: LogThrottle::default() }
     }
 
     /// Serves the queue. The reads of a batch share one request, so that they do not delay commits.
@@ -152,7 +161,7 @@ impl Worker {
                 let Some(member) = member.filter(|_| is_wanted) else { continue };
                 let outcome = match latest.take().filter(|(of, _)| change.is_none() && *of == identity) {
                     Some((_, outcome)) => outcome,
-                    None => self.serve(member, change).await,
+                    None => self.serve(member, change, reply.is_none()).await,
                 };
                 if let Some(reply) = reply {
                     let _ = reply.send(outcome.clone());
@@ -162,7 +171,13 @@ impl Worker {
         }
     }
 
-    async fn serve(&mut self, member: Member, change: Option<Change>) -> Result<RecordState, Trouble> {
+    /// `has_time` is set if no caller waits for the outcome.
+    async fn serve(
+        &mut self,
+        member: Member,
+        change: Option<Change>,
+        has_time: bool,
+    ) -> Result<RecordState, Trouble> {
         let began = Instant::now();
         let outcome = async {
             let session = match self.session.take().filter(|session| session.member == member) {
@@ -171,20 +186,21 @@ impl Worker {
                     store: open(&self.access, &member.address)?,
                     member: member.clone(),
                     known: None,
+                    writable_at: Some(began),
                 },
             };
             let session = self.session.insert(session);
             let state = session.apply(&self.link, change, &self.metrics).await?;
-            if self.is_denied {
+            if session.writable_at.is_none_or(|at| has_time && at.elapsed() >= WRITE_TEST_INTERVAL) {
                 session.rewrite().await?;
             }
             Ok(state)
         };
         let outcome = outcome.await;
-        self.is_denied = match &outcome {
-            Ok(_) => false,
-            Err(trouble) => self.is_denied || matches!(trouble, Trouble::Store(VoteStoreError::Denied(_))),
-        };
+        if let (Some(session), Err(Trouble::Store(VoteStoreError::Denied(_)))) = (&mut self.session, &outcome)
+        {
+            session.writable_at = None;
+        }
         if self.link.serves(Some(&member)) {
             self.note(&member.address, began, &outcome);
         }
