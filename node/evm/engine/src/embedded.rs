@@ -100,7 +100,7 @@ pub struct Evm {
 pub(crate) struct LoadedState {
     pub(crate) head: Head,
     block: BlockRecord,
-    state: State,
+    pub(crate) state: State,
 }
 
 /// Reason why the engine's state cannot be opened.

@@ -13,6 +13,7 @@ pub mod records;
 mod storage;
 pub mod tables;
 pub mod trie;
+mod values;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -26,6 +27,7 @@ pub use self::earned::earned;
 pub(crate) use self::storage::StorageTries;
 use self::tables::{Account, Key, SlotName, UndoRecord};
 use self::trie::{Nodes, Trie};
+use self::values::Values;
 use crate::rules::chain::Chain;
 
 /// Number of top levels of a trie that stay in memory.
@@ -141,11 +143,12 @@ pub(crate) fn slot_leaf(value: U256) -> Vec<u8> {
     alloy_rlp::encode(value)
 }
 
-/// The state writer. It must be recreated after an error.
+/// The state writer. It caches its changes, so it must be recreated after an error or if a batch is not written.
 #[derive(Debug)]
 pub struct State {
     accounts: Trie,
     storage: StorageTries,
+    pub(crate) values: Values,
     /// The number of threads that hash a large block.
     pub(crate) threads: usize,
 }
@@ -154,7 +157,12 @@ impl State {
     /// Creates a writer for the state with the given root.
     #[must_use]
     pub fn new(root: B256) -> Self {
-        Self { accounts: Trie::new(root), storage: StorageTries::default(), threads: 1 }
+        Self {
+            accounts: Trie::new(root),
+            storage: StorageTries::default(),
+            values: Values::default(),
+            threads: 1,
+        }
     }
 
     /// Adds a block's changes and its undo log to `batch`, and returns the new state root.
@@ -171,16 +179,19 @@ impl State {
     ) -> Result<B256, StoreError> {
         let (mut undo, mut leaves) = (UndoRecord::default(), Vec::with_capacity(changes.len()));
         for (address, change) in changes {
-            let before = account(backend, *address)?;
+            let before = self.values.account(backend, *address)?;
             batch.put(Family::KvState, Key::AccountBefore(*address, number).bytes(), stored(before.as_ref()));
             undo.accounts.push(*address);
-            for slot in change.slots.keys() {
-                let before = self::slot(backend, *address, *slot)?;
+            for (slot, value) in &change.slots {
+                let before = self.values.slot(backend, *address, *slot)?;
+                self.values.set_slot(*address, *slot, *value);
                 let key = Key::SlotBefore(*address, *slot, number).bytes();
                 batch.put(Family::KvState, key, tables::slot_bytes(before));
                 undo.slots.push(SlotName { address: *address, slot: *slot });
             }
-            leaves.push((keccak256(address), self.write(backend, batch, *address, before, change)?));
+            let after = self.write(backend, batch, *address, before, change)?;
+            self.values.set_account(*address, after);
+            leaves.push((keccak256(address), after.as_ref().map(Account::leaf)));
         }
         batch.put(Family::KvUndo, Bytes::copy_from_slice(&number.to_be_bytes()), tables::encode(&undo));
         let (root, nodes) =
@@ -231,14 +242,16 @@ impl State {
         now: Option<Account>,
         change: &AccountChange,
     ) -> Result<(), StoreError> {
+        // Only rollbacks and imports take this path, and they gain nothing from cached values.
+        self.values.clear();
         let nodes = StoredNodes { backend, owner: None };
         match self.write(backend, batch, address, now, change)? {
-            Some(leaf) => self.accounts.set(&nodes, keccak256(address), leaf),
+            Some(account) => self.accounts.set(&nodes, keccak256(address), account.leaf()),
             None => self.accounts.remove(&nodes, keccak256(address)),
         }
     }
 
-    /// Like `set`, but returns the account's leaf instead of updating the account trie.
+    /// Adds an account and its slots to `batch`, and returns the account with its new storage root.
     fn write(
         &mut self,
         backend: &dyn Backend,
@@ -246,7 +259,7 @@ impl State {
         address: Address,
         now: Option<Account>,
         change: &AccountChange,
-    ) -> Result<Option<Vec<u8>>, StoreError> {
+    ) -> Result<Option<Account>, StoreError> {
         let root = now.map_or(EMPTY_ROOT_HASH, |now| now.storage_root);
         let storage_root = match change.slots.is_empty() {
             true => root,
@@ -257,7 +270,7 @@ impl State {
             Some(account) => batch.put(Family::KvState, Key::Account(address).bytes(), account.bytes()),
             None => batch.delete(Family::KvState, Key::Account(address).bytes()),
         }
-        Ok(account.as_ref().map(Account::leaf))
+        Ok(account)
     }
 
     /// Adds the changed nodes of the account trie to `batch`, and returns the state root.

@@ -29,6 +29,7 @@ use crate::state::{self, records};
 use crate::{Chain, Config, Evm, EvmHandle};
 
 mod building;
+mod caching;
 mod ethereum;
 mod extensions;
 mod history;

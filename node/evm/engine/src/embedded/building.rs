@@ -25,9 +25,9 @@ use crate::execution::fill::{self, Listed};
 use crate::execution::filter::{self, Filter};
 use crate::execution::pool_link::LimitCandidates;
 use crate::rules::tx::Refusal;
+use crate::state::State;
 use crate::state::database::StateAt;
 use crate::state::tables::BlockRecord;
-use crate::state::{self, State};
 
 /// A block that this engine has built, and that may not be committed.
 pub(super) struct Candidate {
@@ -68,7 +68,7 @@ impl Evm {
     }
 
     fn database(&self) -> StateAt<'_> {
-        StateAt::now(self.backend.as_ref())
+        StateAt::cached(self.backend.as_ref(), &self.loaded().state)
     }
 
     fn next_env(&self, time: Timestamp) -> EvmEnv {
@@ -85,8 +85,10 @@ impl Evm {
         let base_fee = chain.next_base_fee(head);
         let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
         let mut filling = fill::Filling::new(&filter, request, self.pace, &mut self.policy);
-        let ran = block::run_with(chain, StateAt::now(backend), env, block::after(parent.hash), |block| {
-            filling.fill(&mut Observed(block, &self.observer), |sender| state::account(backend, sender))
+        let database = StateAt::cached(backend, &at.state);
+        let ran = block::run_with(chain, database, env, block::after(parent.hash), |block| {
+            filling
+                .fill(&mut Observed(block, &self.observer), |sender| at.state.values.account(backend, sender))
         })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         let (parent, time) = (parent.hash, seconds(head, request.time));
@@ -145,7 +147,7 @@ impl Evm {
             Progress::Executed(ran, listed) => (ran, listed),
             Progress::Sealed(sealed) => return Ok(*sealed),
         };
-        // The writer moves into the result, with its cached trie nodes. The engine keeps a new writer for the parent's
+        // The writer moves into the result, with all its caches. The engine keeps a new writer for the parent's
         // state, so discarding the result leaves no trace.
         let at = self.at.as_mut().expect("the caller has read it");
         let mut state = std::mem::replace(&mut at.state, State::new(at.block.header.state_root));

@@ -75,7 +75,7 @@ impl Builder<'_> {
         chain_hash: B256,
         txs: &[Result<impl Borrow<Sent>, Refusal>],
     ) -> Result<(ExecutionOutput, BlockRecord), StoreError> {
-        let ran = block::run(self.chain, StateAt::now(self.backend), env, context, txs)?;
+        let ran = block::run(self.chain, StateAt::cached(self.backend, self.state), env, context, txs)?;
         let record = BlockRecord { chain_hash, ..self.seal(&ran, txs)? };
         store_block(self.batch, &record);
         Ok((ran, record))

@@ -13,7 +13,8 @@ use revm::{Database, DatabaseRef};
 
 pub(crate) use self::code::CodeCache;
 use super::tables::{self, BlockRecord, Key, damaged};
-use crate::state;
+use super::values::Values;
+use crate::state::{self, State};
 
 /// A store error during EVM execution.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,6 +45,7 @@ pub struct StateAt<'a> {
     /// Whether block `number` was the last executed block at the previous read.
     is_head: Cell<bool>,
     code: Option<&'a CodeCache>,
+    values: Option<&'a Values>,
     failure: Failure,
 }
 
@@ -58,7 +60,19 @@ impl<'a> StateAt<'a> {
     /// other task, the state could change between two reads.
     #[must_use]
     pub fn now(backend: &'a dyn Backend) -> Self {
-        Self { backend, number: None, is_head: Cell::new(false), code: None, failure: Failure::default() }
+        Self {
+            backend,
+            number: None,
+            is_head: Cell::new(false),
+            code: None,
+            values: None,
+            failure: Failure::default(),
+        }
+    }
+
+    /// Like `now`, but reads through the cache of `writer`, whose changes must all be in the store.
+    pub(crate) fn cached(backend: &'a dyn Backend, writer: &'a State) -> Self {
+        Self { values: Some(&writer.values), ..Self::now(backend) }
     }
 
     /// Creates a view of the state after block `number`. Executing further blocks does not affect the view.
@@ -117,7 +131,10 @@ impl DatabaseRef for StateAt<'_> {
 
     fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, ReadError> {
         let account = self.read(
-            || state::account(self.backend, address),
+            || match self.values {
+                Some(values) => values.account(self.backend, address),
+                None => state::account(self.backend, address),
+            },
             |number| state::account_at(self.backend, address, number),
         );
         Ok(self.record_failure(account)?.map(|account| AccountInfo {
@@ -148,7 +165,10 @@ impl DatabaseRef for StateAt<'_> {
 
     fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, ReadError> {
         let value = self.read(
-            || state::slot(self.backend, address, slot),
+            || match self.values {
+                Some(values) => values.slot(self.backend, address, slot),
+                None => state::slot(self.backend, address, slot),
+            },
             |number| state::slot_at(self.backend, address, slot, number),
         );
         self.record_failure(value)

@@ -22,7 +22,7 @@ impl Rig {
         built.statuses
     }
 
-    fn build_freely(&mut self, forced: &[Tx], queued: &[Tx]) -> Vec<FilterStatus> {
+    pub(super) fn build_freely(&mut self, forced: &[Tx], queued: &[Tx]) -> Vec<FilterStatus> {
         self.build(forced, queued, usize::MAX, Duration::from_secs(3_600))
     }
 }
