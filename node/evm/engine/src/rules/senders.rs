@@ -14,8 +14,7 @@ use super::tx::{Refusal, Rules, decode, recover};
 /// Capacity of the sender cache, in transactions.
 const SENDER_CACHE_SIZE: NonZeroUsize = NonZeroUsize::new(1 << 17).expect("not zero");
 
-/// Minimum number of signatures per thread. For fewer signatures, starting a thread takes longer than
-/// recovering the senders.
+/// Minimum number of signatures per thread. For fewer signatures, a hand-over to another thread gains too little.
 const MIN_TXS_PER_THREAD: usize = 32;
 
 /// Cache of recovered senders, shared by block execution, `FilterTxs` and the JSON-RPC server.
