@@ -4,6 +4,7 @@ pub mod block;
 pub mod build;
 pub(crate) mod fill;
 pub mod filter;
+mod keccak;
 pub mod machine;
 pub(crate) mod pace;
 pub(crate) mod pool_link;

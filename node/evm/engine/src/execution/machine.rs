@@ -16,16 +16,19 @@ use alloy_evm::eth::{EthEvmBuilder, EthEvmContext};
 use alloy_evm::precompiles::PrecompilesMap;
 use alloy_evm::{Database, Evm, EvmEnv};
 use alloy_primitives::{Address, Bytes};
+use revm::bytecode::opcode::KECCAK256;
 use revm::context::result::{EVMError, HaltReason, InvalidTransaction, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, Handler};
 use revm::inspector::{InspectorHandler, NoOpInspector};
+use revm::interpreter::Instruction;
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::primitives::hardfork::SpecId;
 use revm::{ExecuteEvm, InspectEvm, InspectSystemCallEvm, Inspector, SystemCallEvm};
 
 use self::handler::Extended;
+use super::keccak;
 use crate::rules::chain::Chain;
 use crate::rules::chain::extensions::Extensions;
 use crate::rules::runnable::Runnable;
@@ -58,12 +61,10 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Machine<DB, I> {
         let (extensions, has_batches) = (chain.extensions_at(number).cloned(), chain.has_batches_at(number));
         let precompiles = precompiles::all(chain, &env);
         let builder = EthEvmBuilder::new(db, chain.extended(env)).inspector(inspector);
-        Self {
-            revm: builder.precompiles(precompiles).build().into_inner(),
-            extensions,
-            has_batches,
-            is_inspected: true,
-        }
+        let mut revm: Revm<DB, I> = builder.precompiles(precompiles).build().into_inner();
+        revm.instruction.instruction_table_mut()[usize::from(KECCAK256)] =
+            Instruction::new(keccak::instruction);
+        Self { revm, extensions, has_batches, is_inspected: true }
     }
 
     /// Returns the configuration, for changes between two transactions.
