@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Recipient};
-use baton_messages::supervisor::{CheckAgain, StopProducing};
+use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
 use tokio::sync::oneshot;
 
 /// A running actor that can be stopped and awaited.
@@ -17,13 +17,14 @@ pub struct Child {
     done: oneshot::Receiver<()>,
     finish: Option<Recipient<StopProducing>>,
     check: Option<Recipient<CheckAgain>>,
+    lag: Option<Recipient<FollowerLagged>>,
 }
 
 impl Child {
     /// Wraps a task that ends when it receives `stop` and then signals `done`. For an actor, use [`spawn`].
     #[must_use]
     pub const fn new(name: &'static str, stop: oneshot::Sender<()>, done: oneshot::Receiver<()>) -> Self {
-        Self { name, stop: Some(stop), done, finish: None, check: None }
+        Self { name, stop: Some(stop), done, finish: None, check: None, lag: None }
     }
 
     /// Sets the recipient of `StopProducing`. That message lets the child finish its current work before the
@@ -39,6 +40,19 @@ impl Child {
     pub fn checking_by(mut self, check: Recipient<CheckAgain>) -> Self {
         self.check = Some(check);
         self
+    }
+
+    /// Sets the recipient of `FollowerLagged`.
+    #[must_use]
+    pub fn slowing_by(mut self, lag: Recipient<FollowerLagged>) -> Self {
+        self.lag = Some(lag);
+        self
+    }
+
+    pub(crate) fn follower_lagged(&self) {
+        if let Some(lag) = &self.lag {
+            lag.do_send(FollowerLagged::default());
+        }
     }
 
     /// Notifies the child that the cause of its pause may have ended.

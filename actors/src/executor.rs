@@ -9,6 +9,7 @@
 //! P5). The executor has no persistent state of its own, so a new one resumes from the store.
 
 mod backlog;
+mod budget;
 mod building;
 mod clock_check;
 mod lazy;
@@ -36,7 +37,7 @@ use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
 use baton_messages::sequencer::CheckBacklog;
-use baton_messages::supervisor::{CheckAgain, StopProducing};
+use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 pub use baton_ports::build;
 use baton_storage::Reader;
@@ -51,6 +52,7 @@ use crate::patience::Patience;
 use crate::timer::Timer;
 use crate::world::World;
 use backlog::Backlog;
+use budget::Budget;
 use building::BlockBuilder;
 pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
@@ -220,6 +222,7 @@ pub struct Executor {
     /// Current limit on transaction bytes per block. It is lower than the configured limit if DA has refused
     /// a block as too large.
     max_bytes: usize,
+    budget: Budget,
     patience: Patience,
     info: Option<Recipient<GetExecutionInfo>>,
     backlog: Option<Backlog>,
@@ -241,6 +244,7 @@ impl Executor {
         let max_bytes = config.max_bytes;
         Self {
             max_bytes,
+            budget: Budget::new(config.block_time),
             config,
             links,
             metrics,
@@ -397,6 +401,7 @@ impl Executor {
         let building = BlockBuilder {
             config: self.config.clone(),
             max_bytes: self.max_bytes,
+            budget: self.budget.get(),
             links: self.links.clone(),
             metrics: self.metrics.clone(),
             world: self.world.clone(),
@@ -639,6 +644,14 @@ impl Handler<StopProducing> for Executor {
             // An error means that the executor was dropped, which also ends production.
             let _ = done.await;
         })
+    }
+}
+
+impl Handler<FollowerLagged> for Executor {
+    type Result = ();
+
+    fn handle(&mut self, _: FollowerLagged, _: &mut Context<Self>) {
+        self.budget.back_off();
     }
 }
 

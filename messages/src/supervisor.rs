@@ -38,6 +38,14 @@ pub struct CheckAgain {
     pub max_block_bytes: Option<usize>,
 }
 
+/// A follower has received a block before it had executed the previous one.
+///
+/// The supervisor sends this to the executor for each such status report. Blocks then stay small for a while.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct FollowerLagged {}
+
 /// A substring of the reason that a member reports when its disk space is low. Until command version 4 is
 /// active, the other members search for this substring in `Condition::reasons`.
 pub const LOW_DISK_MARKER: &str = "bytes are free";

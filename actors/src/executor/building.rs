@@ -25,15 +25,13 @@ use super::{Config, Error, Links, Metrics, Proposal, build, signable};
 use crate::patience::Patience;
 use crate::world::World;
 
-/// Bounds of the time that the engine may spend on executing candidates.
-const MIN_BUILD_BUDGET: Duration = Duration::from_millis(10);
-const MAX_BUILD_BUDGET: Duration = Duration::from_secs(1);
-
 /// The inputs for building one block, copied so that the future does not borrow the executor.
 pub(super) struct BlockBuilder {
     pub(super) config: Config,
     /// Maximum transaction bytes. A single larger transaction gets a block of its own.
     pub(super) max_bytes: usize,
+    /// The time that the engine may spend on executing candidates.
+    pub(super) budget: Duration,
     pub(super) links: Links,
     pub(super) metrics: Metrics,
     pub(super) world: World,
@@ -113,15 +111,13 @@ impl BlockBuilder {
         build::time_after(self.reader.genesis(), parent, now)
     }
 
-    /// Lets the engine choose among the candidates. It gets half a block time; the other half is for the commit
-    /// and the state root.
+    /// Lets the engine choose among the candidates.
     async fn choose(&self, candidates: FilterTxs, time: Timestamp) -> Result<Built, Error> {
         let Some(build) = &self.links.build else {
             let statuses = self.reply(self.links.filter.send(candidates)).await?;
             return Ok(Built { statuses, is_executed: false });
         };
-        let budget = (self.config.block_time / 2).clamp(MIN_BUILD_BUDGET, MAX_BUILD_BUDGET);
-        self.reply(build.send(BuildBlock { candidates, time, budget })).await
+        self.reply(build.send(BuildBlock { candidates, time, budget: self.budget })).await
     }
 
     async fn root_before(&self, height: Height) -> Result<StateRoot, Error> {

@@ -132,6 +132,7 @@ impl Executor {
                 self.begin_publishing(ready, ctx);
                 self.executed = Some((executed.height, executed.root));
                 self.metrics.took("block_production", self.round_began);
+                self.budget.round_ended(self.round_began.elapsed());
                 if self.reader.pause().is_none() {
                     self.pause(None, true);
                 }

@@ -24,6 +24,7 @@ use super::metrics::ByCause;
 use super::peers::Unfit;
 use super::plan::{Halt, Part};
 use super::timeline::Cause;
+use crate::child::Child;
 
 impl Supervisor {
     /// Determines the cause of a leader change.
@@ -292,6 +293,10 @@ impl Handler<ConditionReceived> for Supervisor {
         let ConditionReceived { condition, leads } = message;
         if condition.has_ended {
             return self.peers.on_end(condition.member);
+        }
+        // The member's own tip is the measure, so the age of the report does not count as lag.
+        if !condition.witness && condition.tip.0.saturating_sub(condition.executed.0) > 1 {
+            self.running.iter().for_each(Child::follower_lagged);
         }
         let now = self.now();
         if self.leader == Some(condition.member) {

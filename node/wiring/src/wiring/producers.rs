@@ -102,7 +102,7 @@ impl Producers {
         let check_backlog = self.check_backlog.clone();
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
         let (check_clock, key_limits) = (self.check_clock.clone(), self.key_limits.clone());
-        checking_producer("executor", move |grant| {
+        let make = move |grant: Grant| {
             Executor::new(
                 config.clone(),
                 links.clone(),
@@ -116,6 +116,13 @@ impl Producers {
             .checking_clock(check_clock.clone())
             .with_pool(check_backlog.clone())
             .with_key_limits(key_limits.clone())
+        };
+        Producer::new("executor", move |StartProducing { grant }| {
+            let (actor, child) = child::spawn("executor", |_| make(grant));
+            child
+                .finishing_by(actor.clone().recipient())
+                .checking_by(actor.clone().recipient())
+                .slowing_by(actor.recipient())
         })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! This module holds the shared rig. The tests are in the child modules.
 
+mod budget;
 mod building;
 mod forced;
 mod pausing;

@@ -1,5 +1,8 @@
 //! Tests when the supervisor starts and stops its producers.
 
+use baton_messages::cluster::{Condition, ConditionReceived};
+use baton_messages::supervisor::FollowerLagged;
+
 use super::*;
 
 /// A producer that stops by itself after one second.
@@ -84,6 +87,26 @@ fn producers_get_check_again_only_while_production_is_paused() {
         rig.supervisor.do_send(caught_up());
         pass(10).await;
         assert_eq!(checks.get(), 2);
+    });
+}
+
+#[test]
+fn producers_learn_of_a_follower_with_two_unexecuted_blocks() {
+    sim_run(1, || async {
+        let (lag, lagged) = probe(|_: &FollowerLagged| ());
+        let producer = Producer::new("slowing", move |_| {
+            child::spawn("slowing", |_| Checking(Rc::default())).1.slowing_by(lag.clone())
+        });
+        let rig = Rig::new(vec![producer]);
+        elect(&rig.supervisor, 1);
+        pass(10).await;
+        for (executed, witness, expected) in [(9, false, 0), (8, false, 0), (7, false, 1), (0, true, 0)] {
+            let (member, tip, executed) = (MemberId(2), Height(9), Height(executed));
+            let condition = Condition { member, witness, tip, executed, ..Condition::default() };
+            rig.supervisor.do_send(ConditionReceived { condition, leads: false });
+            pass(10).await;
+            assert_eq!(lagged.take().len(), expected, "executed {executed}");
+        }
     });
 }
 

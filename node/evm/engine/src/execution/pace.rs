@@ -30,7 +30,7 @@ impl Default for Pace {
 impl Pace {
     /// Returns whether a block must close after it has been executed for `elapsed`.
     ///
-    /// The budget is half a block time. Executing and finishing may together take a third more.
+    /// The budget is half to two thirds of a block time. Executing and finishing may together take a third more.
     pub(crate) fn is_late(&self, budget: Duration, elapsed: Duration, changes: usize) -> bool {
         let changes = u32::try_from(changes).unwrap_or(u32::MAX);
         let expected = elapsed.saturating_add(self.per_change.saturating_mul(changes));
