@@ -1,6 +1,6 @@
 //! Tests the time that the executor gives to an overloaded engine.
 
-use baton_messages::engine::{BuildBlock, Built, EngineError};
+use baton_messages::engine::{BuildBlock, Built};
 use baton_messages::supervisor::FollowerLagged;
 
 use super::*;

@@ -1,6 +1,5 @@
 //! Tests when the supervisor starts and stops its producers.
 
-use baton_messages::cluster::{Condition, ConditionReceived};
 use baton_messages::supervisor::FollowerLagged;
 
 use super::*;
