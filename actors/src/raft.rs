@@ -29,6 +29,7 @@ pub mod retention;
 mod roster;
 mod serve;
 mod settings_record;
+mod state_watch;
 mod succession;
 mod third_vote;
 mod transfer;
@@ -352,13 +353,13 @@ impl Raft {
             }
             Ok(raft) => {
                 debug!(member = %raft.node_id(), "raft runs");
-                let watch = raft.metrics();
+                let changes = state_watch::spawn(raft.metrics(), self.metrics.clone());
                 self.run(raft, ctx);
                 self.opened_at = Some(tokio::time::Instant::now());
                 if self.trouble.take().is_some() {
                     self.links.health.do_send(RaftHealthChanged { trouble: None });
                 }
-                self.observe(&watch, self.instance, ctx);
+                self.observe(changes, self.instance, ctx);
             }
             Err(error) => self.begin_reopen(error.to_string(), ctx),
         }

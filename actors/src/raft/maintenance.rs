@@ -14,7 +14,7 @@
 //! A status report (`Condition`) describes this node's health and progress. The replies to it reveal whether
 //! the other members still accept this node as a member.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
@@ -34,7 +34,6 @@ use super::retention::{self, Holder, Limits, Situation};
 use super::{Raft, change};
 use crate::members::admit::Denial;
 use crate::members::legacy;
-use crate::members::metrics::Metrics;
 use crate::members::question;
 use crate::members::services::reporting;
 use crate::members::shared::View;
@@ -44,8 +43,6 @@ use crate::members::transport::CallError;
 const REPORT_MAX_AGE_BEATS: u32 = 100;
 /// Interval between maintenance runs, in heartbeat intervals.
 const MAINTENANCE_INTERVAL_BEATS: u32 = 16;
-/// Maximum number of pending commits tracked for the apply latency histogram.
-const MAX_MEASURED: usize = 64;
 /// The log target for changes of this node's role. Operators' log filters name it.
 const ROLE_LOG: &str = "baton_actors::supervisor::handlers";
 
@@ -53,8 +50,6 @@ const ROLE_LOG: &str = "baton_actors::supervisor::handlers";
 #[derive(Debug, Default)]
 pub(crate) struct Maintenance {
     beats: u32,
-    /// Committed indexes that are not applied yet, each with the time when its commit was observed.
-    committing: VecDeque<(u64, Instant)>,
     activating: bool,
     /// Whether an address update to the leader is in flight.
     announcing: bool,
@@ -67,28 +62,12 @@ pub(crate) struct Maintenance {
     finishing: bool,
 }
 
-impl Maintenance {
-    /// Records the latency from commit to apply.
-    pub(crate) fn observe(&mut self, view: &View, metrics: &Metrics) {
-        let committed = view.local_committed.map_or(0, |id| id.index);
-        let applied = view.last_applied.map_or(0, |id| id.index);
-        let newest = self.committing.back().map_or(0, |(index, _)| *index);
-        if committed > newest.max(applied) && self.committing.len() < MAX_MEASURED {
-            self.committing.push_back((committed, Instant::now()));
-        }
-        while let Some((index, since)) = self.committing.front().copied() {
-            if index > applied {
-                break;
-            }
-            metrics.apply.observe(since.elapsed().as_secs_f64());
-            self.committing.pop_front();
-        }
-    }
-}
-
 impl Raft {
     pub(crate) fn run_maintenance(&mut self, ctx: &mut Context<Self>) {
         let Some(view) = self.shared.view() else { return };
+        if view.running_state.is_ok() {
+            self.publish_changes(&view, ctx);
+        }
         let last = view.last_log_index.unwrap_or(0);
         let membership = view.membership_config.membership();
         if view.state == ServerState::Leader {

@@ -11,48 +11,46 @@ use baton_messages::types::{MemberId, Role, Term};
 use baton_storage::raft_types::TypeConfig;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};
+use tokio::sync::watch;
 use tracing::debug;
 
 use super::Raft;
 use crate::members::record::duty::Need;
 use crate::members::shared;
 
-type MetricsWatch = openraft::alias::WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
-
 impl Raft {
-    /// Publishes the changes in openraft's metrics, then waits for the next update.
-    pub(crate) fn observe(&mut self, watch: &MetricsWatch, instance: u64, ctx: &mut Context<Self>) {
+    /// Publishes the changes in openraft's metrics, then waits for the next signal of `state_watch`.
+    pub(crate) fn observe(
+        &mut self,
+        mut changes: watch::Receiver<()>,
+        instance: u64,
+        ctx: &mut Context<Self>,
+    ) {
         if self.closing || self.instance != instance {
             return;
         }
-        let metrics = watch.borrow_watched().clone();
+        let Some(metrics) = self.shared.view() else { return };
         if let Err(fatal) = &metrics.running_state {
             return self.end_in_fatal(fatal, ctx);
         }
         self.publish_changes(&metrics, ctx);
-        let mut next = watch.clone();
         let changed = async move {
-            let alive = next.changed().await.is_ok();
-            (next, alive)
+            let alive = changes.changed().await.is_ok();
+            (changes, alive)
         };
-        ctx.spawn(changed.into_actor(self).map(move |(watch, alive), this, ctx| {
+        ctx.spawn(changed.into_actor(self).map(move |(changes, alive), this, ctx| {
             if alive {
-                this.observe(&watch, instance, ctx);
+                this.observe(changes, instance, ctx);
             } else if this.raft.is_some() && this.instance == instance {
                 this.begin_reopen("raft ended unexpectedly".to_owned(), ctx);
             }
         }));
     }
 
-    fn publish_changes(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
+    /// Runs on each signal of `state_watch`, and once per heartbeat interval.
+    pub(super) fn publish_changes(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
         let term = Term(metrics.current_term);
         let role = role(metrics.state);
-        let index = |id: Option<_>| id.map_or(0, |id: baton_storage::raft_types::LogId| id.index);
-        let gauge = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        self.metrics.last_log.set(gauge(metrics.last_log_index.unwrap_or(0)));
-        self.metrics.committed.set(gauge(index(metrics.local_committed)));
-        self.metrics.applied.set(gauge(index(metrics.last_applied)));
-        self.metrics.purged.set(gauge(index(metrics.purged)));
         self.notify_members(metrics);
         self.review_record(metrics, ctx);
         let leader = metrics.current_leader;
@@ -69,7 +67,6 @@ impl Raft {
             }
             self.begin_finishing(ctx);
         }
-        self.maintenance.observe(metrics, &self.metrics);
     }
 
     fn notify_leadership(&mut self, leadership: LeadershipChanged) {

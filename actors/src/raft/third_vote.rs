@@ -113,8 +113,8 @@ impl Raft {
         self
     }
 
-    /// Follows the membership's record, and decides whether this node needs it. Called on every change of Raft's
-    /// state, and once per heartbeat interval.
+    /// Follows the membership's record, and decides whether this node needs it. Called once per heartbeat
+    /// interval, and on a leader with a record on every change of Raft's state.
     pub(super) fn review_record(&mut self, view: &View, ctx: &mut Context<Self>) {
         let (link, record) = (self.shared.record.clone(), record_of(view));
         if !link.serves(record) {
@@ -181,7 +181,6 @@ impl Raft {
 
     /// Runs the periodic duties. `led` is the term that this node leads, once its first entry is applied.
     pub(super) fn maintain_record(&mut self, view: &View, led: Option<Term>, ctx: &mut Context<Self>) {
-        self.review_record(view, ctx);
         let link = self.shared.record.clone();
         self.metrics.record_usable.set(link.is_usable().into());
         if let Some(record) = record_of(view) {
