@@ -32,6 +32,7 @@ mod settings_record;
 mod state_watch;
 mod succession;
 mod third_vote;
+mod ticks;
 mod transfer;
 
 use std::cell::{Cell, RefCell};

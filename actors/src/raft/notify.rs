@@ -51,6 +51,7 @@ impl Raft {
     pub(super) fn publish_changes(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
         let term = Term(metrics.current_term);
         let role = role(metrics.state);
+        self.review_ticks(metrics);
         self.notify_members(metrics);
         self.review_record(metrics, ctx);
         let leader = metrics.current_leader;
