@@ -24,6 +24,7 @@ mod notify;
 mod opening;
 mod proposing;
 mod quorum_log;
+mod report_pace;
 mod requests;
 pub mod retention;
 mod roster;

@@ -1,6 +1,6 @@
 //! Messages between the members of a cluster, and operator commands for the cluster.
 //!
-//! Members exchange their `Condition` every heartbeat interval, forward transactions to the leader, and fetch
+//! Members exchange their `Condition`, forward transactions to the leader, and fetch
 //! blocks from each other. Operators change the membership and hand off leadership. All traffic between
 //! members goes through the `Raft` actor, which owns the transport.
 
@@ -35,7 +35,7 @@ pub struct MemberKeys {
     pub known: Vec<Signer>,
 }
 
-/// A member's self-reported status. It is advisory, and is resent every heartbeat interval.
+/// A member's self-reported status. It is advisory, and is resent at least every second heartbeat interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
     /// The reporting member.

@@ -1,7 +1,7 @@
 //! Detects that this node has been removed from the cluster.
 //!
 //! A removed node is not notified, because the removal entry is replicated only to the remaining members.
-//! However, the node keeps sending a status report every heartbeat interval. The members now reject these
+//! However, the node keeps sending status reports. The members now reject these
 //! reports because the sender is not a member. The node infers its removal from these rejections.
 //!
 //! While a leader is active, only that leader's rejection counts. Other members may reject this node just

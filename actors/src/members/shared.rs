@@ -282,6 +282,11 @@ impl ClusterState {
         self.state().conditions.get(&member).is_some_and(|(report, _)| report.closing)
     }
 
+    /// Returns whether a member has reported that it holds a grant.
+    pub(crate) fn is_producing(&self, member: MemberId) -> bool {
+        self.state().conditions.get(&member).is_some_and(|(report, _)| report.producing)
+    }
+
     /// Returns the DA problem that the current leader has reported in its term.
     pub(crate) fn da_trouble(&self, view: &View) -> Option<String> {
         let (by, term, trouble) = self.state().da_trouble.clone()?;

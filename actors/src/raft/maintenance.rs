@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, MembershipDenialChanged};
-use baton_messages::command::{Command, SHARED_VERSION};
+use baton_messages::command::{Command, ROSTER_VERSION, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{MemberId, Term};
 use baton_ports::health::NOT_A_VOTER;
@@ -30,6 +30,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::joining;
+use super::report_pace::{ReportPace, SentReport};
 use super::retention::{self, Holder, Limits, Situation};
 use super::{Raft, change};
 use crate::members::admit::Denial;
@@ -50,6 +51,7 @@ const ROLE_LOG: &str = "baton_actors::supervisor::handlers";
 #[derive(Debug, Default)]
 pub(crate) struct Maintenance {
     beats: u32,
+    pace: ReportPace,
     activating: bool,
     /// Whether an address update to the leader is in flight.
     announcing: bool,
@@ -235,6 +237,7 @@ impl Raft {
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
         self.maintenance.reverted.retain(|id, _| membership.get_node(id).is_some());
+        self.maintenance.pace.retain(|id| membership.get_node(&id).is_some());
         self.full = match self.shared.any_disk_is_full() {
             true => {
                 let reachable = super::change::reachable(&self.shared, &view);
@@ -243,12 +246,20 @@ impl Raft {
             false => None,
         };
         self.notify_denial(view.state == ServerState::Leader);
+        let is_steady = view.current_leader.is_some_and(|leader| self.shared.is_producing(leader));
+        let committed = view.local_committed.map(|id| id.index);
         for (id, member) in membership.nodes() {
             if *id == own {
                 continue;
             }
             if member.is_record() {
                 self.report_for_record(*id, &condition);
+                continue;
+            }
+            let report = SentReport { condition: condition.clone(), committed, at: Instant::now() };
+            // Earlier versions expect every report. No log entry is involved, so the version need not be active.
+            let is_current = self.shared.reported_version(*id) >= Some(ROSTER_VERSION);
+            if is_steady && is_current && self.maintenance.pace.can_omit(*id, &report, self.shared.times) {
                 continue;
             }
             if !self.reports_in_flight.insert(*id) {
@@ -263,6 +274,7 @@ impl Raft {
             let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
                 this.reports_in_flight.remove(&id);
+                this.maintenance.pace.on_reply(id, report, matches!(answer, Ok(None)));
                 this.on_status_reply(id, &name, answer);
             }));
         }

@@ -133,7 +133,7 @@ async fn answer(
         Request::Condition(condition) => {
             shared.record_status(condition.clone());
             let leads = shared.is_active_leader(caller.id);
-            // A dropped report is harmless, because the next one arrives within a heartbeat interval.
+            // A dropped report is harmless, because the next one arrives within two heartbeat intervals.
             if services.status.try_send(ConditionReceived { condition, leads }).is_err() {
                 shared.metrics.conditions_dropped.inc();
             }

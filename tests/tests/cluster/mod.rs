@@ -22,6 +22,7 @@ mod membership;
 mod openraft;
 mod pause;
 mod pruned_da;
+mod quiet;
 mod reads;
 mod record;
 mod recovery;
