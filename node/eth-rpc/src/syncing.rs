@@ -15,6 +15,8 @@ use super::Api;
 
 /// Interval between requests for the node's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval on a member that has a leader and is caught up. Each request wakes most of the node's actors.
+const STEADY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum lag of a member that is not syncing, in blocks. Matches the default for full nodes.
 const MEMBER_MAX_LAG_BLOCKS: u64 = 15;
@@ -66,6 +68,11 @@ impl Horizon {
         self
     }
 
+    fn poll_interval(&self, status: &NodeStatus, head: u64) -> Duration {
+        let is_led = status.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
+        if is_led && self.progress(head, 0).is_none() { STEADY_POLL_INTERVAL } else { POLL_INTERVAL }
+    }
+
     /// Returns the progress, or `None` if the node is caught up. `tip` is the node's last stored block.
     fn progress(&self, head: u64, tip: u64) -> Option<SyncProgress> {
         let highest = self.highest.max(tip).max(head);
@@ -115,7 +122,7 @@ impl Api {
     /// Returns a task that keeps `eth_syncing` up to date until the node stops. The node reports itself as
     /// syncing until the first status arrives.
     ///
-    /// The task polls at a fixed rate, so that clients cannot put load on the actors.
+    /// The task polls at its own rate, so that clients cannot put load on the actors.
     pub fn track_sync(&self, status: Recipient<GetNodeStatus>) -> impl Future<Output = ()> + Send + use<> {
         let (horizon, head) = (self.horizon.clone(), self.shared.head.subscribe());
         horizon.send_replace(Horizon { is_searching: true, starting: self.head(), ..Horizon::default() });
@@ -127,7 +134,8 @@ impl Api {
                     let updated = horizon.updated(&status, head);
                     std::mem::replace(horizon, updated) != updated
                 });
-                tokio::time::sleep(POLL_INTERVAL).await;
+                let interval = horizon.borrow().poll_interval(&status, head);
+                tokio::time::sleep(interval).await;
             }
         }
     }
@@ -166,6 +174,9 @@ mod tests {
         let behind = caught_up.updated(&status(true, [7, 900]), 7);
         assert_eq!(numbers(behind.updated(&NodeStatus::default(), 100), 100), Some([7, 100, 900]));
         assert_eq!(numbers(behind, 885), None);
+        assert_eq!(caught_up.poll_interval(&status(true, [5, 20]), 5), STEADY_POLL_INTERVAL);
+        assert_eq!(caught_up.poll_interval(&status(false, [5, 20]), 5), POLL_INTERVAL);
+        assert_eq!(behind.poll_interval(&status(true, [7, 900]), 7), POLL_INTERVAL);
     }
 
     #[test]

@@ -88,12 +88,14 @@ pub fn run(start: Start) -> Result<(), ExitError> {
         builder.worker_threads(2).enable_all().build().expect("the operating system gives threads")
     };
     let system = actix_rt::System::with_tokio_rt(runtime);
-    let ended = system.block_on(async {
+    let node = Box::pin(async move {
         if start.config.node.aggregator && !catch_up::is_due(&start)? {
             return serve(start).await.map(|()| false);
         }
         full::serve(start).await
     });
+    // The future of `block_on` is polled whenever any actor wakes, and a task only for its own events.
+    let ended = system.block_on(async { actix_rt::spawn(node).await.expect("a panic ends the process") });
     // Dropping the system would wait for threads that may be blocked on a DNS lookup or on the disk.
     let _running = ManuallyDrop::new(system);
     crate::traces::flush();
