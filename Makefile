@@ -54,5 +54,5 @@ bench: ## Run the benchmarks
 	@scripts/setup.sh
 	@scripts/cargo.sh bench --locked --package baton-benches
 
-bench-peers: ## Compare Baton with geth and ev-node (BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see docs/reference/benchmarks.md)
+bench-peers: ## Compare Baton with geth and ev-node (BATON_BASELINE, BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see docs/reference/benchmarks.md)
 	@scripts/bench-peers.sh

@@ -6,15 +6,20 @@ set -euo pipefail
 cd "$root"
 
 peers=() ethereum=()
-for part in ${PARTS:-table stages workloads overload latency idle}; do
+for part in ${PARTS:-table stages workloads single paced overload latency idle}; do
     case $part in
         table | stages | kills | cadence | growth) peers+=("$part") ;;
-        workloads | overload | latency | idle | accounts | reads | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
-        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, workloads, overload, latency, idle, accounts, reads, prepare-accounts and prepare-reads" ;;
+        workloads | single | paced | hour | overload | latency | idle | accounts | reads | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
+        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, workloads, single, paced, hour, overload, latency, idle, accounts, reads, prepare-accounts and prepare-reads" ;;
     esac
 done
 
-bench() { PARTS=${*:2} scripts/cargo.sh bench --locked --package baton-benches --bench "$1"; }
+case ${HARNESS:-release} in
+    release) harness=(bench --locked --package baton-benches) ;;
+    ci) harness=(ci test) ;;
+    *) die "HARNESS is \"$HARNESS\", but must be release or ci" ;;
+esac
+bench() { PARTS=${*:2} scripts/cargo.sh "${harness[@]}" --bench "$1"; }
 
 scripts/setup.sh
 if [ -z "${BATON_BIN:-}" ]; then scripts/cargo.sh build --release --locked --package baton; fi

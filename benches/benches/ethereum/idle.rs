@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use crate::counts::Counts;
 use crate::genesis::Genesis;
 use crate::network::{BLOCKS_OF_100_MS, Network};
 use crate::options::Options;
@@ -12,10 +13,14 @@ pub fn print(options: &Options, genesis: &Genesis) {
     let mut table = Table::default();
     for system in (0..options.rounds).flat_map(|_| options.batons()) {
         let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
+        let counts = Counts::of(&network);
         let (first, before, since) = (network.height(), network.threads(), Instant::now());
         std::thread::sleep(options.time);
         let (nodes, seconds) = (network.threads_since(&before), since.elapsed().as_secs_f64());
-        table.add("blocks per second", &system.name, (network.height() - first) as f64 / seconds);
+        let counts = Counts::of(&network).since(&counts, &nodes);
+        let blocks = (network.height() - first) as f64;
+        table.add("blocks per second", &system.name, blocks / seconds);
+        counts.add_to(&mut table, &system.name, "empty block", blocks);
         for (role, nodes) in [("mean member", &nodes[..]), ("leader", &nodes[..1]), ("follower", &nodes[1..])]
         {
             if !nodes.is_empty() {
@@ -27,5 +32,5 @@ pub fn print(options: &Options, genesis: &Genesis) {
             eprintln!("{}, idle: {}", system.name, node.describe(seconds * 1e3));
         }
     }
-    table.print("Idle members, blocks of 100 ms");
+    table.with_ratios(&options.comparisons()).print("Idle members, blocks of 100 ms");
 }

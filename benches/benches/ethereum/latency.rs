@@ -33,23 +33,29 @@ pub fn print(options: &Options, genesis: &Genesis) {
             if nodes.is_empty() {
                 continue;
             }
-            let column = format!("{}, {role}", system.name);
+            let column = system.name.as_str();
             let first = network.height();
             let millis = receipt_millis(nodes, senders);
-            table.add_quantiles("receipt", &column, &millis);
+            table.add_quantiles(&format!("{role}: receipt"), column, &millis);
             let last = network.height();
-            table.add("blocks per transaction", &column, (last - first) as f64 / millis.len() as f64);
+            table.add(
+                &format!("{role}: blocks per transaction"),
+                column,
+                (last - first) as f64 / millis.len() as f64,
+            );
             let since = Instant::now();
-            table.add("sync of 512 bytes, p50, ms", &column, sync_millis());
+            table.add("sync of 512 bytes, p50, ms", column, sync_millis());
             sleep(IDLE_TIME.saturating_sub(since.elapsed()));
             table.add(
-                &format!("blocks in {IDLE_TIME:?} without load"),
-                &column,
+                &format!("{role}: blocks in {IDLE_TIME:?} without load"),
+                column,
                 (network.height() - last) as f64,
             );
         }
     }
-    table.print("`eth_sendRawTransactionSync` at 100 transfers per second, lazy blocks of 1 ms");
+    table
+        .with_ratios(&options.comparisons())
+        .print("`eth_sendRawTransactionSync` at 100 transfers per second, lazy blocks of 1 ms");
 }
 
 fn receipt_millis(nodes: &[Node], senders: &[Sender]) -> Vec<f64> {

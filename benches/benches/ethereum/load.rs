@@ -1,4 +1,4 @@
-//! A closed loop: sends signed transactions as fast as a network mines them.
+//! A closed loop: sends signed transactions as fast as a network mines them, or at a lower rate.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::AtomicU64;
@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::counts::Counts;
 use crate::network::Network;
 use crate::process::WAIT_TIMEOUT;
 use crate::rpc::{Rpc, quantity};
+use crate::table::Table;
 use crate::threads::Threads;
 use crate::txs::{self, Sender};
 
@@ -19,6 +21,16 @@ const CONNECTIONS: usize = 16;
 pub const BATCH: usize = 20;
 /// Pause between polls, and before a refused transaction is repeated.
 const PAUSE: Duration = Duration::from_millis(20);
+/// Pause between polls at a fixed rate, where frequent polls would be much of the load.
+const PACED_PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy)]
+pub struct Traffic {
+    /// Transactions per request.
+    pub batch: usize,
+    /// Transactions per second, or `None` for as many as possible.
+    pub rate: Option<f64>,
+}
 
 /// The result of a run, which ends when every node has executed every transaction.
 pub struct Run {
@@ -29,6 +41,7 @@ pub struct Run {
     pub micros: f64,
     /// Processor time of each node's threads.
     pub threads: Vec<Threads>,
+    counts: Counts,
     pub blocks: RangeInclusive<u64>,
     /// Number of refusals, after each of which the transaction was repeated.
     pub refusals: usize,
@@ -38,6 +51,12 @@ impl Run {
     /// Returns the µs per transaction of the busiest node's engine thread.
     pub fn engine_micros(&self) -> Option<f64> {
         self.threads.iter().filter_map(Threads::engine).reduce(f64::max).map(|micros| micros / self.txs)
+    }
+
+    pub fn add_to(&self, table: &mut Table, column: &str) {
+        table.add("tx/s", column, self.rate);
+        table.add("CPU per transaction, µs", column, self.micros);
+        self.counts.add_to(table, column, "transaction", self.txs);
     }
 
     pub fn log(&self, name: &str) {
@@ -68,12 +87,12 @@ pub fn tx_count(rpc: &mut Rpc, height: u64) -> Option<u64> {
 
 /// Adds the transactions of the blocks after `height` to `mined`, until it reaches `total`. Returns the last
 /// height. Panics if mining stalls.
-fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64) -> u64 {
+fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64, pause: Duration) -> u64 {
     let (mut rpc, mut progressed) = (network.client(0), Instant::now());
     while mined.load(Relaxed) < total {
         assert!(progressed.elapsed() < WAIT_TIMEOUT, "only {mined:?} of {total} transactions were mined");
         let Some(count) = tx_count(&mut rpc, height + 1) else {
-            sleep(PAUSE);
+            sleep(pause);
             continue;
         };
         height += 1;
@@ -85,43 +104,53 @@ fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64
     height
 }
 
-/// Sends all transactions of `senders`, which have equally many. At most `window` are sent and not mined.
+/// Like `run_with`, in batches and as fast as possible.
 pub fn run(network: &Network, senders: &[Sender], window: u64) -> Run {
+    run_with(network, senders, window, Traffic { batch: BATCH, rate: None })
+}
+
+/// Sends all transactions of `senders`, which have equally many. At most `window` are sent and not mined.
+pub fn run_with(network: &Network, senders: &[Sender], window: u64, traffic: Traffic) -> Run {
     let nonces: Vec<usize> = (0..senders[0].requests.len()).collect();
     let total = (senders.len() * nonces.len()) as u64;
     let (sent, mined) = (AtomicU64::new(0), AtomicU64::new(0));
+    let counts = Counts::of(network);
+    let (first, threads, cpu, start) = (network.height(), network.threads(), network.cpu(), Instant::now());
     let send = |connection: usize| {
         let (mut rpc, mut refusals) = (network.client(connection), 0);
-        for batch in nonces.chunks(BATCH) {
+        for batch in nonces.chunks(traffic.batch) {
             for sender in senders.iter().skip(connection).step_by(CONNECTIONS) {
                 let (position, since) = (sent.fetch_add(batch.len() as u64, Relaxed), Instant::now());
                 while position >= mined.load(Relaxed) + window {
                     assert!(since.elapsed() < 2 * WAIT_TIMEOUT, "the window stays full");
                     sleep(PAUSE);
                 }
+                if let Some(rate) = traffic.rate {
+                    sleep(Duration::from_secs_f64(position as f64 / rate).saturating_sub(start.elapsed()));
+                }
                 refusals += deliver(&mut rpc, sender, batch.to_vec());
             }
         }
         refusals
     };
-    let (first, threads, cpu, since) = (network.height(), network.threads(), network.cpu(), Instant::now());
+    let pause = if traffic.rate.is_some() { PACED_PAUSE } else { PAUSE };
     let (last, refusals) = scope(|scope| {
         let clients: Vec<_> =
             (0..CONNECTIONS).map(|connection| scope.spawn(move || send(connection))).collect();
-        let last = await_mined(network, first, total, &mined);
+        let last = await_mined(network, first, total, &mined, pause);
         (last, clients.into_iter().map(|client| client.join().expect("the client succeeds")).sum())
     });
     network.await_executed(last);
     let txs = total as f64;
-    let run = Run {
-        txs,
-        rate: txs / since.elapsed().as_secs_f64(),
-        micros: (network.cpu() - cpu).as_secs_f64() * 1e6 / txs,
-        threads: network.threads_since(&threads),
-        blocks: first + 1..=last,
-        refusals,
-    };
+    let rate = txs / start.elapsed().as_secs_f64();
+    let micros = (network.cpu() - cpu).as_secs_f64() * 1e6 / txs;
+    let threads = network.threads_since(&threads);
+    let counts = Counts::of(network).since(&counts, &threads);
+    let run = Run { txs, rate, micros, threads, counts, blocks: first + 1..=last, refusals };
     network.check_agreement(last);
-    assert_eq!(txs::nonces(&mut network.client(0), senders), vec![nonces.len(); senders.len()]);
+    assert_eq!(
+        txs::nonces(&mut network.client(0), senders),
+        vec![senders[0].first_nonce + nonces.len(); senders.len()]
+    );
     run
 }

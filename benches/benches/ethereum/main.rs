@@ -9,8 +9,10 @@ mod accounts;
 #[allow(dead_code, reason = "only `peers` uses the key-value app")]
 #[path = "../peers/client.rs"]
 mod client;
+mod counts;
 mod floor;
 mod genesis;
+mod hour;
 mod idle;
 mod latency;
 mod load;
@@ -24,6 +26,7 @@ mod overload;
 mod process;
 mod reads;
 mod rpc;
+mod single;
 mod site;
 mod stores;
 mod table;
@@ -43,8 +46,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 type Part = fn(&Options, &Genesis);
 
-const PARTS: [(&str, Part); 8] = [
+const PARTS: [(&str, Part); 11] = [
     ("workloads", workloads::print),
+    ("single", single::print_saturated),
+    ("paced", single::print_paced),
+    ("hour", hour::print),
     ("overload", overload::print),
     ("latency", latency::print),
     ("idle", idle::print),
@@ -55,7 +61,7 @@ const PARTS: [(&str, Part); 8] = [
 ];
 
 fn run() -> Result<(), String> {
-    let parts = options::choices("PARTS", "workloads overload latency idle", &PARTS)?;
+    let parts = options::choices("PARTS", "workloads single paced overload latency idle", &PARTS)?;
     let options = Options::read()?;
     let genesis = Genesis::deploy(&options.uniswap);
     for part in parts {

@@ -10,6 +10,9 @@ use crate::process;
 use crate::stores::Stores;
 use crate::txs::{SENDERS, Workload};
 
+/// Prefix of the names of the systems that run `BATON_BASELINE`.
+const BASELINE: &str = "baseline ";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A single Baton node.
@@ -51,6 +54,8 @@ pub struct Options {
     pub rounds: u64,
     /// Duration of each timed measurement.
     pub time: Duration,
+    /// Duration of the part `hour`.
+    pub minutes: u64,
     pub txs_per_sender: usize,
     /// Maximum number of transactions that are sent and not mined.
     pub window: u64,
@@ -73,6 +78,7 @@ impl Options {
             overload_workloads: choices("WORKLOADS", "erc20", &workloads)?,
             rounds: number("ROUNDS", 3)?,
             time: Duration::from_secs(number("SECONDS", 10)?),
+            minutes: number("MINUTES", 60)?,
             txs_per_sender: (number("TXS", 30_000)? as usize).div_ceil(SENDERS),
             window: number("WINDOW", 12_000)?,
             accounts: number("ACCOUNTS", 10_000_000)?,
@@ -87,6 +93,20 @@ impl Options {
     /// Returns the systems other than geth.
     pub fn batons(&self) -> impl Iterator<Item = &System> {
         self.systems.iter().filter(|system| system.kind != Kind::Geth)
+    }
+
+    /// Returns the names of the systems to compare: each Baton system with its baseline and with geth.
+    pub fn comparisons(&self) -> Vec<(&str, &str)> {
+        let mut pairs = vec![];
+        for system in self.batons().filter(|system| !system.name.starts_with(BASELINE)) {
+            for other in &self.systems {
+                if other.kind == Kind::Geth || other.name.strip_prefix(BASELINE) == Some(system.name.as_str())
+                {
+                    pairs.push((system.name.as_str(), other.name.as_str()));
+                }
+            }
+        }
+        pairs
     }
 
     pub fn systems_of(&self, kind: Kind) -> impl Iterator<Item = &System> {
@@ -124,10 +144,15 @@ fn systems() -> Result<Vec<System>, String> {
             continue;
         };
         let system = System { name: name.to_owned(), kind, program: program.into() };
-        if kind == Kind::Quorum && !system.has_flag("start", "--sequencer.acknowledge") {
-            println!("{name}: skipped, this version lacks sequencer.acknowledge\n");
-        } else {
-            systems.push(system);
+        let baseline = text("BATON_BASELINE").filter(|_| kind != Kind::Geth && path.is_none());
+        let baseline =
+            baseline.map(|path| System { name: format!("{BASELINE}{name}"), kind, program: path.into() });
+        for system in std::iter::once(system).chain(baseline) {
+            if kind == Kind::Quorum && !system.has_flag("start", "--sequencer.acknowledge") {
+                println!("{}: skipped, this version lacks sequencer.acknowledge\n", system.name);
+            } else {
+                systems.push(system);
+            }
         }
     }
     Ok(systems)

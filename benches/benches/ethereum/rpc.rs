@@ -90,9 +90,23 @@ impl Rpc {
         self.call("eth_getBlockByNumber", &json!([quantity(height), false]))["hash"].take()
     }
 
-    /// Sends the transactions with these nonces in one batch, and returns the nonce and message of each
+    /// Sends one transaction as a wallet does, without a batch around it. Returns the message of a refusal.
+    fn submit_one(&mut self, request: &str) -> Option<String> {
+        match self.post(request) {
+            Ok(reply) => (reply.contains("\"error\"") && !is_duplicate(&reply)).then(|| {
+                let parsed: Value = serde_json::from_str(&reply).unwrap_or_default();
+                parsed["error"]["message"].as_str().unwrap_or(&reply).to_owned()
+            }),
+            Err(message) => Some(message),
+        }
+    }
+
+    /// Sends the transactions with these nonces in one request, and returns the nonce and message of each
     /// refusal. A nonce is both the index in `requests` and the request's id.
     pub fn submit(&mut self, requests: &[String], nonces: &[usize]) -> Vec<(usize, String)> {
+        if let [nonce] = *nonces {
+            return self.submit_one(&requests[nonce]).map(|message| (nonce, message)).into_iter().collect();
+        }
         let batch: Vec<&str> = nonces.iter().map(|nonce| requests[*nonce].as_str()).collect();
         let replies = self.post(&format!("[{}]", batch.join(","))).and_then(|reply| {
             if reply.contains("\"error\"") {

@@ -27,6 +27,25 @@ impl Table {
         }
     }
 
+    /// Adds a column for each pair of columns, with their ratios within each round.
+    pub fn with_ratios(mut self, pairs: &[(&str, &str)]) -> Self {
+        for (above, below) in pairs {
+            for (row, name) in self.rows.clone().iter().enumerate() {
+                for (dividend, divisor) in self.values(row, above).into_iter().zip(self.values(row, below)) {
+                    if divisor > 0.0 {
+                        self.add(name, &format!("{above} / {below}"), dividend / divisor);
+                    }
+                }
+            }
+        }
+        self
+    }
+
+    fn values(&self, row: usize, column: &str) -> Vec<f64> {
+        let column = self.columns.iter().position(|name| name == column);
+        column.and_then(|column| self.cells.get(&(row, column))).cloned().unwrap_or_default()
+    }
+
     pub fn print(&self, title: &str) {
         if self.cells.is_empty() {
             return println!("{title}: skipped, no selected system applies\n");
@@ -54,7 +73,10 @@ fn summary(values: &[f64]) -> String {
 }
 
 fn figure(value: f64) -> String {
-    let decimals =
-        if value.fract() == 0.0 { 0 } else { usize::from(value < 100.0) + usize::from(value < 10.0) };
+    let decimals = if value.fract() == 0.0 {
+        0
+    } else {
+        [100.0, 10.0, 0.1].into_iter().filter(|limit| value < *limit).count()
+    };
     format!("{value:.decimals$}")
 }

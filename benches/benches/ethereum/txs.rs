@@ -104,24 +104,34 @@ impl Workload {
     }
 }
 
-/// An account's signed transactions, indexed by nonce.
+/// An account's signed transactions, in the order of their nonces. A request's id is its index.
 pub struct Sender {
     index: usize,
     pub address: Address,
+    pub first_nonce: usize,
     pub txs: Vec<TxEnvelope>,
     /// The transactions as `eth_sendRawTransaction` requests.
     pub requests: Vec<String>,
 }
 
 impl Sender {
+    /// Signs as many transactions again, with the following nonces.
+    pub fn continued(&self, genesis: &Genesis, make: impl Fn(usize, usize) -> TxEip1559) -> Self {
+        let first_nonce = self.first_nonce + self.txs.len();
+        let mut next = Self { first_nonce, txs: vec![], requests: vec![], ..*self };
+        next.sign_up_to(genesis, self.txs.len(), make);
+        next
+    }
+
     /// Signs further transactions until there are `count`. `make` takes the sender's index and the nonce.
     pub fn sign_up_to(&mut self, genesis: &Genesis, count: usize, make: impl Fn(usize, usize) -> TxEip1559) {
-        for nonce in self.txs.len()..count {
+        for id in self.txs.len()..count {
+            let nonce = self.first_nonce + id;
             let tx = genesis.senders[self.index]
                 .0
                 .sign(TxEip1559 { nonce: nonce as u64, ..make(self.index, nonce) });
             let params = json!([hex::encode_prefixed(tx.encoded_2718())]);
-            self.requests.push(rpc::request(nonce as u64, "eth_sendRawTransaction", &params));
+            self.requests.push(rpc::request(id as u64, "eth_sendRawTransaction", &params));
             self.txs.push(tx);
         }
     }
@@ -135,7 +145,13 @@ pub fn sign(
     make: impl Fn(usize, usize) -> TxEip1559,
 ) -> Vec<Sender> {
     let signed = |index: usize| {
-        let mut sender = Sender { index, address: genesis.senders[index].1, txs: vec![], requests: vec![] };
+        let mut sender = Sender {
+            index,
+            address: genesis.senders[index].1,
+            first_nonce: 0,
+            txs: vec![],
+            requests: vec![],
+        };
         sender.sign_up_to(genesis, count, &make);
         sender
     };

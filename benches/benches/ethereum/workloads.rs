@@ -14,6 +14,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
     let signed: Vec<_> =
         workloads.map(|workload| (workload, workload.sign(genesis, options.txs_per_sender))).collect();
     let (mut figures, mut ratios) = (Table::default(), Table::default());
+    let mut costs: Vec<Table> = signed.iter().map(|_| Table::default()).collect();
     for _ in 0..options.rounds {
         let mut results = vec![];
         for (workload, senders) in &signed {
@@ -25,14 +26,12 @@ pub fn print(options: &Options, genesis: &Genesis) {
         }
         for system in &options.systems {
             let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
-            for ((workload, senders), (_, runs)) in signed.iter().zip(&mut results) {
+            for (((workload, senders), (_, runs)), table) in signed.iter().zip(&mut results).zip(&mut costs) {
                 network.await_da();
                 let run = load::run(&network, senders, options.window);
                 run.log(&format!("{}, {}", system.name, workload.name()));
-                let mut add =
-                    |row, value| figures.add(&format!("{}: {row}", system.name), workload.name(), value);
-                add("tx/s", run.rate);
-                add("CPU, µs", run.micros);
+                run.add_to(table, &system.name);
+                let mut add = |row, value| table.add(row, &system.name, value);
                 if let Some(micros) = run.engine_micros() {
                     add("engine thread, µs", micros);
                 }
@@ -47,7 +46,12 @@ pub fn print(options: &Options, genesis: &Genesis) {
             add_ratios(&mut ratios, workload.name(), floor, runs);
         }
     }
-    figures.print(&format!("{} transactions from {SENDERS} senders", options.txs_per_sender * SENDERS));
+    for (workload, table) in options.workloads.iter().zip(costs) {
+        let (name, txs) = (workload.name(), options.txs_per_sender * SENDERS);
+        let title = format!("{name}: {txs} transactions from {SENDERS} senders, in batches");
+        table.with_ratios(&options.comparisons()).print(&title);
+    }
+    figures.print("The floor");
     ratios.print("Ratios of processor time, within each round");
 }
 
