@@ -5,6 +5,7 @@
 
 pub mod admit;
 pub(crate) mod ask;
+pub(crate) mod awaited;
 pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;

@@ -335,6 +335,7 @@ impl Raft {
             record: self.shared.record.clone(),
             own: self.shared.id(),
             pledges: self.shared.pledges.clone(),
+            awaited: self.shared.awaited.watch(),
             heartbeat: self.config.heartbeat_interval,
             appends_paused: self.appends_paused.clone(),
             pulse: self.pulse.clone(),

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::admit::{Denial, LocalState, MemberStatus};
+use super::awaited::Awaited;
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts::{Assembly, HeadPart, PartError};
 use super::metrics::Metrics;
@@ -51,6 +52,7 @@ pub struct ClusterState {
     pub(crate) moved: Arc<Moved>,
     /// This node's support for a candidate.
     pub(crate) pledges: Arc<Pledges>,
+    pub(crate) awaited: Awaited,
     state: Mutex<State>,
 }
 
@@ -168,6 +170,7 @@ impl ClusterState {
             times,
             rollbacks: Arc::default(),
             moved: Arc::default(),
+            awaited: Awaited::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
             state: Mutex::default(),
         }

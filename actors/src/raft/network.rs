@@ -23,9 +23,11 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::coalescing::gathered;
+use crate::members::awaited::Indexes;
 use crate::members::pledge::Pledges;
 use crate::members::process_voter::{Calls, ProcessVoter};
 use crate::members::record::link::RecordLink;
@@ -81,6 +83,7 @@ pub struct Network {
     pub(crate) own: MemberId,
     /// This node's support for other candidates.
     pub(crate) pledges: Arc<Pledges>,
+    pub(crate) awaited: watch::Receiver<Indexes>,
     /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
     pub(crate) heartbeat: Duration,
     /// Whether this leader withholds all appends. Pausing only heartbeats is not enough, because retried
@@ -210,8 +213,8 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let grown = self.network.calls.store.log().grown();
-        stream_append_sequential(self, gathered(input, grown), option)
+        let input = gathered(input, self.target, self.network.awaited.clone());
+        stream_append_sequential(self, input, option)
     }
 
     async fn vote(

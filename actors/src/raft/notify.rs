@@ -113,6 +113,7 @@ impl Raft {
         self.metrics.voters.set(gauge(changed.voters.len()));
         self.metrics.learners.set(gauge(changed.learners.len()));
         self.shared.forget_strangers(membership);
+        self.shared.awaited.retain(|id| membership.get_node(id).is_some());
         self.notified_members = Some(changed.clone());
         for link in &self.links.members {
             link.do_send(changed.clone());

@@ -143,7 +143,10 @@ async fn answer(
             let batch = ForwardedTxs { from: caller.id, txs, checked };
             Ok(Answer::Forward(forwarding::answer(services, here.leads, batch).await))
         }
-        Request::Admit(posts) => Ok(Answer::Admit(relaying::admit(services, posts).await)),
+        Request::Admit(posts) => {
+            let admitted = relaying::admit(services, posts).await;
+            Ok(Answer::Admit(admitted.inspect(|it| shared.awaited.note(caller.id, it.index.0))))
+        }
         Request::Fetch { from, hash, max_bytes, down_to } => {
             let read = blocks::answer(services, from, hash, max_bytes, down_to).await?;
             read.map(Answer::Fetch).map_err(unreadable)

@@ -54,6 +54,7 @@ pub(crate) async fn answer(shared: &ClusterState, caller: MemberId) -> Result<An
     // The only member of a cluster reads locally until it has applied the addition of a second one. That second
     // member must not serve reads any earlier.
     report.commit.take_if(|_| shared.reader().member(caller).is_none());
+    report.commit.iter().for_each(|commit| shared.awaited.note(caller, commit.id.index));
     Ok(Answer::ReadIndex(report))
 }
 
