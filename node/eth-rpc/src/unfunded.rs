@@ -3,6 +3,7 @@
 //! The account may have been funded in a block that this member lacks. A refusal therefore needs the read barrier.
 //! Without it, the leader decides.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,10 +19,11 @@ const CATCH_UP_WITHIN: Duration = Duration::from_secs(1);
 
 /// Returns the positions of the transactions whose sender or sponsor cannot pay after the last executed block.
 pub(super) fn suspects(ledger: &StoreLedger, txs: &[Result<PendingTx, RpcError>]) -> Vec<usize> {
-    let payers = txs.iter().flatten().flat_map(PendingTx::costs).map(|(payer, _)| payer).collect();
-    let Ok(reading) = ledger.read_now(&payers) else { return Vec::new() };
-    let is_short = |tx: &PendingTx| tx.costs().any(|(payer, cost)| cost > reading.accounts[&payer].balance);
-    (0..txs.len()).filter(|position| txs[*position].as_ref().is_ok_and(is_short)).collect()
+    let mut balances = BTreeMap::new();
+    let mut balance = |payer| *balances.entry(payer).or_insert_with(|| ledger.balance(payer));
+    let mut is_short =
+        |tx: &PendingTx| tx.costs().any(|(payer, cost)| balance(payer).is_some_and(|it| cost > it));
+    (0..txs.len()).filter(|position| txs[*position].as_ref().is_ok_and(&mut is_short)).collect()
 }
 
 impl Server {

@@ -204,6 +204,13 @@ impl StoreLedger {
         })
     }
 
+    /// Returns an account's latest balance, or `None` if the store cannot be read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn balance(&self, address: Address) -> Option<U256> {
+        Some(state::account(self.backend.as_ref(), address).ok()?.unwrap_or(Account::EMPTY).balance)
+    }
+
     fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {
         let (backend, generation) = (self.backend.as_ref(), self.backend.generation());
         let Some(head) = records::head(backend)? else { return Ok(None) };
