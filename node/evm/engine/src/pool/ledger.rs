@@ -204,11 +204,14 @@ impl StoreLedger {
         })
     }
 
-    /// Returns an account's latest balance, or `None` if the store cannot be read.
+    /// Returns an account's latest balance, or `None` if the chain has not begun or the store cannot be read.
     #[doc(hidden)]
     #[must_use]
     pub fn balance(&self, address: Address) -> Option<U256> {
-        Some(state::account(self.backend.as_ref(), address).ok()?.unwrap_or(Account::EMPTY).balance)
+        match state::account(self.backend.as_ref(), address).ok()? {
+            Some(account) => Some(account.balance),
+            None => records::head(self.backend.as_ref()).ok()?.map(|_| U256::ZERO),
+        }
     }
 
     fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {

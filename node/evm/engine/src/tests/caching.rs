@@ -99,7 +99,8 @@ fn cached_and_uncached_execution_agree_after_any_history() {
             }
             let at = rig.engine.at().unwrap();
             assert!(at.state.values.mirrors(&backend), "seed {seed}, step {step}");
-            rig.blocks.truncate(usize::try_from(at.head.number).unwrap());
+            // A reopen can also undo a rollback. Only the number of blocks matters.
+            rig.blocks.resize(usize::try_from(at.head.number).unwrap(), Arc::clone(&rig.blocks[0]));
         }
         // Each step of a rollback checks the undo log, which was written from the cache, against a state root.
         now(rig.engine.rollback(Height(0))).unwrap();
