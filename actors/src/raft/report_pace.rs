@@ -1,6 +1,6 @@
 //! Omits status reports that a member has just accepted.
 //!
-//! A changed report is always sent, so hand-offs, repairs and the rollback detector learn nothing later. An unchanged
+//! A changed report is always sent, because hand-offs, repairs and the rollback detector need it. An unchanged
 //! one only proves that its sender runs, and is sent every second heartbeat interval.
 
 use std::collections::BTreeMap;

@@ -331,6 +331,8 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
         Call::Transfer { from, to, last } => {
             if to == shared.id() {
                 shared.hands_over(Term(from.term + 1), to);
+                // The first heartbeats must not wait for the Raft actor.
+                raft.runtime_config().tick(true);
             }
             let request = TransferLeaderRequest::new(from.into(), to, last.map(Into::into));
             let taken = raft.handle_transfer_leader(request).await?;

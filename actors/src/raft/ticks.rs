@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use baton_messages::types::Term;
 use openraft::ServerState;
 
 use super::Raft;
@@ -18,7 +19,8 @@ impl Raft {
         let contact = self.shared.last_leader_contact().filter(|(id, _)| view.current_leader == Some(*id));
         let grace = self.config.election_timeout_min.saturating_sub(self.config.heartbeat_interval);
         let is_needed = needs_ticks(view.state, members, contact.map(|(_, at)| at.elapsed()), grace);
-        raft.runtime_config().tick(is_needed);
+        let takes_over = self.shared.was_handed_over(Term(view.current_term + 1), Some(view.id));
+        raft.runtime_config().tick(is_needed || takes_over);
     }
 }
 
