@@ -199,17 +199,19 @@ fn a_pause_needs_a_quorum_and_support_by_every_voter() {
 
 #[test]
 fn a_pause_right_after_the_first_start_succeeds() {
-    for (count, seed) in [(1, 57), (3, 58), (5, 59)] {
-        cluster_run(seed, move |seed| {
+    for count in [1, 3, 5] {
+        let is_early = move |seed| {
             let mut cluster = Cluster::start(count, seed);
             cluster.reach(1);
             let leader = cluster.wait_for_leader();
-            assert!(cluster.reader(leader).command_version() < PAUSE_VERSION, "it is already active");
+            let is_early = cluster.reader(leader).command_version() < PAUSE_VERSION;
             pause(&mut cluster, (leader + 1) % count).expect("every voter supports it");
             assert_paused(&mut cluster);
             resume(&mut cluster, leader).expect("it leads");
             cluster.come_to_rest();
-        });
+            is_early
+        };
+        assert!((57..67).any(|seed| cluster_run(seed, is_early)), "the version was always active already");
     }
 }
 
