@@ -461,10 +461,11 @@ impl Checks {
     }
 
     /// Records the height up to which the node knows that blocks are on DA. The node's engine must not make
-    /// any higher block final (P7).
+    /// any higher block final (P7). Also records its tip (P5).
     fn inclusions(&mut self, host: &Host) {
         let Some(node) = host.node() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
+        host.executions().record_tip(node.reader().tip());
         let included = node.reader().da_progress().included;
         if included > tracked.included {
             tracked.included = included;

@@ -15,7 +15,7 @@ use baton_messages::engine::{
 };
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
-use baton_messages::types::{Hash, Height, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tip, Tx};
 use baton_storage::{Backend, Reader, StateExport};
 use baton_wiring::wiring::{EnginePorts, Wiring};
 
@@ -39,6 +39,8 @@ struct State {
     reached: Height,
     /// Height in the engine's latest reply.
     current: Height,
+    /// The tips that the store has shown in this boot.
+    tips: BTreeMap<Height, Hash>,
     /// Results of the latest blocks of this boot.
     results: BTreeMap<Height, Results>,
 }
@@ -89,6 +91,11 @@ impl Executions {
         state.included = state.included.max(height);
     }
 
+    /// Records the store's tip. It stays committed, even if a reopened store has to apply it again.
+    pub(crate) fn record_tip(&self, tip: Tip) {
+        self.state().tips.insert(tip.height, tip.hash);
+    }
+
     /// Checks an outcome that a client received as *executed* (P3). Returns the reason if the outcome is
     /// wrong.
     pub(crate) fn refutes(&self, Outcome { place, result }: &Outcome) -> Option<String> {
@@ -132,6 +139,7 @@ struct Observer {
 impl Observer {
     fn check_committed(&self, block: &Block) {
         if let Ok(committed) = self.reader.hash(block.height()) {
+            let committed = committed.or_else(|| self.executions.state().tips.get(&block.height()).copied());
             assert_eq!(committed, Some(block.hash()), "P5: the engine was given an uncommitted block");
         }
     }
