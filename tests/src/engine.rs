@@ -3,7 +3,7 @@
 //! The engine can be slow, hang, fail, lose its state or return wrong results. It panics on protocol
 //! violations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use baton_messages::engine::{
 };
 use baton_messages::forced::OWED_BYTES;
 use baton_messages::history::{EngineHistory, VerifiedHistory};
-use baton_messages::types::{Hash, Height, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tip, Tx};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::{Backend, Reader, StateExport, Store};
 use bytes::Bytes;
@@ -42,6 +42,7 @@ struct State {
     executed: Vec<Height>,
     rolled_back: Vec<Height>,
     included: Height,
+    tips: BTreeMap<Height, Hash>,
 }
 
 /// Controls the faults of a `FakeEngine` and records its activity. Clones share their state.
@@ -134,6 +135,11 @@ impl Script {
     pub(crate) fn saw_included(&self, height: Height) {
         let mut state = self.state();
         state.included = state.included.max(height);
+    }
+
+    /// Records the store's tip. It stays committed, even if a reopened store has to apply it again.
+    pub(crate) fn saw_tip(&self, tip: Tip) {
+        self.state().tips.insert(tip.height, tip.hash);
     }
 
     /// Returns the executed heights, in order.
@@ -305,6 +311,7 @@ impl Execution for FakeEngine {
 
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         if let Ok(committed) = self.reader.hash(block.height()) {
+            let committed = committed.or_else(|| self.script.state().tips.get(&block.height()).copied());
             assert_eq!(committed, Some(block.hash()), "P5: the engine was given an uncommitted block");
         }
         self.apply_script("execute_block").await?;

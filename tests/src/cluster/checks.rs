@@ -466,6 +466,7 @@ impl Checks {
         let Some(node) = host.node() else { return };
         let tracked = self.tracked.entry(host.index()).or_default();
         host.executions().record_tip(node.reader().tip());
+        host.script().saw_tip(node.reader().tip());
         let included = node.reader().da_progress().included;
         if included > tracked.included {
             tracked.included = included;
