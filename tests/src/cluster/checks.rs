@@ -138,7 +138,9 @@ impl Checks {
             self.track_restart(host);
             // Skip the vote and log checks for a disk that was declared lost. The cluster no longer relies on
             // that disk's contents.
-            if !self.logs.lost.contains(&host.id()) {
+            if self.logs.lost.contains(&host.id()) {
+                Logs::follow_drops(host, &mut self.tracked.entry(host.index()).or_default().log);
+            } else {
                 self.votes(host, hosts);
                 self.logs(host, hosts);
                 let tracked = self.tracked.entry(host.index()).or_default();

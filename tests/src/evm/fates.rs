@@ -43,6 +43,8 @@ struct Member {
     now: Instant,
     /// The transactions that were due to expire before that reading, which may have made them ready.
     due: BTreeSet<B256>,
+    /// The pool's own evictions that have passed the checks. Its sequencer reports each of them back.
+    evicted: BTreeSet<B256>,
 }
 
 impl Member {
@@ -147,6 +149,7 @@ impl Fates {
                 offers: vec![],
                 now: Instant::now(),
                 due: BTreeSet::new(),
+                evicted: BTreeSet::new(),
             },
         );
     }
@@ -275,6 +278,9 @@ impl Fates {
             objection.unwrap_or_default()
         );
         member.oracle.dropped_by(node, &tx.id);
+        if *fate == Fate::Evicted {
+            self.members.get_mut(&node).expect("it has started").evicted.insert(hash);
+        }
         self.coverage.reached(match fate {
             Fate::Replaced(_) => Situation::TxReplaced,
             Fate::Expired => Situation::TxExpired,
@@ -321,7 +327,8 @@ impl Fates {
             }
             Fate::DroppedUpstream(reason) if *reason == Fate::Evicted.to_string() => {
                 let mut full = self.met_full_pool.get(&tx.hash).into_iter().flatten();
-                (!full.any(|leader| *leader != node)).then_some("no leader's pool was full")
+                (!full.any(|leader| *leader != node) && !member.evicted.contains(&tx.hash))
+                    .then_some("no leader's pool was full")
             }
             Fate::DroppedUpstream(reason) if reason.starts_with("replaced by") => {
                 let is_beaten = rivals.any(|rival| {

@@ -140,6 +140,15 @@ impl Logs {
         tracked.applied = applied;
     }
 
+    /// Notes the drops that a written-off member applies. It may lead, and pass them on only in a snapshot.
+    pub(super) fn follow_drops(host: &Host, tracked: &mut LogState) {
+        let applied = host.node().filter(|_| host.has_pools()).and_then(|node| node.reader().applied());
+        let Some((applied, _)) = applied else { return };
+        for index in std::mem::replace(&mut tracked.applied, applied.0) + 1..=applied.0 {
+            Self::note_drops(host, index);
+        }
+    }
+
     /// Reports to the oracle the transactions that an applied entry has dropped from the shared queue. Returns `None`
     /// if this member cannot tell.
     fn note_drops(host: &Host, index: u64) -> Option<()> {
