@@ -3,10 +3,13 @@
 //! For each executed Baton block, the node's store holds a *record* with the hash of the client's
 //! corresponding block. These client blocks form the *recorded chain*.
 
+use std::time::Duration;
+
 use alloy_consensus::proofs::ordered_trie_root_with_encoder;
 use alloy_primitives::B256;
 use baton_messages::engine::EngineError;
 use baton_messages::types::Tx;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::driver::Fault;
@@ -16,6 +19,8 @@ use super::record::{Head, Record};
 use super::verdict::Verdict;
 use super::{Dialect, Remote, evolve, unavailable};
 use crate::rules::ev_tx;
+
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The client's position relative to the recorded chain.
 pub(super) struct ClientPosition {
@@ -167,6 +172,22 @@ impl Remote {
         }
     }
 
+    /// Waits until the client no longer has a block that was rolled back.
+    ///
+    /// reth deletes such blocks in the background, and crashes if it is given one of them again meanwhile.
+    async fn until_removed(&self, number: u64) -> Result<(), Fault> {
+        let deadline = Instant::now() + self.config.within;
+        while !matches!(self.driver.block(number).await, Ok(None)) {
+            if Instant::now() >= deadline {
+                return Err(Fault::Other(format!(
+                    "the engine has not deleted block {number} after a roll-back"
+                )));
+            }
+            sleep(REMOVAL_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     /// Rolls the client back to an earlier block. Tries a fork choice update first, and `debug_setHead` if
     /// that fails.
     pub(super) async fn roll_back_client(
@@ -176,7 +197,7 @@ impl Remote {
         finalized: B256,
     ) -> Result<ClientBlock, Fault> {
         let fault = match self.driver.set_head(hash, finalized).await {
-            Ok(seen) => return Ok(seen),
+            Ok(seen) => return self.until_removed(number + 1).await.map(|()| seen),
             Err(fault) => fault,
         };
         info!(number, %fault, "cannot roll the engine back by fork choice: trying debug_setHead");
