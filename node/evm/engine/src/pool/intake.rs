@@ -234,11 +234,11 @@ fn merge(receipts: Vec<Receipt>, refused: Vec<Option<(Hash, Refusal)>>) -> Vec<R
 /// Converts the sequencer's reply for one new transaction. `executed` is the block after which its nonce was unused.
 fn accepted(stored: Result<Posted, SubmitError>, executed: Height) -> Result<(), Refusal> {
     match stored.map(|mut posted| posted.receipts.pop()) {
-        Ok(None | Some(Receipt::Queued(_))) => Ok(()),
         Ok(Some(Receipt::InChain(_, place))) if place.height <= executed => {
             Err(Refusal::Other(Fate::Skipped(place.height.0).to_string()))
         }
-        Ok(Some(Receipt::InChain(..))) => Err(Refusal::Known),
+        // A block can take the transaction before the sequencer replies.
+        Ok(None | Some(Receipt::Queued(_) | Receipt::InChain(..))) => Ok(()),
         Ok(Some(Receipt::Dropped(_, reason))) => Err(Refusal::Other(reason)),
         Err(SubmitError::QueueFull { .. }) => Err(Refusal::Full),
         Err(SubmitError::TooLarge { bytes: size, limit }) => Err(Refusal::Oversized { size, limit }),
@@ -392,5 +392,25 @@ impl Handler<Finish> for Mempool {
 
     fn handle(&mut self, Finish(txs): Finish, _: &mut Context<Self>) {
         self.update(|index| txs.iter().rev().for_each(|tx| index.remove(&tx.id, Stage::Storing, None)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::types::Place;
+
+    use super::*;
+
+    #[test]
+    fn a_transaction_that_a_block_takes_before_the_reply_is_accepted() {
+        let in_block = |height| {
+            let receipt = Receipt::InChain(
+                Hash::default(),
+                Place { height: Height(height), index: 0, header_hash: Hash::default() },
+            );
+            accepted(Ok(Posted::new(vec![receipt], Height(height))), Height(7))
+        };
+        assert_eq!(in_block(8), Ok(()));
+        assert_eq!(in_block(7), Err(Refusal::Other(Fate::Skipped(7).to_string())));
     }
 }
