@@ -29,11 +29,12 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Creates a client that trusts `roots`, or the system's roots if there are none.
+    #[cfg(feature = "kms")]
     pub(crate) fn new(url: Url, roots: Vec<Certificate>) -> Result<Self, Error> {
         Self::with_identity(url, roots, None)
     }
 
-    /// Like [`Self::new`], with a client certificate.
+    /// Like `new`, with a client certificate.
     pub(crate) fn with_identity(
         url: Url,
         roots: Vec<Certificate>,
