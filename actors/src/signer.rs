@@ -418,7 +418,7 @@ impl Signer {
             return answer;
         }
         self.metrics.refused.inc();
-        // The DA submitter asks for many heights at once.
+        // A missing key fails every height of a DA batch alike, so record that refusal once.
         let refused = Some(((!matches!(reason, SignError::Invalid(_))).then_some(height), reason.clone()));
         if self.last_refused != refused {
             self.last_refused = refused;

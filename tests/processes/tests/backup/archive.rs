@@ -165,7 +165,7 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     restore_without_da_and_snapshots(&mut network, archive.path(), &restore).await;
 }
 
-/// What was final stays so, although the node is told to skip the pruned DA blocks.
+/// Final blocks stay final when `da.start_height` skips the pruned DA blocks.
 async fn restore_without_da_and_snapshots(
     network: &mut DaNetwork,
     archive: &std::path::Path,

@@ -1,4 +1,4 @@
-//! Exports the state of self-repair, so that alerts can tell a lost voter from a replaced one.
+//! Exports the state of self-repair, so that alerts can distinguish a lost voter from a replaced one.
 
 use std::collections::BTreeMap;
 
