@@ -386,12 +386,13 @@ impl Writer {
     /// The caller must hold the chain lock.
     fn make_head(&self) -> Result<Head, StoreError> {
         let inner = &*self.inner;
-        let (applied, membership, horizon, command_version, pause) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
-            let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
-            let pause = chain.pause.as_deref().map(str::to_owned);
-            (chain.applied, MembershipRecord::from(&chain.membership), horizon, chain.command_version, pause)
-        };
+        let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+        let (applied, command_version) = (chain.applied, chain.command_version);
+        let membership = MembershipRecord::from(&chain.membership);
+        let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
+        let pause = chain.pause.as_deref().map(str::to_owned);
+        let (settings, keys) = (chain.settings.clone(), chain.keys.clone());
+        drop(chain);
         let head = Head {
             genesis_hash: inner.identity.genesis_hash,
             log: applied.log,
@@ -405,8 +406,8 @@ impl Writer {
             command_version,
             pause,
             shared_queue: None,
-            settings: inner.chain.read().unwrap_or_else(PoisonError::into_inner).settings.clone(),
-            keys: inner.chain.read().unwrap_or_else(PoisonError::into_inner).keys.clone(),
+            settings,
+            keys,
         };
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
