@@ -4,15 +4,24 @@
 # `scripts/cargo.sh ci build|test ARGUMENTS` uses the one build that all tests and checks share. Select targets with
 # --test, --bin or --lib. Selecting a package would resolve other features, and compile dependencies again.
 set -euo pipefail
-here=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+here=$root/scripts
 case " $* " in
     *" --release "* | *" --profile release "* | " bench "*) exports=$("$here/rocksdb.sh") ;;
     *) exports=$("$here/rocksdb.sh" --quick) ;;
 esac
 eval "$exports"
-cd "$here/.."
+cd "$root"
 if [ "${1:-}" = ci ]; then
-    if clippy-driver --version >/dev/null 2>&1; then export RUSTC_WORKSPACE_WRAPPER=$here/rustc-lint.sh; fi
+    if clippy-driver --version >/dev/null 2>&1; then
+        export RUSTC_WORKSPACE_WRAPPER=$here/rustc-lint.sh
+        # All clones share the dependencies. Their own crates stay apart, because cargo hashes the wrapper's path.
+        if [ -w "$cache" ]; then export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$cache/build}; fi
+    fi
+    # Test binaries are in the build directory, and cannot derive this path from their own.
+    CI_PROGRAMS_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}/ci")
+    export CI_PROGRAMS_DIR
     # Cargo enables the features of dev-dependencies only if it builds a test. This one is small.
     if [ "$2" = build ]; then set -- "$@" --test genesis; fi
     set -- "$2" --locked --workspace --profile ci --features failpoints "${@:3}"

@@ -28,7 +28,7 @@ pub fn baton() -> PathBuf {
     }
     let tests = std::env::current_exe().expect("a test knows its own path");
     let directory = tests.parent().and_then(Path::parent).expect("tests lie in target/<profile>/deps");
-    let path = directory.join("baton");
+    let path = option_env!("CI_PROGRAMS_DIR").map_or(directory, Path::new).join("baton");
     assert!(
         path.exists(),
         "{} is missing: run the test with `make quick T=NAME`, or name another binary in BATON_BIN",
