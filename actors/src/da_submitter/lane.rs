@@ -56,7 +56,7 @@ pub(super) enum Step {
 impl LaneState {
     /// Restores the lane's state from the DA progress recorded in the log.
     pub(super) fn new(config: &Config, reader: &Reader, lane: Lane) -> Self {
-        let notes = reader.da_notes(lane);
+        let (notes, progress) = (reader.da_notes(lane), reader.da_progress());
         // A chain without blocks cannot have a submission in flight.
         let is_new = reader.tip().height < reader.initial_height();
         let open = match notes.submitting {
@@ -82,7 +82,8 @@ impl LaneState {
             pile: PendingSizes::default(),
             began: Instant::now(),
             last: None,
-            due: false,
+            // The last leader may have recorded both lanes' results, but not the inclusion.
+            due: lane == Lane::Header && progress.headers.min(progress.data) > progress.included,
         }
     }
 

@@ -228,7 +228,12 @@ impl Posting {
         if planted(Mutation::NoDaReceipt) {
             return Ok(Posted::Nothing);
         }
-        self.record(Command::Submitted(range)).await.map_err(|error| Failed { error, sent })?;
+        // Both entries share a quorum round. The second is refused unless the first is applied, and is repeated below.
+        let progress = self.reader.da_progress();
+        let other = if self.lane == Lane::Header { progress.data } else { progress.headers };
+        let (recorded, _) =
+            futures::join!(self.record(Command::Submitted(range)), self.include_up_to(to.min(other)));
+        recorded.map_err(|error| Failed { error, sent })?;
         fail::fail_point!("da.after_record");
         self.include().await?;
         fail::fail_point!("da.after_include");
@@ -312,7 +317,11 @@ impl Posting {
     /// Records in the log that blocks are included, up to the highest block that both lanes have posted.
     pub(super) async fn include(&self) -> Result<(), Error> {
         let progress = self.reader.da_progress();
-        let both = progress.headers.min(progress.data);
+        self.include_up_to(progress.headers.min(progress.data)).await
+    }
+
+    async fn include_up_to(&self, both: Height) -> Result<(), Error> {
+        let progress = self.reader.da_progress();
         if both > progress.included {
             self.record(Command::Included(both)).await?;
             super::spans::included(progress.included.next(), both);

@@ -169,6 +169,27 @@ impl Rig {
 }
 
 #[test]
+fn a_new_submitter_records_the_inclusion_that_the_last_one_left_out() {
+    sim_run(1, || async {
+        let mut rig = Rig::new(3, 3, 3);
+        let stage = rig.stage.clone();
+        let (lossy, _) = probe(move |asked: &Record| {
+            if !matches!(asked.command, Command::Included(_)) {
+                stage.apply(asked.command.clone());
+            }
+            Ok(())
+        });
+        for (record, included) in [(lossy, 0), (rig.links.record.clone(), 3)] {
+            rig.links.record = record;
+            let _submitter = rig.start();
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            assert_eq!(rig.stage.reader().da_progress().included, Height(included));
+            assert_eq!(rig.header_blobs(), 3);
+        }
+    });
+}
+
+#[test]
 fn a_throttled_signer_signs_each_envelope_once() {
     sim_run(1, || async {
         let (mut rig, mut requests) = (Rig::new(12, 12, 12), 0);
