@@ -149,6 +149,7 @@ pub struct State {
     accounts: Trie,
     storage: StorageTries,
     pub(crate) values: Values,
+    code: database::CodeCache,
     /// The number of threads that hash a large block.
     pub(crate) threads: usize,
 }
@@ -161,6 +162,7 @@ impl State {
             accounts: Trie::new(root),
             storage: StorageTries::default(),
             values: Values::default(),
+            code: database::CodeCache::default(),
             threads: 1,
         }
     }

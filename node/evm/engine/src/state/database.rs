@@ -72,7 +72,7 @@ impl<'a> StateAt<'a> {
 
     /// Like `now`, but reads through the cache of `writer`, whose changes must all be in the store.
     pub(crate) fn cached(backend: &'a dyn Backend, writer: &'a State) -> Self {
-        Self { values: Some(&writer.values), ..Self::now(backend) }
+        Self { values: Some(&writer.values), code: Some(&writer.code), ..Self::now(backend) }
     }
 
     /// Creates a view of the state after block `number`. Executing further blocks does not affect the view.

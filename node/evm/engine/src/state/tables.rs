@@ -41,8 +41,10 @@ impl Key {
     /// Encodes the key.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
-        let mut key = Vec::with_capacity(61);
+        let mut key = Vec::new();
         let mut put = |kind: u8, parts: &[&[u8]]| {
+            // `Bytes` needs a second allocation for a vector with spare capacity.
+            key.reserve_exact(1 + parts.iter().map(|part| part.len()).sum::<usize>());
             key.push(kind);
             parts.iter().for_each(|part| key.extend_from_slice(part));
         };
@@ -69,7 +71,7 @@ impl Key {
 /// node, or `None` for a node of the account trie.
 #[must_use]
 pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
-    let mut key = Vec::with_capacity(21 + path.len());
+    let mut key = Vec::with_capacity(owner.map_or(1, |owner| 1 + owner.len()) + path.len());
     match owner {
         None => key.push(b'a'),
         Some(owner) => {
@@ -77,7 +79,7 @@ pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
             key.extend_from_slice(owner.as_slice());
         }
     }
-    key.extend(path.to_vec());
+    key.extend((0..path.len()).map(|at| path.get_unchecked(at)));
     key.into()
 }
 

@@ -4,7 +4,7 @@
 //! a new version overwrites the old one and no stale nodes remain.
 
 use alloy_primitives::{B256, keccak256};
-use alloy_rlp::Decodable;
+use alloy_rlp::{Decodable, Encodable};
 use alloy_trie::nodes::{BranchNodeRef, ExtensionNodeRef, LeafNodeRef, RlpNode, TrieNode};
 use alloy_trie::{EMPTY_ROOT_HASH, Nibbles, TrieMask};
 use baton_storage::StoreError;
@@ -14,10 +14,6 @@ mod range;
 #[cfg(test)]
 mod tests;
 mod update;
-
-/// Maximum encoded sizes of a branch, and of an account's leaf.
-const MAX_BRANCH_BYTES: usize = 532;
-const MAX_LEAF_BYTES: usize = 148;
 
 /// Source of the stored nodes of one trie.
 pub trait Nodes {
@@ -364,9 +360,9 @@ fn encode(node: &Node, out: &mut Vec<u8>) -> RlpNode {
             out.push(alloy_rlp::EMPTY_STRING_CODE);
             RlpNode::from_rlp(out)
         }
-        Node::Leaf { rest, value } => LeafNodeRef::new(rest, value).rlp(out),
+        Node::Leaf { rest, value } => encode_exactly(&LeafNodeRef::new(rest, value), out),
         Node::Extension { rest, child } => {
-            ExtensionNodeRef::new(rest, child.reference.as_ref().expect(REFERRED)).rlp(out)
+            encode_exactly(&ExtensionNodeRef::new(rest, child.reference.as_ref().expect(REFERRED)), out)
         }
         Node::Branch(children) => {
             let mut mask = TrieMask::default();
@@ -377,9 +373,16 @@ fn encode(node: &Node, out: &mut Vec<u8>) -> RlpNode {
                     stack.push(child.reference.clone().expect(REFERRED));
                 }
             }
-            BranchNodeRef::new(&stack, mask).rlp(out)
+            encode_exactly(&BranchNodeRef::new(&stack, mask), out)
         }
     }
+}
+
+/// Leaves `out` without spare capacity, so that it becomes `Bytes` without another allocation.
+fn encode_exactly(node: &impl Encodable, out: &mut Vec<u8>) -> RlpNode {
+    out.reserve_exact(node.length());
+    node.encode(out);
+    RlpNode::from_rlp(out)
 }
 
 fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
@@ -400,8 +403,7 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
             }
         }
     }
-    let mut encoded =
-        Vec::with_capacity(if matches!(node, Node::Branch(_)) { MAX_BRANCH_BYTES } else { MAX_LEAF_BYTES });
+    let mut encoded = Vec::new();
     let reference = encode(node, &mut encoded);
     // Nodes shorter than 32 bytes are inlined in their parent. The root has no parent, so it is stored at any
     // size.
