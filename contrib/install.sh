@@ -133,6 +133,19 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
     ulimit -n 65536 2>/dev/null || true
 fi
 
+# Prints the generated evnode.yaml on stdin with the plan's settings for where blocks come from, except for those that
+# a variable names.
+with_planned_sources() {
+    awk '/^[a-z]/ { section = $1; sub(/:.*/, "", section); is_source = section ~ /^(da|p2p|archive)$/; if (is_source) next }
+        !is_source { if (!planned) print; next }
+        /^  [a-z]/ {
+            key = $1; sub(/:.*/, "", key)
+            is_kept = (toupper("baton_" section "_" key) in ENVIRON) || key == "restore_without_peers"
+        }
+        /^  / && is_kept != planned { text[section] = text[section] $0 "\n" }
+        END { for (section in text) printf "%s:\n%s", section, text[section] }' planned=0 - planned=1 "$settings"
+}
+
 # `baton backup restore` runs as root, which must own the empty home until then.
 if [ -n "$system" ] && [ -n "$backup" ] && [ -d "$home" ] && [ ! -e "$home/config" ]; then chown root: "$home"; fi
 mkdir -p "$home"
@@ -148,11 +161,21 @@ elif [ -n "$backup" ]; then
     if [ ! -d "$backup/config" ] || { [ -e "$from/passphrase" ] && ! find "$backup/config" -name signer.json | grep -q .; }; then
         set -- "$@" --signer-from "$from/home/config"
     fi
+    # A remote backup omits an address that may hold credentials.
+    da=${BATON_DA_ADDRESS:-$(sed -n '/^da:/,/^[a-z]/s/^  address: "\(.*\)"$/\1/p' "$settings")}
+    if [ -d "$backup/config" ] && [ -n "$da" ]; then export BATON_DA_ADDRESS="$da"; fi
     "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
 fi
 if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chmod 700 "$home"
     chown -R baton:baton "$home"
+fi
+# The newest blocks may be on a peer, a DA node or an archive that the plan got after the backup.
+if [ -n "$backup" ] && [ -d "$backup/config" ]; then
+    restored=$(as_node cat "$home/config/evnode.yaml")
+    restored=$(printf '%s\n' "$restored" | with_planned_sources)
+    printf '%s\n' "$restored" | put /dev/stdin config/evnode.yaml
+    echo "took the settings under da, p2p and archive from the plan"
 fi
 
 for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do

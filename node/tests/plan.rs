@@ -444,3 +444,46 @@ fn an_empty_disk_gets_the_keys_of_the_last_start() {
     start("third");
     assert!(!keys("list --home third").contains(added.trim()));
 }
+
+#[test]
+fn a_restore_looks_for_later_blocks_where_the_plan_does() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    site.install("a", "a", &[]).unwrap();
+    site.run(BATON, &["backup", "create", "backup", "--with-key", "--home", "a"]).unwrap();
+    let head = HEAD.replace("DA_NODE'", "DA_NODE/new', auth_token: secret");
+    let full = "  f: { address: 10.0.0.9, role: full }\n";
+    site.plan(&format!("{head}{HOSTS}{full}archive.url: /mnt/archive\n")).unwrap();
+    site.install("a", "new", &["--restore", "backup", "--others-are-gone"]).unwrap();
+    for key in ["p2p.peers", "da.address", "da.auth_token", "archive.url"] {
+        assert_eq!(site.setting("new", key), site.setting("out/hosts/a/home", key), "{key}");
+        assert_ne!(site.setting("new", key), site.setting("a", key), "{key}");
+    }
+    assert_eq!(site.setting("new", "raft.enable"), "false");
+    assert_ne!(site.setting("new", "node.catchup_timeout"), site.setting("a", "node.catchup_timeout"));
+
+    let command = "BATON_ARCHIVE_URL=/mnt/other BATON_ARCHIVE_RESTORE_WITHOUT_PEERS=true \
+                   sh out/hosts/a/install.sh --home given --restore backup --others-are-gone";
+    site.run("sh", &["-c", command]).unwrap();
+    assert_eq!(site.setting("given", "archive.url"), "/mnt/other");
+    assert_eq!(site.setting("given", "archive.restore_without_peers"), "true");
+    assert_eq!(site.setting("given", "p2p.peers"), site.setting("new", "p2p.peers"));
+}
+
+#[test]
+fn the_guide_changes_the_passphrase_of_every_key() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    let sh = |script: &str| site.run("sh", &["-ec", script]);
+    let add = "baton keys add --home out/chain --generate --insecure-fast-kdf";
+    let added = sh(&format!("{add} --signer.passphrase_file out/chain/passphrase")).unwrap();
+    let (_, rest) = include_str!("../../docs/operate/keys.md").split_once("```sh passphrase").unwrap();
+    sh(&rest.split_once("```").unwrap().0.replace("cluster/", "out/")).unwrap();
+    site.plan(&plan).unwrap();
+    site.install("a", "a", &[]).unwrap();
+    for path in ["config".to_owned(), format!("config/keys/{}", added.trim())] {
+        let export =
+            format!("baton keys export --home a --signer.signer_path {path} --signer.passphrase_file");
+        sh(&format!("{export} out/hosts/a/passphrase")).unwrap();
+        sh(&format!("{export} old-chain/passphrase")).unwrap_err();
+    }
+}

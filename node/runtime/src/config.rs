@@ -520,7 +520,7 @@ impl Config {
         {
             return not_set(
                 table::SIGNER_PASSPHRASE_FILE.name,
-                "a node that produces blocks must decrypt its key",
+                "a node that produces blocks must decrypt its key: set --signer.passphrase_file to a file, or to - for stdin",
             );
         }
         Ok(())

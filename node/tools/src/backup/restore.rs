@@ -86,8 +86,8 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
         note(&format!(
             "The node first fetches later blocks from DA and from p2p.peers, and produces once it has them all; `baton cluster \
              status` shows what it waits for.\nIf no full node is left as a peer, stop it when it has read DA, and run `baton import \
-             --home {home} --finish --at HEIGHT --unreachable-ok` with the newest block that anyone has seen.\nFor a cluster, \
-             then replace node.catchup_timeout by raft.enable, and let new members join."
+             --home {home} --finish --at HEIGHT --unreachable-ok` with the newest block that anyone has seen.\nFor a cluster \
+             without a plan, then replace node.catchup_timeout by raft.enable, and let new members join."
         ));
         if let Some(reason) = contents.store.reader().pause() {
             note(&format!(

@@ -36,7 +36,8 @@ pub(super) fn configure(
         match load(&kept).and_then(|config| start::check_services(&config)) {
             Ok(()) => flags = kept,
             Err(error) => disabled.push(format!(
-                "the restored home has no {name}: {error}. Once that is corrected, set it to {} again",
+                "a restore turns the control API off until its certificates and access file are installed. A plan's \
+                 install.sh turns it on again; without a plan, set {name} to {} (for now, {error})",
                 setting.shown()
             )),
         }

@@ -37,7 +37,7 @@ async fn a_remote_backup_restores_to_a_home_that_starts() {
     assert!(!fs::read_to_string(site.path("backup/config/evnode.yaml")).unwrap().contains("t0ken"));
 
     site.members.kill(0).await;
-    let (verify, disabled) = (["backup", "verify", &backup], "has no control.address");
+    let (verify, disabled) = (["backup", "verify", &backup], "turns the control API off");
     let (code, text) = site.remote("admin", &[], &verify).await;
     assert!(code == Some(0) && !text.contains(disabled), "{text}");
     fs::remove_file(site.path("access")).unwrap();

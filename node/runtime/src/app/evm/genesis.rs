@@ -122,7 +122,10 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     show(&reading, settings);
     missing_fees(&reading.chain).for_each(|warning| note(&format!("warning: {warning}")));
     if args.ethereum.standard_contracts.is_none() && !args.ethereum.no_standard_contracts {
-        note(&format!("for Multicall3 and Permit2, create the chain with {}", new_genesis::CONTRACTS_FLAG));
+        note(&format!(
+            "for Multicall3 and Permit2, create the chain with {}; in a plan, name that file in chain.standard_contracts",
+            new_genesis::CONTRACTS_FLAG
+        ));
     }
     Ok(())
 }
@@ -161,9 +164,10 @@ fn missing_fees(chain: &Chain) -> impl Iterator<Item = String> {
         ),
     ];
     missing.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, effect, (flag, key))| {
+        let planned = flag.trim_start_matches('-').replace('-', "_");
         format!(
-            "the chain has {effect}: create it with {flag}, or set config.evolve.{key} before its first start \
-             (docs/ethereum/fees.md)"
+            "the chain has {effect}: create it with {flag}, or chain.{planned} in a plan, or set config.evolve.{key} \
+             before its first start (docs/ethereum/fees.md)"
         )
     })
 }
