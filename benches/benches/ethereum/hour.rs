@@ -3,7 +3,7 @@
 use std::thread::scope;
 
 use crate::genesis::Genesis;
-use crate::load::{self, BATCH, Traffic};
+use crate::load::{self, Traffic};
 use crate::network::{BLOCKS_OF_100_MS, Network};
 use crate::options::{Kind, Options};
 use crate::process;
@@ -18,7 +18,8 @@ pub fn print(options: &Options, genesis: &Genesis) {
     let probe = Workload::Transfer.sign(genesis, options.txs_per_sender);
     for system in options.systems_of(Kind::Quorum) {
         let start = || Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
-        let rate = load::run(&start(), &probe, options.window).rate / 2.0;
+        let saturated = Traffic { batch: options.batch, rate: None };
+        let rate = load::run_with(&start(), &probe, options.window, saturated).rate / 2.0;
         let table = measure(options, genesis, &start(), rate).with_ratios(&[(PERIODS[5], PERIODS[0])]);
         table.print(&format!(
             "{}: {} minutes at {rate:.0} transfers per second",
@@ -30,7 +31,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
 fn measure(options: &Options, genesis: &Genesis, network: &Network, rate: f64) -> Table {
     let count = ((rate * SLICE_SECONDS) as usize).div_ceil(SENDERS);
     let make = |sender, nonce| Workload::Transfer.tx(genesis, sender, nonce);
-    let traffic = Traffic { batch: BATCH, rate: Some(rate) };
+    let traffic = Traffic { batch: options.batch, rate: Some(rate) };
     let (mut senders, mut table) = (Workload::Transfer.sign(genesis, count), Table::default());
     for period in PERIODS {
         let (mut txs, mut seconds, cpu) = (0.0, 0.0, network.cpu());

@@ -56,6 +56,8 @@ pub struct Options {
     pub time: Duration,
     /// Duration of the part `hour`.
     pub minutes: u64,
+    /// Transactions per request in the part `hour`.
+    pub batch: usize,
     pub txs_per_sender: usize,
     /// Maximum number of transactions that are sent and not mined.
     pub window: u64,
@@ -79,6 +81,7 @@ impl Options {
             rounds: number("ROUNDS", 3)?,
             time: Duration::from_secs(number("SECONDS", 10)?),
             minutes: number("MINUTES", 60)?,
+            batch: number("BATCH", 1)? as usize,
             txs_per_sender: (number("TXS", 30_000)? as usize).div_ceil(SENDERS),
             window: number("WINDOW", 12_000)?,
             accounts: number("ACCOUNTS", 10_000_000)?,
