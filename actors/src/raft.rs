@@ -16,6 +16,7 @@ mod delegating;
 mod deposing;
 mod election_backoff;
 mod handlers;
+mod held_records;
 mod joining;
 mod maintenance;
 pub mod membership;
@@ -228,6 +229,7 @@ pub struct Raft {
     proposing: Rc<Cell<bool>>,
     /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,
+    held_records: held_records::HeldRecords,
     closing: bool,
 }
 
@@ -309,6 +311,7 @@ impl Raft {
             proposed: Rc::default(),
             proposing: Rc::default(),
             settled: Rc::default(),
+            held_records: held_records::HeldRecords::default(),
             closing: false,
         }
     }

@@ -32,8 +32,9 @@ use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, Spaw
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::relay::{Acknowledge, ProposeQueue};
-use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt};
+use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt, TxsProposed};
 use baton_messages::types::{Hash, Height, Place, Term};
+use baton_ports::gathering::{self, Gathering};
 use baton_storage::backend::StoreError;
 use baton_storage::{FIRST_SHARED, QueueStore, Reader};
 use rand::RngExt;
@@ -149,6 +150,11 @@ pub struct Sequencer {
     /// The number of transactions that the log has ever added to the shared queue, as far as it is mirrored.
     shared_added: u64,
     round: sharing::Round,
+    /// The wait before the next queue entry, and the timer that ends it.
+    gathering: Option<(Gathering, Timer)>,
+    gather_within: Duration,
+    /// The app's pool, if it can offer transactions whose entry is in flight.
+    proposed: Option<Recipient<TxsProposed>>,
     /// Whether the scan has yet to reach the tip since the whole queue was loaded.
     is_loading: bool,
     /// The tip when the shared queue was last loaded.
@@ -216,6 +222,9 @@ impl Sequencer {
             dropping: BTreeMap::new(),
             shared_added: 0,
             round: sharing::Round::default(),
+            gathering: None,
+            gather_within: Duration::ZERO,
+            proposed: None,
             is_loading: false,
             loaded_at: Height(0),
             refusals,
@@ -242,6 +251,24 @@ impl Sequencer {
     pub fn on_witness(mut self, is_witness: bool) -> Self {
         self.is_witness = is_witness;
         self
+    }
+
+    /// Lets concurrent submissions wait for a small part of the block time, so that they share a log entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_block_time(mut self, block_time: Duration) -> Self {
+        // Posts that need no pool are so cheap that the wait would limit their rate.
+        if self.links.pool.is_some() {
+            self.gather_within = gathering::limit(block_time);
+        }
+        self
+    }
+
+    /// Lets a lazy leader build a block while the queue entry of its transactions is in flight.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn building_ahead(self, proposed: Option<Recipient<TxsProposed>>) -> Self {
+        Self { proposed, ..self }
     }
 
     /// Loads the queue from disk at startup and after the store is reopened. Returns `false` if no load was

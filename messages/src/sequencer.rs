@@ -238,6 +238,14 @@ pub enum QueueChanged {
     Leads(bool),
 }
 
+/// The leader has proposed a queue entry with these transactions. The next block follows that entry in the log, so it
+/// may already take them.
+///
+/// Sent by the sequencer to the app's pool in lazy mode. It holds until the next [`QueueChanged::Scanned`].
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct TxsProposed(pub Vec<Hash>);
+
 /// Wait until the queue has transactions. Sent by the executor in lazy mode.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]

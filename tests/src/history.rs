@@ -530,4 +530,14 @@ impl History {
     pub fn run_app(&self, app: impl SimApp) -> Outcome {
         drive::run(self, ChainApp::new(app), Adjust::default())
     }
+
+    /// Combines [`Self::run_app`] and [`Self::run_with`].
+    #[must_use]
+    pub fn run_app_with(
+        &self,
+        app: impl SimApp,
+        adjust: impl Fn(usize, &mut Wiring) + Send + 'static,
+    ) -> Outcome {
+        drive::run(self, ChainApp::new(app), Adjust { member: Some(Box::new(adjust)), full: None })
+    }
 }

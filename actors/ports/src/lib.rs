@@ -10,6 +10,8 @@ pub mod da;
 pub mod da_cost;
 mod debug;
 pub mod engine;
+#[doc(hidden)]
+pub mod gathering;
 pub mod health;
 pub mod http;
 pub mod journal;

@@ -72,7 +72,7 @@ pub(crate) async fn confirmed<T>(
 impl Handler<ProposeBlock> for Raft {
     type Result = ResponseFuture<Result<Committed, ProposeError>>;
 
-    fn handle(&mut self, message: ProposeBlock, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: ProposeBlock, ctx: &mut Context<Self>) -> Self::Result {
         let term = message.grant.term;
         // Refuse new blocks if too many voters are low on disk space. A retry of the last proposed block is
         // still allowed: that block is already in the log, and the executor needs its outcome.
@@ -86,6 +86,7 @@ impl Handler<ProposeBlock> for Raft {
         if self.proposing.replace(true) {
             return Box::pin(std::future::ready(Err(self.undecided(term))));
         }
+        self.held_records.release(ctx);
         let ProposeBlock { block, tail, forced, .. } = message;
         self.appended = Some(block.hash());
         self.proposed.replace(Some(block.clone()));
@@ -141,10 +142,12 @@ impl Handler<Settle> for Raft {
 impl Handler<Record> for Raft {
     type Result = ResponseFuture<Result<(), ProposeError>>;
 
-    fn handle(&mut self, message: Record, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: Record, ctx: &mut Context<Self>) -> Self::Result {
         debug!(command = %message.command, "recording");
+        let turn = self.held_records.turn(&message.command, ctx);
         let written = self.write(message.grant.term, message.command);
         Box::pin(async move {
+            turn.await;
             match written.await? {
                 (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),
                 (_, Verdict::Committed(_) | Verdict::Recorded | Verdict::Internal) => Ok(()),

@@ -11,13 +11,15 @@ use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
 use baton_messages::relay::{Acknowledge, Acknowledging, ProposeQueue};
-use baton_messages::sequencer::{QueueChanged, SubmitError};
+use baton_messages::sequencer::{QueueChanged, SubmitError, TxsProposed};
 use baton_messages::types::{Hash, Tx};
+use baton_ports::gathering::Gathering;
 use baton_storage::{MAX_SHARED_BYTES, SharedTx};
 use hashbrown::HashSet;
 use tracing::debug;
 
 use super::Sequencer;
+use crate::timer::Timer;
 
 /// Maximum number of added or of dropped transactions per entry.
 const MAX_ENTRY_TXS: usize = 8_192;
@@ -103,6 +105,14 @@ impl Sequencer {
         if self.reader.command_version() < SHARED_VERSION {
             return self.fail_incoming(self.incoming.len(), &not_ready("the shared queue is not active yet"));
         }
+        match self
+            .gathering
+            .take_if(|(gathering, _)| gathering.is_complete(self.incoming.len(), self.incoming_txs))
+        {
+            Some((_, timer)) => timer.cancel(ctx),
+            None if self.gathering.is_some() => return,
+            None => {}
+        }
         let within = self.config.quorum_within;
         let late = self.incoming.iter().take_while(|waiting| waiting.arrived.elapsed() >= within).count();
         self.fail_incoming(late, &not_ready("the leader is catching up with its log"));
@@ -120,6 +130,12 @@ impl Sequencer {
             return;
         }
         self.appending = true;
+        let ahead = self.proposed.as_ref().filter(|_| !self.idle.is_empty() && !added.is_empty());
+        if let Some(pool) = ahead {
+            pool.do_send(TxsProposed(self.round.submitted.iter().copied().collect()));
+            // Dropping the reply channels wakes the executor.
+            self.idle.clear();
+        }
         let entry = QueueEntry { after: tip.hash, added_before: self.shared_added, dropped, added };
         let written = log.send(ProposeQueue { checked: self.scanned, entry }).timeout(within);
         ctx.spawn(
@@ -178,6 +194,18 @@ impl Sequencer {
         txs <= self.config.max_txs && bytes <= self.config.max_bytes.min(MAX_SHARED_BYTES)
     }
 
+    fn begin_gathering(&mut self, ctx: &mut Context<Self>) {
+        let gathering = Gathering::after_round(self.incoming.len(), self.incoming_txs, self.gather_within);
+        self.gathering = gathering.map(|gathering| {
+            let timer = Timer::start(ctx, self.gather_within, |this: &mut Self, ctx| {
+                this.gathering = None;
+                this.begin_append(ctx);
+                this.review_leaving();
+            });
+            (gathering, timer)
+        });
+    }
+
     fn end_share(
         &mut self,
         written: Result<Result<(), ProposeError>, MailboxError>,
@@ -190,6 +218,7 @@ impl Sequencer {
             Ok(Ok(())) => {
                 self.appending = false;
                 self.metrics.accepted.inc_by(accepted as u64);
+                self.begin_gathering(ctx);
                 self.accept_incoming(covered);
                 self.begin_append(ctx);
                 return self.review_leaving();

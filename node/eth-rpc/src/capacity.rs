@@ -13,6 +13,7 @@ use super::backlog::{Backlog, Waiting};
 use super::clients::{Client, Counted, Counts, Rates};
 use super::error::RpcError;
 use super::grouping::Grouping;
+use super::inline::InlineShare;
 use super::lanes::{Lane, Slot};
 use super::memory::{Budget, Buffer, Reservation};
 use super::metrics::Metrics;
@@ -120,6 +121,7 @@ struct Resources {
     backlog: Arc<Backlog>,
     turns: Arc<Turns>,
     grouping: Grouping<PendingTx>,
+    inline: InlineShare,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
@@ -152,6 +154,7 @@ impl Capacity {
             backlog: Arc::default(),
             turns: Turns::new(),
             grouping: Grouping::new(),
+            inline: InlineShare::new(),
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
@@ -202,6 +205,11 @@ impl Capacity {
             Cost::Memory => work(),
             _ => Self::run_in(self.enter(cost).await?, cost, work).await?,
         }
+    }
+
+    /// Returns the time that checks of transactions may take outside the slots.
+    pub(super) fn inline_share(&self) -> &InlineShare {
+        &self.resources.inline
     }
 
     /// Runs blocking work in a slot that the caller holds.

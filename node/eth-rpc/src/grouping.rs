@@ -1,13 +1,15 @@
 //! Combines concurrent submissions, so that they share one disk sync and one log entry.
 //!
 //! Signatures are checked at a low priority. On busy cores, each submission would therefore be stored before the next
-//! one is verified, and pay for a quorum round of its own. A submission waits only while others are being verified.
+//! one is verified, and pay for a quorum round of its own. So a group waits while others are being verified.
+//! In a cluster, a small group also waits for the previous one, and then as [`Gathering`] decides.
 
 use std::time::Duration;
 
 use baton_evm_engine::rules::tx::Refusal;
+use baton_ports::gathering::{ENOUGH_TXS, Gathering};
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Maximum time for which a group waits for further submissions.
 const MAX_WAIT: Duration = Duration::from_millis(20);
@@ -26,6 +28,12 @@ pub(super) struct Grouping<T>(watch::Sender<State<T>>);
 struct State<T> {
     /// Number of submissions that are being verified.
     expected: usize,
+    /// The limit of a [`Gathering`]. Zero on a node that needs no quorum.
+    gather_within: Duration,
+    /// Number of groups that are being stored.
+    in_flight: usize,
+    /// What the last stored group makes the open one wait for.
+    gathering: Option<Gathering>,
     txs: Vec<T>,
     /// Each waiting submission's number of transactions and reply channel.
     replies: Vec<(usize, oneshot::Sender<Results>)>,
@@ -33,7 +41,12 @@ struct State<T> {
 
 impl<T> State<T> {
     const fn is_complete(&self) -> bool {
-        self.expected == 0 || self.txs.len() >= FULL_TXS
+        let is_next = self.in_flight == 0 || self.gather_within.is_zero() || self.txs.len() >= ENOUGH_TXS;
+        (self.expected == 0 && is_next) || self.txs.len() >= FULL_TXS
+    }
+
+    fn is_gathered(&self) -> bool {
+        self.gathering.is_none_or(|gathering| gathering.is_complete(self.replies.len(), self.txs.len()))
     }
 }
 
@@ -49,7 +62,18 @@ impl<T> Drop for Expected<'_, T> {
 
 impl<T> Grouping<T> {
     pub(super) fn new() -> Self {
-        Self(watch::Sender::new(State { expected: 0, txs: Vec::new(), replies: Vec::new() }))
+        Self(watch::Sender::new(State {
+            expected: 0,
+            gather_within: Duration::ZERO,
+            in_flight: 0,
+            gathering: None,
+            txs: Vec::new(),
+            replies: Vec::new(),
+        }))
+    }
+
+    pub(super) fn gather_within(&self, limit: Duration) {
+        self.update(|state| state.gather_within = limit);
     }
 
     /// Announces a submission.
@@ -60,8 +84,10 @@ impl<T> Grouping<T> {
 
     fn update(&self, change: impl FnOnce(&mut State<T>)) {
         self.0.send_if_modified(|state| {
+            let progress = |state: &State<T>| (state.is_complete(), state.is_gathered());
+            let before = progress(state);
             change(state);
-            state.is_complete()
+            progress(state) != before
         });
     }
 }
@@ -90,11 +116,22 @@ impl<T: Send + Sync + 'static> Grouping<T> {
     async fn store_when_complete<F: Future<Output = Results>>(self, store: impl FnOnce(Vec<T>) -> F) {
         // After the timeout, the remaining submissions form the next group.
         let _ = timeout(MAX_WAIT, self.0.subscribe().wait_for(State::is_complete)).await;
+        let until = self.0.borrow().gathering.map(|gathering| gathering.until);
+        if let Some(until) = until.filter(|until| *until > Instant::now()) {
+            let _ = timeout_at(until, self.0.subscribe().wait_for(State::is_gathered)).await;
+        }
         let (mut txs, mut replies) = (Vec::new(), Vec::new());
         self.update(|state| {
+            (state.in_flight, state.gathering) = (state.in_flight + 1, None);
             (txs, replies) = (std::mem::take(&mut state.txs), std::mem::take(&mut state.replies));
         });
+        let count = txs.len();
         let mut results = store(txs).await.into_iter();
+        self.update(|state| {
+            let (requests, txs) = (replies.len() + state.replies.len(), count + state.txs.len());
+            state.in_flight -= 1;
+            state.gathering = Gathering::after_round(requests, txs, state.gather_within);
+        });
         for (count, reply) in replies {
             // The client may have disconnected.
             let _ = reply.send(results.by_ref().take(count).collect());
@@ -141,6 +178,54 @@ mod tests {
             let (_other, began) = (has_other.then(|| grouping.announce()), Instant::now());
             assert_eq!(grouping.submit(vec![0; txs], store).await, vec![result(0, txs); txs]);
             assert_eq!(began.elapsed(), wait, "{txs} transactions");
+        }
+    }
+
+    const MS: Duration = Duration::from_millis(1);
+
+    async fn store_in_10_ms(txs: Vec<usize>) -> Results {
+        sleep(MS * 10).await;
+        store(txs).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_that_send_in_a_loop_come_to_share_every_round() {
+        let grouping = &Grouping::new();
+        grouping.gather_within(MS * 6);
+        let client = |number: u32| async move {
+            let mut results = Vec::new();
+            for _ in 0..5 {
+                sleep(MS * number).await;
+                results.extend(grouping.submit(vec![0], store_in_10_ms).await);
+            }
+            results
+        };
+        for results in futures::future::join_all((1..=5).map(client)).await {
+            assert_eq!(results[1..4], vec![result(0, 5); 3]);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_is_left_alone_waits_once() {
+        let grouping = Grouping::new();
+        grouping.gather_within(MS * 6);
+        futures::future::join_all((0..4).map(|tx| grouping.submit(vec![tx], store_in_10_ms))).await;
+        for millis in [16, 10, 10] {
+            let began = Instant::now();
+            assert_eq!(grouping.submit(vec![0; 9], store_in_10_ms).await.len(), 9);
+            assert_eq!(began.elapsed(), MS * millis);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hung_group_delays_the_next_within_the_limit() {
+        let grouping = Grouping::new();
+        grouping.gather_within(MS * 6);
+        timeout(MS, grouping.submit(vec![1], |_| std::future::pending())).await.unwrap_err();
+        for (txs, wait) in [(1, MAX_WAIT), (ENOUGH_TXS, Duration::ZERO)] {
+            let began = Instant::now();
+            assert_eq!(grouping.submit(vec![0; txs], store).await.len(), txs);
+            assert_eq!(began.elapsed(), wait);
         }
     }
 

@@ -37,6 +37,7 @@ mod hardhat;
 pub mod history;
 mod hosts;
 mod indexed;
+mod inline;
 mod lanes;
 mod log_query;
 mod logs;

@@ -21,12 +21,24 @@ use super::{Server, Submission, unfunded};
 const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
+/// Maximum size of a transaction whose check takes little longer than its signature.
+const MAX_SHORT_BYTES: usize = 2 << 10;
+
 impl Server {
     /// Sets the number of a client's transactions without a reply at which further ones are refused, once the oldest has
     /// waited for a second. Zero disables the limit, and the default is 2 048.
     #[must_use]
     pub fn with_client_backlog(self, txs: usize) -> Self {
         self.capacity().backlog().set_limit(txs);
+        self
+    }
+
+    /// Lets concurrent submissions wait for a small part of the block time, so that they share a quorum round.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_block_time(self, block_time: Duration) -> Self {
+        // The group must arrive within the leader's own wait.
+        self.capacity().grouping().gather_within(baton_ports::gathering::limit(block_time) / 2);
         self
     }
 
@@ -49,12 +61,19 @@ impl Server {
         };
         let expected = self.capacity().grouping().announce();
         let verify = move |raw: Result<Bytes, RpcError>| Ok(admission::read(&senders, &Tx(raw?.0))?);
-        let ledger = self.ledger_for_funds();
-        let verified = self.capacity().run(Cost::Submit, move || {
+        let share = self.capacity().inline_share();
+        let is_inline = matches!(&raw[..], [Ok(tx)] if tx.len() <= MAX_SHORT_BYTES) && share.has_room(began);
+        // This thread must not wait for the disk, so it leaves the funds to the leader.
+        let ledger = if is_inline { None } else { self.ledger_for_funds() };
+        let check = move || {
             let txs: Vec<Result<PendingTx, RpcError>> = raw.into_iter().map(verify).collect();
             Ok((ledger.map(|ledger| unfunded::suspects(&ledger, &txs)).unwrap_or_default(), txs))
-        });
-        let (suspects, mut txs) = match verified.await {
+        };
+        let verified = match is_inline {
+            true => check().inspect(|_| share.charge(began, began.elapsed())),
+            false => self.capacity().run(Cost::Submit, check).await,
+        };
+        let (suspects, mut txs) = match verified {
             Ok(verified) => verified,
             Err(error) => return vec![Err(error); count],
         };
@@ -62,6 +81,9 @@ impl Server {
         self.refuse_unfunded(&mut txs, &suspects).await;
         let hashes: Vec<_> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| (tx.id, tx.hash))).collect();
         let mut answers = self.send_verified(txs).await;
+        if is_inline && answers.iter().any(Result::is_err) {
+            share.charge_refusal(began);
+        }
         for (answer, hash) in answers.iter_mut().zip(hashes) {
             let Some((id, hash)) = hash else { continue };
             if let Err(refusal) = &*answer

@@ -1,7 +1,7 @@
 //! Refuses transactions without funds on the member that receives them, so that they cost the leader nothing.
 //!
 //! The account may have been funded in a block that this member lacks. A refusal therefore needs the read barrier.
-//! Without it, the leader decides.
+//! Without it, the leader decides. So it does for single transactions while few are refused (`inline.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

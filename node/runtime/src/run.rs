@@ -81,8 +81,7 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     // the heartbeats. This costs throughput: on two cores, a single thread for everything handles up to 25%
     // more blocks and posted transactions.
     //
-    // Three other optimisations were tried and gave no measurable gain: running Raft on one thread, tuning
-    // tokio's `event_interval`, and scheduling with `SCHED_BATCH`.
+    // With one worker, a slow apply would stop them too. See docs/adr/0048-where-processor-time-goes.md.
     let runtime = || {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(2).enable_all().build().expect("the operating system gives threads")

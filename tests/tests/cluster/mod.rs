@@ -2,6 +2,7 @@
 
 mod archive;
 mod basics;
+mod building_ahead;
 mod celestia;
 mod censorship;
 mod chaos;
@@ -29,6 +30,7 @@ mod recovery;
 mod regressions;
 mod removal;
 mod roster;
+mod rounds;
 mod rule_heights;
 mod rules;
 mod settings;

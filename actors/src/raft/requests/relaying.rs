@@ -21,7 +21,8 @@ use crate::raft::proposing::write;
 impl Handler<ProposeQueue> for Raft {
     type Result = ResponseFuture<Result<(), ProposeError>>;
 
-    fn handle(&mut self, message: ProposeQueue, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: ProposeQueue, ctx: &mut Context<Self>) -> Self::Result {
+        self.held_records.on_queue_entry(ctx);
         let written =
             self.check_queue_entry(message).map(|(term, entry)| self.write(term, Command::Queue(entry)));
         Box::pin(async move {

@@ -18,7 +18,7 @@ use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::types::{Member, MemberId, Term, Tx};
 use baton_ports::barrier::Reads;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Node;
 use super::limits::{as_client, server};
@@ -103,6 +103,12 @@ async fn only_a_caught_up_follower_refuses_for_funds() {
         let server = server.clone();
         actix::spawn(async move { server.send(transfer(PENNILESS)).await })
     };
+    let _lone = submit();
+    drop(next(&mut relayed).await);
+    assert!(passes.is_empty());
+
+    // A flood uses up the share of the server's thread.
+    server.capacity().inline_share().charge(Instant::now(), Duration::from_secs(600));
     let refused = submit();
     next(&mut passes).await.1.send(Ok(())).unwrap();
     assert!(refused.await.unwrap().unwrap_err().message.starts_with("insufficient funds"));

@@ -130,7 +130,7 @@ fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitErr
 fn serve(
     config: &remote::Config,
     rpc: rpc::Config,
-    backlog: usize,
+    submissions: super::eth_server::Submissions,
     metrics: rpc::Metrics,
     shared: RemoteHandle,
     queued: Vec<Tx>,
@@ -140,7 +140,7 @@ fn serve(
         let client = client.expect("the engine has made such a client");
         let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
-        let server = Server::External(gateway).with_client_backlog(backlog).with_metrics(metrics);
+        let server = submissions.apply(Server::External(gateway)).with_metrics(metrics);
         super::eth_server::router(server, intake)
     })
 }
@@ -215,10 +215,10 @@ impl App for EngineApi {
         let client = Client::new(&config.eth_url, None, LEDGER_WITHIN).map_err(ExitError::retry_later)?;
         let (pool, ledger) = (shared.pool.clone(), ClientLedger::new(client, shared.clone()));
         let rpc = super::eth_server::config(settings)?;
-        let backlog = super::eth_server::client_backlog(settings);
+        let submissions = super::eth_server::Submissions::of(settings);
         let metrics = rpc::Metrics::default();
         let server = server.map(|address| {
-            (address, serve(&config, rpc, backlog, metrics.clone(), shared.clone(), queued.clone()))
+            (address, serve(&config, rpc, submissions, metrics.clone(), shared.clone(), queued.clone()))
         });
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let opened = pool::add(Opened::engine(engine), pool, ledger, metrics);

@@ -1,5 +1,7 @@
 //! The settings and routes of the Ethereum JSON-RPC server that apply to both of its back ends.
 
+use std::time::Duration;
+
 use axum::Router;
 use baton_eth_rpc::clients::{ClientLimits, Network};
 use baton_eth_rpc::{Config, Server, history};
@@ -40,9 +42,27 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
     Ok(Config { origins, hosts, history, namespaces, clients, ..Config::default() })
 }
 
-/// Returns the limit of one client's transactions without a reply.
-pub(super) fn client_backlog(settings: &Settings) -> usize {
-    usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX)
+/// The settings of the server's path for new transactions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Submissions {
+    client_backlog: usize,
+    /// The block time, if transactions wait for a quorum. Otherwise zero.
+    block_time: Duration,
+}
+
+impl Submissions {
+    pub(super) fn of(settings: &Settings) -> Self {
+        let needs_quorum = crate::config::cluster::is_wanted(settings)
+            && settings.value(table::SEQUENCER_ACKNOWLEDGE) == "quorum";
+        Self {
+            client_backlog: usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX),
+            block_time: if needs_quorum { settings.value(table::NODE_BLOCK_TIME) } else { Duration::ZERO },
+        }
+    }
+
+    pub(super) fn apply(self, server: Server) -> Server {
+        server.with_client_backlog(self.client_backlog).with_block_time(self.block_time)
+    }
 }
 
 /// Returns the routes of the Ethereum port. Neither `eth.hosts` nor the limits per client apply to the health

@@ -171,7 +171,7 @@ impl App for EvmApp {
                 Arc::new(Accounts::new(api, reader, network))
             })
         };
-        let backlog = super::eth_server::client_backlog(settings);
+        let submissions = super::eth_server::Submissions::of(settings);
         let (metrics, members) = (rpc::Metrics::default(), members()?);
         let serve = |store: Arc<dyn Backend>, metrics| -> Serve {
             Box::new(move |intake| {
@@ -184,7 +184,7 @@ impl App for EvmApp {
                 tokio::spawn(api.track_sync(intake.status.clone()));
                 tokio::spawn(api.maintain_address_index());
                 tokio::spawn(api.maintain_bloom_index());
-                let server = rpc::Server::Embedded(api).with_client_backlog(backlog).with_metrics(metrics);
+                let server = submissions.apply(rpc::Server::Embedded(api)).with_metrics(metrics);
                 super::eth_server::router(server, intake)
             })
         };

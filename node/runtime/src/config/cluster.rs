@@ -76,7 +76,7 @@ pub enum EntryError {
 }
 
 /// Returns whether the settings make this node a member of a multi-node cluster.
-pub(super) fn is_wanted(s: &Settings) -> bool {
+pub(crate) fn is_wanted(s: &Settings) -> bool {
     s.value(table::RAFT_ENABLE) || s.value(table::RAFT_WITNESS) || !s.value(table::RAFT_JOIN).is_empty()
 }
 

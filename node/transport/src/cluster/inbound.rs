@@ -158,7 +158,6 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
                 }
                 break None;
             }
-            Some(_) = calls.join_next() => continue,
             frame = reader.next() => frame,
             Ok(()) = cluster.changed() => {
                 let known = *cluster.borrow_and_update();
@@ -190,6 +189,8 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
                 let within = Duration::from_millis(within.into());
                 let answer = answer(shared.clone(), peer.clone(), class, within, body);
                 let out = out.clone();
+                // Waiting for the end of each call would wake a second thread.
+                while calls.try_join_next().is_some() {}
                 calls.spawn(async move {
                     if let Some(answer) = answer.await {
                         let frame = match answer {

@@ -126,7 +126,8 @@ impl Wiring {
             connect(&links);
         }
         if runs_sequencer {
-            sequencer_ctx.run(self.sequencer(links.sequencer));
+            let proposed = actors.pool.as_ref().and_then(|pool| pool.proposed.clone());
+            sequencer_ctx.run(self.sequencer(links.sequencer).building_ahead(proposed));
         }
         let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if runs_syncer {
@@ -455,6 +456,7 @@ impl Wiring {
         let store = &self.parts.store;
         Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
             .on_witness(self.settings.supervisor.witness)
+            .with_block_time(self.settings.executor.block_time)
     }
 
     /// Returns the outgoing links of each actor that a test can replace.

@@ -69,7 +69,11 @@ impl Pool {
     ) -> Self {
         Self(Box::new(|threads, links, survey| {
             let actor = start_blocking(threads, || make(links, survey));
-            PoolPorts { check_backlog: Some(actor.clone().recipient()), ..PoolPorts::of(&actor) }
+            PoolPorts {
+                check_backlog: Some(actor.clone().recipient()),
+                proposed: Some(actor.clone().recipient()),
+                ..PoolPorts::of(&actor)
+            }
         }))
     }
 

@@ -27,7 +27,7 @@ use baton_messages::raft::{
 use baton_messages::relay::AdmitPosts;
 use baton_messages::sequencer::{
     AwaitTx, AwaitTxs, CheckBacklog, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs,
-    NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs,
+    NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs, TxsProposed,
 };
 use baton_messages::settings::AdoptSettings;
 use baton_messages::signer::{
@@ -38,12 +38,12 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 
 /// Defines a struct with one `Recipient` per message type.
 macro_rules! ports {
-    ($(#[$doc:meta])* $name:ident { $($port:ident: $message:ty,)* } $(and { $(#[$about:meta])* $other:ident: $type:ty, })?) => {
+    ($(#[$doc:meta])* $name:ident { $($port:ident: $message:ty,)* } $(and { $($(#[$about:meta])* $other:ident: $type:ty,)* })?) => {
         $(#[$doc])*
         #[derive(Clone, Debug)]
         pub struct $name {
             $(pub $port: Recipient<$message>,)*
-            $($(#[$about])* pub $other: $type,)?
+            $($($(#[$about])* pub $other: $type,)*)?
         }
 
         impl $name {
@@ -52,7 +52,7 @@ macro_rules! ports {
             where
                 A: $(Handles<$message> +)*
             {
-                Self { $($port: port(actor),)* $($other: Default::default(),)? }
+                Self { $($port: port(actor),)* $($($other: Default::default(),)*)? }
             }
         }
     };
@@ -122,6 +122,8 @@ ports! {
     } and {
         /// Reports whether the backlog waits for empty blocks, if the pool can tell.
         check_backlog: Option<Recipient<CheckBacklog>>,
+        /// Offers transactions whose queue entry is in flight, if the pool can.
+        proposed: Option<Recipient<TxsProposed>>,
     }
 }
 

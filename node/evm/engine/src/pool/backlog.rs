@@ -6,7 +6,6 @@ use std::rc::Rc;
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::sequencer::CheckBacklog;
 
-use super::select::queued;
 use super::{Mempool, Reading};
 
 impl Handler<CheckBacklog> for Mempool {
@@ -28,7 +27,7 @@ impl Handler<CheckBacklog> for Mempool {
                 return false;
             }
             let index = pool.index();
-            let mut firsts = index.senders.values().filter_map(|sender| queued(sender, lowest).next());
+            let mut firsts = index.senders.values().filter_map(|sender| index.queued(sender, lowest).next());
             index.scanned == Some(header.number)
                 && firsts.any(|first| first.tx.max_fee < u128::from(base_fee))
         })

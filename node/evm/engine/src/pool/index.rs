@@ -56,6 +56,8 @@ pub(super) struct Index {
     pub(super) decoded: DecodeCache,
     /// Committed transactions that are not executed yet, by height and index.
     pub(super) committed: BTreeMap<(u64, usize), Hash>,
+    /// Transactions that the next block may take although they are still being stored.
+    pub(super) proposed: BTreeSet<Hash>,
     /// Number and total size of the transactions that occupy the queue.
     pub(super) queued_txs: usize,
     pub(super) queued_bytes: usize,
@@ -93,6 +95,7 @@ impl Index {
             ids: HashMap::new(),
             decoded: DecodeCache::default(),
             committed: BTreeMap::new(),
+            proposed: BTreeSet::new(),
             queued_txs: 0,
             queued_bytes: 0,
             counts: Counts::default(),
@@ -179,6 +182,7 @@ impl Index {
         let (sender, nonce) = self.places.remove(id)?;
         let entry = self.change(sender, |sender| sender.remove(nonce, id))?;
         self.ids.remove(&entry.tx.hash);
+        self.proposed.remove(id);
         self.decoded.entries().remove(id);
         self.pledges.remove(&entry);
         match entry.stage {
@@ -252,6 +256,7 @@ impl Index {
             self.committed.insert((height, index), tx.id);
         }
         self.scanned = Some(height);
+        self.proposed.clear();
         if self.is_loading {
             self.expect_block(height);
             self.is_loading = !committed.is_empty();

@@ -15,7 +15,9 @@ use alloy_primitives::{Address, B256};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
 use baton_messages::relay::RelayPosts;
-use baton_messages::sequencer::{Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged};
+use baton_messages::sequencer::{
+    Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged, TxsProposed,
+};
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use tokio::sync::oneshot;
@@ -388,6 +390,14 @@ impl Handler<QueueChanged> for Mempool {
         if !self.stale.is_empty() {
             self.begin_refresh(ctx);
         }
+    }
+}
+
+impl Handler<TxsProposed> for Mempool {
+    type Result = ();
+
+    fn handle(&mut self, TxsProposed(ids): TxsProposed, _: &mut Context<Self>) {
+        self.pool.index_mut().proposed = ids.into_iter().collect();
     }
 }
 

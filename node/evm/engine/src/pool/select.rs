@@ -28,12 +28,6 @@ pub(super) fn least_gas(tx: &PendingTx) -> u64 {
     (TRANSFER_GAS + BYTE_GAS * bytes).min(tx.gas_limit)
 }
 
-/// Iterates over a sender's ready transactions that are in the queue.
-pub(super) fn queued(sender: &Sender, base_fee: u64) -> impl Iterator<Item = &Entry> {
-    let slots = sender.ready(base_fee).filter(|slot| !slot.is_committed());
-    slots.map_while(|slot| slot.entries.iter().rfind(|entry| entry.stage == Stage::Stored))
-}
-
 /// The gas and bytes that further candidates may take.
 #[derive(Clone, Copy)]
 struct Room {
@@ -42,6 +36,14 @@ struct Room {
 }
 
 impl Index {
+    /// Iterates over a sender's ready transactions that are in the queue, or precede the next block on their way there.
+    pub(super) fn queued<'a>(&'a self, sender: &'a Sender, base_fee: u64) -> impl Iterator<Item = &'a Entry> {
+        let is_queued =
+            move |entry: &&Entry| entry.stage == Stage::Stored || self.proposed.contains(&entry.tx.id);
+        let slots = sender.ready(base_fee).filter(|slot| !slot.is_committed());
+        slots.map_while(move |slot| slot.entries.iter().rfind(is_queued))
+    }
+
     /// Iterates over the candidates for the next block, in order.
     ///
     /// The gas used is known only when the block is built. A transaction that declares much of a block may then not
@@ -66,7 +68,7 @@ impl Index {
         };
         let (mut senders, mut firsts) = (Vec::new(), Vec::new());
         for sender in self.senders.values() {
-            let mut txs = queued(sender, base_fee).peekable();
+            let mut txs = self.queued(sender, base_fee).peekable();
             if let Some(first) = txs.peek() {
                 firsts.push(priority(first, 0, senders.len()));
                 senders.push((txs, sender.account().is_some_and(|account| account.is_delegated)));

@@ -12,7 +12,7 @@ use alloy_primitives::Address;
 
 use super::entry::Entry;
 use super::index::Index;
-use super::select::{DOUBTFUL_SHARE, TRANSFER_GAS, least_gas, queued};
+use super::select::{DOUBTFUL_SHARE, TRANSFER_GAS, least_gas};
 use super::{Order, PendingTx};
 
 /// Assigns each transaction a later turn than the earlier ones of its sender and of its sponsor.
@@ -61,7 +61,7 @@ impl Index {
         let (mut senders, mut firsts) = (Vec::new(), Vec::new());
         for (address, sender) in &self.senders {
             let (count, turn) = offered.get(address).copied().unwrap_or_default();
-            let mut txs = queued(sender, base_fee).skip(count).peekable();
+            let mut txs = self.queued(sender, base_fee).skip(count).peekable();
             if let Some(first) = txs.peek() {
                 firsts.push((false, Reverse(turns.assign(&first.tx, turn)), priority(first), senders.len()));
                 senders.push(txs);

@@ -1,0 +1,68 @@
+//! Limits the time that the server's own threads spend on checking transactions.
+//!
+//! Passing one transaction to another thread and back costs as much as checking it. But a flood must not
+//! delay the other connections, or take the cores from the blocks (P11). Checks beyond the limit therefore run in a slot.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The checks may take one part in this many of one thread's time.
+const PARTS: u32 = 4;
+
+/// The period whose share can be spent at once.
+const BURST: Duration = Duration::from_millis(40);
+
+/// The charge for a refused transaction. It limits those that reach the leader without a check of funds to 100 a second.
+const REFUSAL: Duration = Duration::from_micros(2_500);
+
+/// The time at which the work so far is within its share.
+#[derive(Debug)]
+pub(super) struct InlineShare(Mutex<Instant>);
+
+impl InlineShare {
+    pub(super) fn new() -> Self {
+        Self(Mutex::new(Instant::now()))
+    }
+
+    pub(super) fn has_room(&self, now: Instant) -> bool {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) < now + BURST
+    }
+
+    pub(super) fn charge(&self, began: Instant, took: Duration) {
+        let mut settled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *settled = began.max(*settled) + took * PARTS;
+    }
+
+    pub(super) fn charge_refusal(&self, began: Instant) {
+        self.charge(began, REFUSAL);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_gets_a_quarter_of_the_time_also_after_a_long_pause() {
+        let (share, step) = (InlineShare::new(), Duration::from_micros(100));
+        let start = Instant::now() + Duration::from_secs(3_600);
+        let offered = (0..10_000).map(|number| start + step * number);
+        let mut inline = 0;
+        for now in offered.filter(|now| share.has_room(*now)) {
+            share.charge(now, step);
+            inline += 1;
+        }
+        assert_eq!(inline, 2_500 + 100);
+    }
+
+    #[test]
+    fn a_flood_of_refused_transactions_moves_to_the_slots() {
+        let share = InlineShare::new();
+        let start = Instant::now();
+        let offered = (0..1_000).map(|millis| start + Duration::from_millis(millis));
+        let inline = offered.filter(|now| share.has_room(*now)).inspect(|now| share.charge_refusal(*now));
+        assert_eq!(inline.count(), 100 + 4);
+    }
+}

@@ -1,0 +1,79 @@
+//! Tests that concurrent transactions and DA's results share quorum rounds, and that nothing waits for long.
+
+use std::time::Duration;
+
+use alloy_primitives::{Address, U256};
+use baton_evm_engine::dev::Key;
+use baton_messages::cluster::Pause;
+use baton_messages::command::Command;
+use baton_messages::sequencer::{PostTxs, Receipt};
+use baton_messages::types::{Height, Tx};
+use sim::evm::EvmChain;
+use sim::history::{History, Tuning};
+use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
+
+const MS: Duration = Duration::from_millis(1);
+
+/// Starts an Ethereum chain whose log stands still. Also returns its leader.
+fn paused(seed: u64) -> (Cluster, usize) {
+    let mut plan = ClusterPlan {
+        app: ChainApp::new(EvmChain),
+        pools: EvmChain.pools(&History::calm(seed)),
+        tuning: Tuning { quorum_nodes: 0b111, ..Tuning::default() },
+        ..ClusterPlan::default()
+    };
+    plan.weather.max_ms = 1;
+    let mut cluster = Cluster::start_with(3, seed, plan);
+    cluster.reach_everywhere(5);
+    let (leader, pause) = (cluster.wait_for_leader(), Pause { reason: "scripted".to_owned() });
+    let paused = cluster.ask(leader, |node| async move { node.ports().pause.send(pause).await });
+    paused.expect("it runs").expect("raft replies").expect("it leads");
+    cluster.pass(Duration::from_secs(3));
+    (cluster, leader)
+}
+
+/// Posts pairs of transfers to each of `members`, each pair after the reply to the last.
+fn post_pairs(cluster: &mut Cluster, members: &[usize], pairs: u64) {
+    let mut clients = Vec::new();
+    for &member in members {
+        let key = Key::of(member.try_into().expect("it is small"));
+        let transfer = |nonce| Tx(key.transfer(31_337, nonce, Address::ZERO, U256::ONE, 100_000_000_000).0);
+        let txs: Vec<Tx> = (0..2 * pairs).map(transfer).collect();
+        txs.iter().for_each(|tx| cluster.machine(member).oracle.attempt(tx));
+        clients.push(cluster.begin(member, |node| async move {
+            for pair in txs.chunks(2) {
+                let post = PostTxs { txs: pair.to_vec(), since: None };
+                let reply = node.ports().sequencer.post_txs.send(post).await.expect("the member runs");
+                let queued = pair.iter().map(|tx| Receipt::Queued(tx.hash())).collect();
+                assert_eq!(reply.map(|posted| posted.receipts), Ok(queued));
+            }
+        }));
+    }
+    cluster.until("all replies", |_| clients.iter().all(|client| client.borrow().is_some()));
+}
+
+#[test]
+fn the_clients_of_three_members_share_log_entries() {
+    cluster_run(1, |seed| {
+        let (mut cluster, leader) = paused(seed);
+        let applied = |cluster: &Cluster| cluster.reader(leader).applied().expect("it has a log").0.0;
+        let before = applied(&cluster);
+        post_pairs(&mut cluster, &[0, 1, 2], 20);
+        let entries = applied(&cluster) - before;
+        assert!(entries <= 20 + 4, "{entries} entries for 20 posts from each member");
+    });
+}
+
+#[test]
+fn a_result_of_da_waits_for_another_entry_only_after_a_transaction() {
+    cluster_run(1, |seed| {
+        let (mut cluster, leader) = paused(seed);
+        post_pairs(&mut cluster, &[leader], 1);
+        for expected in [MS * 40..MS * 65, Duration::ZERO..MS * 15] {
+            let began = cluster.elapsed();
+            cluster.record(leader, Command::Included(Height(1))).expect("it is recorded");
+            let took = cluster.elapsed() - began;
+            assert!(expected.contains(&took), "{took:?} instead of {expected:?}");
+        }
+    });
+}
