@@ -24,6 +24,8 @@ if [ "${1:-}" = ci ]; then
     export CI_PROGRAMS_DIR
     # Cargo enables the features of dev-dependencies only if it builds a test. This one is small.
     if [ "$2" = build ]; then set -- "$@" --test genesis; fi
-    set -- "$2" --locked --workspace --profile ci --features failpoints "${@:3}"
+    features=failpoints
+    [ -n "${UNCHECKED_LOCKS:-}" ] || features+=,checked-locks
+    set -- "$2" --locked --workspace --profile ci --features "$features" "${@:3}"
 fi
 exec cargo "$@"

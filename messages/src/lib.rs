@@ -36,6 +36,8 @@ pub mod signer;
 pub mod snapshot;
 pub mod status;
 pub mod supervisor;
+#[doc(hidden)]
+pub mod sync;
 pub mod syncer;
 pub mod timing;
 pub mod tips;

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::Block;
 use baton_messages::command::{BlockEntry, Command, QueueEntry};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use openraft::EntryPayload;
 use tokio::sync::watch;

@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::genesis::Genesis;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{DaHeight, Height, Timestamp};
 use bytes::Bytes;
 

@@ -12,11 +12,12 @@
 //! sequencer scan more blocks.
 
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height, Tx};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;

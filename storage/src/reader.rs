@@ -1,13 +1,14 @@
 //! Read access to the chain. Readers never wait for the storage thread.
 
 use std::ops::RangeInclusive;
-use std::sync::{Arc, PoisonError, RwLockReadGuard};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
 use baton_messages::command::{DaProgress, ForcedPosition, Lane};
 use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::SettingsRecord;
+use baton_messages::sync::RwLockReadGuard;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tip};
 use bytes::Bytes;
 

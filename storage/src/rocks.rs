@@ -5,8 +5,9 @@ use std::io;
 use std::ops::{Bound, ControlFlow, Deref};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::{Mutex, RwLock, RwLockReadGuard};
 use bytes::Bytes;
 use fail::fail_point;
 use rocksdb::checkpoint::Checkpoint;
@@ -574,7 +575,7 @@ mod tests {
         rocks.sync().expect("it syncs");
         let (arrived, here) = channel();
         let (go, on) = channel::<()>();
-        let on = std::sync::Mutex::new(on);
+        let on = baton_messages::sync::Mutex::new(on);
         let pause = move || {
             let _ = arrived.send(());
             let _ = on.lock().expect("once").recv();

@@ -15,13 +15,14 @@ mod memory;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec;
 use baton_messages::engine::EnginePosition;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::snapshot::{Manifest, Offer};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 

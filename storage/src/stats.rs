@@ -1,9 +1,10 @@
 //! Statistics of the storage thread, for metrics and the watchdog.
 
+use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use tokio::time::Instant;
 
 /// The current statistics of a store's write jobs. Jobs that are queued together are written as one *group*.

@@ -6,12 +6,13 @@
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::codec::encode;
 use baton_messages::command::{COMMAND_VERSION, Lane};
 use baton_messages::genesis::Genesis;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::sync::{Mutex, RwLock};
 use baton_messages::types::{Hash, Height, MemberId, Term};
 use bytes::Bytes;
 use uuid::Uuid;

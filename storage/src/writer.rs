@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
@@ -19,6 +19,7 @@ use baton_messages::command::{
 use baton_messages::control::{KeyEntry, KeyTable};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{SettingsEntry, SettingsRecord};
+use baton_messages::sync::RwLockWriteGuard;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Term, Tip};
 use bytes::Bytes;
 use fail::fail_point;

@@ -3,12 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
 
 use baton_messages::chain::Block;
 use baton_messages::command::{Command, Refusal, Verdict};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Height, MemberId, Timestamp, Tip, Tx};
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::{Vote, log_id};

@@ -38,6 +38,8 @@
 //! });
 //! ```
 
+#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
+
 mod ahead;
 mod alone;
 mod app;

@@ -2,6 +2,8 @@
 //!
 //! They share one test program, because each program has to link the whole node.
 
+#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
+
 mod actors;
 mod catch_up;
 mod cluster;

@@ -5,9 +5,10 @@
 
 mod pace;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use baton_messages::types::Timestamp;
 use rand::SeedableRng;
 use rand::rngs::StdRng;

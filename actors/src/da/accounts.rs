@@ -7,10 +7,11 @@
 //!
 //! The paying account is not part of a blob, so the bytes on DA do not depend on it (P7).
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::da::DaError;
+use baton_messages::sync::{Mutex, MutexGuard};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

@@ -14,8 +14,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
 

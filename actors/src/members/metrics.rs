@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -163,7 +164,7 @@ impl Metrics {
         self.append.get_or_create(&Peer { member: member.to_owned() }).observe(took.as_secs_f64());
     }
 
-    fn contacts(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Instant>> {
+    fn contacts(&self) -> baton_messages::sync::MutexGuard<'_, BTreeMap<String, Instant>> {
         self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

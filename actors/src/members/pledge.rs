@@ -13,9 +13,10 @@
 //! Pledges are kept in memory and can only refuse pre-votes. Raft's safety does not depend on them.
 
 use std::cmp::Reverse;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::MemberId;
 use tokio::time::Instant;
 

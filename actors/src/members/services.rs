@@ -18,7 +18,7 @@ pub(crate) mod timing;
 pub(crate) mod tips;
 
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
 use baton_messages::app_calls::AppHandler;
@@ -29,6 +29,7 @@ use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::signer::GetSignerView;
+use baton_messages::sync::Mutex;
 use baton_messages::tips::MemberTip;
 use baton_storage::{Completion, Snapshots};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -3,11 +3,12 @@
 //! The handlers use this state directly, so that requests do not pass through the actor's mailbox.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use baton_messages::cluster::{ClusterView, Condition, DiskSpace, LeaderHint, MemberView};
 use baton_messages::settings::ClusterSettings;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, StateMachine, Store};

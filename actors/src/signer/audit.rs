@@ -12,8 +12,9 @@ mod runs;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height, Term, Timestamp};
 use serde::{Deserialize, Serialize};
 

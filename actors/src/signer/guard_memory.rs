@@ -1,7 +1,9 @@
 //! An in-memory guard store that simulates power loss, for simulations and tests.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
+
+use baton_messages::sync::Mutex;
 
 use super::guard::{GuardIo, GuardStore};
 use super::slot::{SLOT_BYTES, Slots};
@@ -90,7 +92,7 @@ impl MemoryGuard {
         };
     }
 
-    fn disk(&self) -> std::sync::MutexGuard<'_, Disk> {
+    fn disk(&self) -> baton_messages::sync::MutexGuard<'_, Disk> {
         // Ignore poisoning, because the disk has no invariant that a panic could break.
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }

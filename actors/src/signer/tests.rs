@@ -3,12 +3,12 @@
 mod keys;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use actix::{Addr, Message};
 use baton_messages::chain::{self, Data, Metadata};
 use baton_messages::signer::{SignData, SignEnvelope, SignHeader};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{StateRoot, Term, Tx};
 use futures::FutureExt;
 use proptest::prelude::*;

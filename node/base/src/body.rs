@@ -7,12 +7,13 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::Response;
+use baton_messages::sync::{Mutex, MutexGuard};
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};

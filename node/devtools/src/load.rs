@@ -15,10 +15,11 @@ pub mod transfers;
 pub mod verify;
 
 use std::io::{self, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use clap::Args as ClapArgs;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

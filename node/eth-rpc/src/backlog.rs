@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Default number of a client's transactions that may wait beyond `MAX_DELAY`.

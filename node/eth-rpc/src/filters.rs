@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_primitives::U256;
 use alloy_rpc_types_eth::Log;
+use baton_messages::sync::{Mutex, MutexGuard};
 use serde::{Serialize, Serializer};
 use tokio::time::{Duration, Instant};
 

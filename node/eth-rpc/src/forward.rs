@@ -192,7 +192,9 @@ Vec::new()
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
+
+    use baton_messages::sync::Mutex;
 
     use super::*;
 

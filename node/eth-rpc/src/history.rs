@@ -4,7 +4,7 @@
 //! record is therefore never treated as an empty one. The reader determines the cause instead: code 4444 for
 //! removed history, and code -32002 for a change that a retry will get past.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use alloy_consensus::{Header, Sealed};
@@ -13,6 +13,7 @@ use alloy_primitives::B256;
 use alloy_rlp::Decodable;
 use baton_evm_engine::state::records;
 use baton_evm_engine::state::tables::{BlockRecord, Head, Key, damaged};
+use baton_messages::sync::Mutex;
 use baton_storage::Family;
 
 use super::Api;

@@ -4,12 +4,13 @@
 //! decoding any, and a cache shares that index. A later request decodes only the items that it returns.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_primitives::{Address, B256, Log};
 use alloy_rlp::{Decodable, Header};
 use baton_evm_engine::state::tables::{BlockRecord, Key, ReceiptRecord, damaged};
 use baton_messages::chain::Block;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_storage::{Family, StoreError};
 use bytes::Bytes;
 use lru::LruCache;

@@ -3,9 +3,10 @@
 //! Passing one transaction to another thread and back costs as much as checking it. But a flood must not
 //! delay the other connections, or take the cores from the blocks (P11). Checks beyond the limit therefore run in a slot.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use tokio::time::Instant;
 
 /// The checks may take one part in this many of one thread's time.

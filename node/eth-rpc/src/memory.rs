@@ -7,8 +7,9 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::Mutex;
 use bytes::Bytes;
 use serde::Serialize;
 

@@ -5,7 +5,7 @@
 //! fraction of a request's budget. The result is never stored.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError};
 
 use alloy_consensus::transaction::Transaction as _;
 use alloy_consensus::{Header, Typed2718};
@@ -17,6 +17,7 @@ use baton_evm_engine::rules::deposit;
 use baton_evm_engine::rules::envelope::Sent;
 use baton_evm_engine::rules::runnable::Runnable;
 use baton_evm_engine::state::tables::{BlockRecord, ReceiptRecord};
+use baton_messages::sync::Mutex;
 use revm::database::Cache;
 
 use super::Api;

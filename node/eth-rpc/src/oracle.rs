@@ -6,12 +6,13 @@
 //! A block can also end at its time or byte limit, with any amount of gas. Only the pool shows that, so the suggestion
 //! also outbids the pool's backlog. A full node has no backlog, and takes a member's suggestion.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use alloy_primitives::{B256, U128};
 use baton_evm_engine::state::records;
 use baton_evm_engine::state::tables::BlockRecord;
+use baton_messages::sync::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 

@@ -5,9 +5,10 @@
 
 mod module;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use baton_messages::sync::Mutex;
 use baton_ports::key::Urgency;
 use bytes::Bytes;
 use cryptoki::mechanism::Mechanism;

@@ -15,9 +15,10 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::Signer;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::key::{Key, KeyFailure, Signing, Urgency};
 use bytes::Bytes;
 

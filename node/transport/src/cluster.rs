@@ -42,9 +42,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, RwLock};
 use baton_messages::types::{Hash, Member};
 use baton_ports::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_ports::world::World;

@@ -15,7 +15,7 @@ mod roster;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -26,6 +26,7 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::control::{AccessRole, ClientCertificate, Options, Principal};
+use baton_messages::sync::Mutex;
 pub use baton_ports::journal::DENIAL_CAUSE;
 use baton_ports::journal::Now;
 use connectrpc::{ConnectError, ConnectRpcService};

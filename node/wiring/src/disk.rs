@@ -345,9 +345,10 @@ impl Actor for DiskWatch {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     use actix::ResponseFuture;
+    use baton_messages::sync::Mutex;
 
     use super::*;
 

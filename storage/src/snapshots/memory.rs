@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Height;
 use bytes::Bytes;
 

@@ -1,11 +1,12 @@
 //! Shared test fixtures: a genesis, linked blocks, log entries and an in-memory store.
 #![allow(dead_code, clippy::unwrap_used, reason = "each test file uses its part, and fails by panicking")]
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use baton_messages::chain::{Block, Data, Header, Metadata};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature};
 use baton_messages::genesis::Genesis;
+use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Height, Term, Timestamp, Tip, Tx};
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::{Entry, Payload, log_id};

@@ -2,6 +2,7 @@
 //!
 //! They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 
 mod any_language;
 mod backup;

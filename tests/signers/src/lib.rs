@@ -3,6 +3,7 @@
 //! All of them use only the loopback interface and stop on drop. Methods block, also inside a runtime, and panic
 //! on failure. `scripts/signers.sh` installs the programs.
 
+#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 #![allow(clippy::disallowed_methods, reason = "the peers run in real time")]
 
 mod aws;

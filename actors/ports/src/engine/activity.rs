@@ -4,10 +4,11 @@
 //! here, with a way to check that it is alive. Only the monitor reads the note.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_messages::engine::Work;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use futures::future::BoxFuture;
 use tokio::time::Instant;

@@ -1,13 +1,14 @@
 //! Tests on real threads that completing a snapshot does not delay blocks.
 
 use std::io;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use actix::Actor;
 use baton_messages::chain::Signer;
 use baton_messages::command::{Command, HeaderSignature, Lane, Submitted};
 use baton_messages::engine::{EngineHealthChanged, ExecuteBlock, InitChain, SetFinal};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 use baton_storage::snapshots::{MemoryFiles, SnapshotFiles};
 use baton_storage::{Completion, Snapshots};

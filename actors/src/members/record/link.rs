@@ -1,8 +1,9 @@
 //! A member's handle on the record: the queue to its `worker`, and the outcome of the latest request.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
 use baton_storage::{LogIdRecord, VoteRecord};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -5,10 +5,11 @@
 //! that member for a while.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_messages::hint::{BuildHint, HintShared};
+use baton_messages::sync::MutexGuard;
 use baton_messages::types::MemberId;
 use openraft::ServerState;
 use tokio::time::Instant;

@@ -1,8 +1,9 @@
 //! The accounts of the dev DA server. Every address starts with the same balance, and a restart restores it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Hash;
 use baton_ports::da::json::SubmitOptions;
 use serde_json::json;

@@ -1,8 +1,9 @@
 //! Fault injection for the dev DA server. The same seed and request order produce the same faults.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

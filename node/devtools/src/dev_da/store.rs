@@ -10,8 +10,9 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::PoisonError;
 
+use baton_messages::sync::{Mutex, MutexGuard, RwLock};
 use tokio::sync::broadcast;
 use tracing::warn;
 

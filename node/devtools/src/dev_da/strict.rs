@@ -9,10 +9,11 @@ mod reads;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, header};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::da::json::{BlobJson, SubmitOptions};
 use serde_json::json;
 use tokio::sync::oneshot;

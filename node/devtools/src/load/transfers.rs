@@ -6,11 +6,12 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_messages::sync::Mutex;
 use baton_ports::http;
 use hdrhistogram::Histogram;
 use reqwest::Client;
@@ -77,7 +78,7 @@ struct Chain {
     stop: AtomicBool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> baton_messages::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

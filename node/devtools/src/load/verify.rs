@@ -1,9 +1,9 @@
 //! Verifies that every acknowledged transaction is in the chain (`--verify`).
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 

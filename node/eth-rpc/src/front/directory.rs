@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_primitives::U256;
 use baton_messages::app_calls::AppCalls;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::MemberId;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -1,6 +1,6 @@
 //! Tests the server with a fake external Ethereum client as its back end.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
@@ -11,6 +11,7 @@ use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::fixtures::queue::FakeQueue;
 use baton_evm_engine::remote::RemoteHandle;
 use baton_evm_engine::remote::client::Client;
+use baton_messages::sync::Mutex;
 use serde_json::{Value, json};
 
 use super::Node;

@@ -1,7 +1,7 @@
 //! Tests two servers behind a load balancer: filters that move between them, and repeated requests.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, ResponseFuture};
@@ -11,6 +11,7 @@ use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::remote::RemoteHandle;
 use baton_messages::app_calls::{AppCallError, AppCalls, AppHandler, CallApp, ServeApp};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{MemberId, Tx};
 use bytes::Bytes;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Tests responses on nodes that lag, lack old history, or change their store during a request.
 
 use std::ops::Bound;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult};
 use alloy_primitives::{Address, B256, U64, U256, keccak256};
@@ -10,6 +10,7 @@ use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::state::tables::Key as StoreKey;
 use baton_messages::follow::{FollowView, SyncView};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Height, Tx};
 use baton_ports::engine::Execution;
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};

@@ -29,12 +29,13 @@ mod substitutes;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use actix::{Addr, Recipient};
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::SurveyKeys;
+use baton_messages::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use baton_messages::types::{Hash, Tx};
 use tokio::sync::{broadcast, watch};
 

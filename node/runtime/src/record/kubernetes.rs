@@ -10,7 +10,9 @@ mod kubeconfig;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
+
+use baton_messages::sync::{Mutex, MutexGuard};
 
 pub(super) use access::{Access, Source};
 use api::Api;

@@ -4,10 +4,11 @@
 //! cluster, each call to or from another node therefore waits for a comparison with that node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
 use bytes::Bytes;
 use futures::FutureExt;

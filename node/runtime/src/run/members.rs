@@ -1,7 +1,7 @@
 //! Builds the transport to the other members from the settings.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -10,6 +10,7 @@ use baton_actors::raft::{self, Bootstrap};
 use baton_actors::world::World;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::genesis::Genesis;
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Member, MemberId};
 use baton_storage::Store;
 use baton_transport::inquiry::Responder;

@@ -2,13 +2,14 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::response::Response;
 use axum::{Extension, Router};
 use baton_messages::control::ClientCertificate;
+use baton_messages::sync::Mutex;
 use baton_transport::cluster::tls::{Files, TlsError};
 use baton_transport::control::ServerTls;
 use baton_web::control::rate_limit::RateLimiter;

@@ -2,9 +2,10 @@
 //!
 //! An outage shows as quickly as with probes. A revoked token or key shows at the next signature.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::server::Server;

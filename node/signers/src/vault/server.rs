@@ -1,9 +1,10 @@
 //! The connections to Vault. They use renewed certificate files without a restart.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
+use baton_messages::sync::Mutex;
 use baton_web::deadlines::Deadline;
 use bytes::Bytes;
 use http::{Request, Response};

@@ -4,10 +4,11 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::transport::{Caller, Class};
 use bytes::Bytes;
 use prometheus_client::metrics::counter::Counter;

@@ -2,8 +2,9 @@
 //! connection.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 
+use baton_messages::sync::Mutex;
 use tracing::{debug, info};
 
 /// The reachability of one member.

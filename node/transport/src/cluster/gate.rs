@@ -7,9 +7,10 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::transport::{Class, Gone, Names};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

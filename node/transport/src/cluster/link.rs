@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
 use baton_ports::transport::{CallError, Caller, Class};
 use bytes::Bytes;

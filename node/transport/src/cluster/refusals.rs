@@ -2,9 +2,10 @@
 //! minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 use uuid::Uuid;

@@ -9,8 +9,9 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::limits::Limits;

@@ -8,9 +8,10 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use baton_messages::types::Hash;
 use baton_ports::signer::files::FileError;
 use baton_ports::world::World;
@@ -158,7 +159,7 @@ impl Tls {
         Ok(tls)
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+    fn lock(&self) -> baton_messages::sync::MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -5,9 +5,10 @@
 #![allow(clippy::print_stdout, reason = "what it prints is what it is for")]
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use baton_messages::types::Height;
 use baton_messages::wire::exchange::HeaderRequest;
 use baton_messages::wire::p2p::Service;

@@ -3,10 +3,11 @@
 //! The supervisor and Raft compare the term again when they act, so a change of leader between the check and the
 //! action cannot carry a hand-off or a pause into another term.
 
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::PoisonError;
 
 use baton_messages::cluster::HandOff;
 use baton_messages::control::{HandOffInTerm, PauseInTerm, PlanHandOff};
+use baton_messages::sync::MutexGuard;
 use baton_messages::types::Term;
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -5,7 +5,7 @@
 //! forwarded commands only from voters and named learners.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, CommandAudited, LeaderHint};
@@ -13,6 +13,7 @@ use baton_messages::control::{
     CallControl, ControlCallError, ControlPorts, KeyEntry, Principal, ServeControl, WriteKey,
 };
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, MemberId, Role, Term};
 use baton_storage::Reader;
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
@@ -15,6 +15,7 @@ use baton_messages::cluster::{
 use baton_messages::control::{AccessRole, Options, Principal};
 use baton_messages::settings::AdoptSettings;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Height, LogIndex, Role, Term};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use axum::Extension;
@@ -16,6 +16,7 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, post};
 use baton_base::exit::ExitError;
 use baton_messages::control::{Options, Principal};
+use baton_messages::sync::{Mutex, MutexGuard};
 use bytes::Bytes;
 use connectrpc::ConnectError;
 use serde::{Deserialize, Serialize};

@@ -2,11 +2,12 @@
 //!
 //! Batching saves time, because waking the sequencer's thread costs more than processing a transaction.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::{MailboxError, Recipient};
 use baton_messages::sequencer::{PostEach, PostTxs, Posted, SubmitError};
+use baton_messages::sync::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 type Reply = Result<Result<Posted, SubmitError>, MailboxError>;

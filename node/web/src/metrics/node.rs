@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use baton_messages::types::Role;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -13,7 +13,7 @@
 //! yet, because a block's signature reaches the Raft log later than the block. The signature arrives with the
 //! next block or, after a short delay, in a separate log entry.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::{Message, Recipient};
@@ -22,6 +22,7 @@ use baton_messages::da::Namespace;
 use baton_messages::engine::{EngineError, EnginePosition, GetNextProposer, GetPosition};
 use baton_messages::genesis::Genesis;
 use baton_messages::p2p::{GetNetInfo, NetView, PeerView};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height};
 use baton_messages::wire::rpc::{
     Empty, GetBlockRequest, GetBlockResponse, GetGenesisDaHeightResponse, GetHealthResponse,

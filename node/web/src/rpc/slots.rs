@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
+use baton_messages::sync::{Mutex, MutexGuard};
 use prometheus_client::metrics::gauge::Gauge;
 
 /// Number of connections that a peer may have once only reserved slots are left.

@@ -6,6 +6,7 @@
 //!
 //! To add a procedure or a mistake, write a function in `steps/`, and add a row to `steps::ALL`.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
+#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 
 mod batch;
 mod checks;

@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::Header;
 use alloy_primitives::Address;
+use baton_messages::sync::Mutex;
 use tokio::sync::watch;
 
 use crate::execution::pool_link::PoolLink;

@@ -1,11 +1,12 @@
 //! An engine's link to the pool. The engine knows neither the pool's actor nor its index.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError};
 
 use actix::{Message, Recipient};
 use baton_messages::cluster::SurveyKeys;
 use baton_messages::sequencer::DropTxs;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Tx};
 
 use crate::rules::pending::PendingTx;

@@ -1,13 +1,14 @@
 //! The pool's view of the chain, and its implementation for the embedded EVM.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::{Header, Transaction};
 use alloy_eips::eip1559::BaseFeeParams;
 use alloy_eips::eip7702::constants::EIP7702_DELEGATION_DESIGNATOR;
 use alloy_primitives::{Address, B256, U256};
 use async_trait::async_trait;
+use baton_messages::sync::Mutex;
 use baton_messages::types::Tx;
 use baton_storage::{Backend, StoreError};
 use tokio::sync::Semaphore;

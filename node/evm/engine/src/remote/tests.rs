@@ -4,7 +4,7 @@
 //! A fake client keeps no accounts. Its state root is a hash of all transactions so far.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_consensus::Header;
@@ -14,6 +14,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use baton_messages::chain::{Block, Data, Header as ChainHeader};
 use baton_messages::engine::{Executed, InitChain, TxResult};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Height, Timestamp, Tx};
 use baton_ports::engine::{Activity, Execution, Sharing};
 use baton_storage::memory::Disk;

@@ -1,11 +1,12 @@
 //! Recovers the senders of transactions, in parallel and with a cache.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::TxEnvelope;
 use alloy_consensus::transaction::Recovered;
 use alloy_primitives::{Address, B256};
+use baton_messages::sync::Mutex;
 use baton_messages::types::Tx;
 
 use super::envelope::{Envelope, Sent};

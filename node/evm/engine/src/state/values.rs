@@ -4,9 +4,10 @@
 //! that is discarded or not written (P5).
 
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 
 use alloy_primitives::{Address, U256};
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_storage::{Backend, StoreError};
 use lru::LruCache;
 

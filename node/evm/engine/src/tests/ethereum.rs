@@ -14,7 +14,8 @@ mod states;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+
+use baton_messages::sync::Mutex;
 
 /// The outcome of a test.
 #[derive(Clone, Debug, PartialEq, Eq)]

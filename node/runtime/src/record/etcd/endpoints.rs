@@ -3,11 +3,12 @@
 use std::error::Error;
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use baton_actors::vote_store::VoteStoreError;
+use baton_messages::sync::{Mutex, MutexGuard};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -1,9 +1,10 @@
 //! Requests to an API server, with credentials that follow their files.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_actors::vote_store::VoteStoreError;
+use baton_messages::sync::{Mutex, MutexGuard};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::Value;
 use tokio::time::{Instant, timeout};

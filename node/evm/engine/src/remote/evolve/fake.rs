@@ -5,13 +5,14 @@
 //! which bytes are fatal, dropped or encoded anew.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes as Raw, U64, U256, keccak256};
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
+use baton_messages::sync::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
 pub const CHAIN_ID: u64 = 714;

@@ -1,6 +1,6 @@
 //! Tests the execution of committed blocks against a fake of ev-reth.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEip4844, TxEnvelope};
@@ -8,6 +8,7 @@ use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, Signature, TxKind};
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{BuildBlock, Executed, FilterStatus, FilterTxs, InitChain, TxResult};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_ports::engine::{Execution, Sharing};
 use baton_storage::memory::Disk;

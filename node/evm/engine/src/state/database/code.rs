@@ -1,8 +1,9 @@
 //! A cache of analysed code.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 
 use alloy_primitives::B256;
+use baton_messages::sync::{Mutex, MutexGuard};
 use lru::LruCache;
 use revm::state::Bytecode;
 

@@ -1,10 +1,10 @@
 //! Tests the trie's roots, proofs, stored nodes and memory use.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use alloy_trie::HashBuilder;
 use alloy_trie::proof::verify_proof;
+use baton_messages::sync::Mutex;
 use proptest::prelude::*;
 
 use super::*;

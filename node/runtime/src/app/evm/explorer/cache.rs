@@ -1,9 +1,10 @@
 //! A small cache for results that execute code, because the page requests a changing sheet every second.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_messages::sync::Mutex;
 use tokio::time::Instant;
 
 /// Maximum number of entries. A full cache is emptied.

@@ -4,10 +4,11 @@
 //! runs on its own runtime, so that a test can kill it.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Tx};
 use baton_messages::wire::executor::*;
 use baton_messages::wire::rpc::Empty;
