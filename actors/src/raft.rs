@@ -34,7 +34,6 @@ mod settings_record;
 mod state_watch;
 mod succession;
 mod third_vote;
-mod ticks;
 mod transfer;
 
 use std::cell::{Cell, RefCell};
@@ -517,7 +516,7 @@ impl Handler<GetRaftView> for Raft {
             committed: index(metrics.local_committed),
             applied: index(metrics.last_applied),
             voters: membership.voter_ids().map(known).collect(),
-            learners: membership.learner_ids().map(known).collect(),
+            learners: membership.non_write_voter_ids().map(known).collect(),
         })
     }
 }

@@ -24,7 +24,7 @@ pub type LogId = LogIdOf<TypeConfig>;
 /// A log entry.
 pub type Entry = EntryOf<TypeConfig>;
 /// The payload of a log entry.
-pub type Payload = openraft::EntryPayload<Command, MemberId, Member>;
+pub type Payload = openraft::EntryPayload<Command, Membership>;
 /// The voters and learners of a cluster.
 pub type Membership = openraft::Membership<MemberId, Member>;
 /// A membership and the ID of the log entry that introduced it.

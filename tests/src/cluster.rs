@@ -490,7 +490,9 @@ impl Cluster {
 
     /// Waits until the cluster has a leader, and returns its index.
     pub fn wait_for_leader(&mut self) -> usize {
-        self.until("a leader", |cluster| cluster.leader().is_some());
+        // Until a founder has committed the first entry, the others lack the membership and cannot replace it.
+        let has_formed = |cluster: &Self, leader| cluster.reader(leader).applied().is_some();
+        self.until("a leader", |cluster| cluster.leader().is_some_and(|leader| has_formed(cluster, leader)));
         self.leader().unwrap_or_default()
     }
 

@@ -51,13 +51,23 @@ pub(crate) struct ProcessVoter {
 /// Initial and maximum number of entries per request, equal to openraft's batch size.
 const MAX_BATCH: usize = MAX_ENTRIES as usize;
 
+/// Size of a request that any usable link carries in time.
+const SMALL_BATCH_BYTES: usize = 4 << 10;
+
 /// Returns the entry limit for the next request. The limit shrinks after a timeout, and grows after a full
 /// batch succeeds.
 ///
 /// A batch that is too large for a slow link times out on every retry. A smaller batch lets the member on
-/// that link catch up.
-fn next_batch_limit<T>(batch_limit: usize, sent: usize, appended: &Result<T, CallError>) -> usize {
+/// that link catch up. A batch of few `bytes` has waited for the disk instead. It is repeated as it is, because
+/// smaller batches would need more syncs.
+fn next_batch_limit<T>(
+    batch_limit: usize,
+    sent: usize,
+    bytes: usize,
+    appended: &Result<T, CallError>,
+) -> usize {
     match appended {
+        Err(CallError::TimedOut(_)) if sent > 1 && bytes <= SMALL_BATCH_BYTES => sent,
         Err(CallError::TimedOut(_)) if sent > 1 => sent / 2,
         Ok(_) if sent == batch_limit => (batch_limit * 2).min(MAX_BATCH),
         Ok(_) | Err(_) => batch_limit,
@@ -177,7 +187,7 @@ impl ProcessVoter {
         }
     }
 
-    async fn send_entries(&self, append: Append, within: Duration) -> Result<Appended, CallError> {
+    async fn send_entries(&mut self, append: Append, within: Duration) -> Result<Appended, CallError> {
         let (entries, previous, term) = (append.entries.len(), append.previous, append.vote.term);
         let last = append.entries.last().map(|entry| entry.id.index);
         let (request, last_sent) = self.fitting(append)?;
@@ -190,8 +200,10 @@ impl ProcessVoter {
                 self.calls.append_within.max(within) + transfer_time(request.len())
             }
         };
-        let began = Instant::now();
-        let (boot, answer) = self.send(self.class, request, within).await?;
+        let (began, bytes) = (Instant::now(), request.len());
+        let reply = self.send(self.class, request, within).await;
+        self.batch_limit = next_batch_limit(self.batch_limit, entries.min(self.batch_limit), bytes, &reply);
+        let (boot, answer) = reply?;
         let (rollbacks, target) = (&self.calls.rollbacks, self.target());
         self.reject_rollback(match answer {
             Answer::Append(Appended::Conflict) => rollbacks.on_conflict(target, boot, term, previous),
@@ -236,12 +248,7 @@ impl RemoteVoter for ProcessVoter {
     }
 
     fn append(&mut self, append: Append, within: Duration) -> Pending<'_, Appended> {
-        Box::pin(async move {
-            let sent = append.entries.len().min(self.batch_limit);
-            let appended = self.send_entries(append, within).await;
-            self.batch_limit = next_batch_limit(self.batch_limit, sent, &appended);
-            appended
-        })
+        Box::pin(self.send_entries(append, within))
     }
 
     fn install(&mut self, vote: VoteRecord, head: &Head) -> Pending<'_, VoteRecord> {
@@ -282,6 +289,9 @@ mod tests {
     fn what_took_too_long_is_sent_in_parts() {
         let (late, done) = (Err::<(), _>(CallError::TimedOut(Duration::ZERO)), Ok(()));
         let away = Err::<(), _>(CallError::Unreachable(String::new()));
+        assert_eq!(next_batch_limit(MAX_BATCH, 20, SMALL_BATCH_BYTES, &late), 20, "the disk is slow");
+        let next_batch_limit =
+            |limit, sent, reply| next_batch_limit(limit, sent, SMALL_BATCH_BYTES + 1, reply);
         assert_eq!(next_batch_limit(MAX_BATCH, 20, &late), 10);
         assert_eq!(next_batch_limit(10, 10, &away), 10, "that says nothing about the line");
         assert_eq!(next_batch_limit(10, 10, &done), 20);

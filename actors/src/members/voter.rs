@@ -28,6 +28,8 @@ pub(crate) struct VoteReply {
 }
 
 /// Raft's calls to one member. `within` is the timeout that openraft proposes.
+///
+/// Every call must end by itself, because openraft keeps polling it after its timeout and its term.
 pub(crate) trait RemoteVoter: Send + Sync {
     /// Checks whether a vote would be granted, without changing the voter's state.
     fn pre_vote(&mut self, ballot: Ballot, within: Duration) -> Pending<'_, VoteReply>;

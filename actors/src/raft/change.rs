@@ -8,10 +8,11 @@ use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
-use baton_storage::raft_types::TypeConfig;
+use baton_storage::raft_types::{Payload, TypeConfig};
 use openraft::ChangeMembers;
 use openraft::ServerState;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::raft::Precondition;
 use tracing::{debug, info, warn};
 
@@ -132,15 +133,22 @@ pub(crate) async fn repair(shared: &ClusterState, order: RepairMembers) -> Resul
 }
 
 /// Commits a change, unless the membership differs from that in `view`.
-async fn commit(
+pub(super) async fn commit(
     shared: &ClusterState,
     raft: &Openraft,
     view: &View,
     planned: Change,
 ) -> Result<LogIndex, ChangeError> {
-    let unchanged =
-        Precondition::LastMembershipLogId { last_membership_log_id: *view.membership_config.log_id() };
-    let changed = raft.change_membership_if(planned.change, planned.retain, [unchanged]).await;
+    let after = |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];
+    let (current, mut last) = (view.membership_config.membership(), *view.membership_config.log_id());
+    let goal = planned.change.clone().apply(current, planned.retain);
+    let goal = goal.map_err(|error| ChangeError::Refused(error.to_string()))?;
+    // openraft would change a single voter in one step, without a quorum of the old voters (I12).
+    if goal.get_joint_config() != current.get_joint_config() {
+        let joint = raft.append_membership(current.joint_with(&goal), Payload::Blank, after(last)).await;
+        last = Some(joint.map_err(|error| change_error(shared, error))?.log_id);
+    }
+    let changed = raft.change_membership_if(planned.change, planned.retain, after(last)).await;
     let version = changed.map(|written| LogIndex(written.log_id.index));
     let version = version.map_err(|error| change_error(shared, error))?;
     debug!(version = version.0, "changed the membership");
@@ -274,6 +282,9 @@ fn change_error(
             Some(hint) if hint.id == shared.id() => ChangeError::Unconfirmed(DEPOSED.to_owned()),
             hint => ChangeError::NotLeader(hint),
         },
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::UncommittedLeaderLog(_),
+        )) => ChangeError::InProgress,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
             ChangeError::Refused(error.to_string())
         }

@@ -19,8 +19,8 @@ use openraft::network::{
     Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
 use tokio::sync::watch;
@@ -188,7 +188,7 @@ impl MemberClient {
 }
 
 /// Stream of append results, one per request.
-type Appends<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Appends<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for MemberClient {
     type SnapshotData = SnapshotData;
@@ -197,12 +197,17 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         let appended = self.append(request.into(), option.hard_ttl()).await;
         if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(Ok(last));
         }
-        appended.map(Into::into).map_err(|error| self.failed(RPCTypes::AppendEntries, error))
+        let invalid =
+            || CallError::Denied("the member reported a conflict before the first entry".to_owned());
+        let result = appended.and_then(|appended| appended.result(previous, last).ok_or_else(invalid));
+        result.map_err(|error| self.failed(RPCTypes::AppendEntries, error))
     }
 
     fn stream_append<'s, S>(
@@ -244,9 +249,6 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         let reply = self.voter.pre_vote(ballot, option.hard_ttl()).await;
         let mut answer = self.counted(reply)?;
         answer.vote_granted &= !self.network.pledges.has_yielded(&ballot);
-        // openraft compares a refusal's vote with this flag, but adopts it without. Each refusal that names the same
-        // leader would thus end the round and reset the election timer (ADR 1).
-        answer.vote.committed = false;
         Ok(answer)
     }
 

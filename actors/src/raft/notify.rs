@@ -51,7 +51,6 @@ impl Raft {
     pub(super) fn publish_changes(&mut self, metrics: &RaftMetrics<TypeConfig>, ctx: &mut Context<Self>) {
         let term = Term(metrics.current_term);
         let role = role(metrics.state);
-        self.review_ticks(metrics);
         self.notify_members(metrics);
         self.review_record(metrics, ctx);
         let leader = metrics.current_leader;
@@ -107,7 +106,7 @@ impl Raft {
             version,
             joint,
             voters: membership.voter_ids().map(known).collect(),
-            learners: membership.learner_ids().map(known).collect(),
+            learners: membership.non_write_voter_ids().map(known).collect(),
         };
         let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         self.metrics.voters.set(gauge(changed.voters.len()));

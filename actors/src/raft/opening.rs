@@ -6,8 +6,6 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::raft::{Applied, BlocksApplied};
 use baton_messages::types::MemberId;
-use baton_storage::raft_types::TypeConfig;
-use openraft::errors::Fatal;
 use openraft::{SnapshotPolicy, StepDownPolicy};
 use tracing::debug;
 
@@ -56,9 +54,10 @@ pub(crate) async fn open(
             }
         }
     }));
-    let start = |error: Fatal<TypeConfig>| Error::Start(error.to_string());
-    let raft = Openraft::new(id, settings, network, log, state_machine).await.map_err(start)?;
-    let initialised = raft.is_initialized().await.map_err(start)?;
+    let raft = Openraft::new(id, settings, network, log, state_machine)
+        .await
+        .map_err(|error| Error::Start(error.to_string()))?;
+    let initialised = raft.is_initialized().await.map_err(|error| Error::Start(error.to_string()))?;
     // A store that was created before cluster ids were introduced has a membership but no cluster id. Such a
     // store gets an id below. Check the membership too, because a new node that has only voted also lacks an
     // id. That new node has no membership yet. It receives the id and the membership from its leader.

@@ -291,8 +291,10 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
             let mut request = VoteRequest::from(ballot);
             // If the leader's process has ended, treat the request as a leadership transfer. openraft then
             // votes without waiting for that leader's lease to expire.
-            let leader = shared.view().and_then(|view| view.current_leader);
-            request.leadership_transfer |= leader.is_some_and(|leader| shared.is_gone(leader));
+            let is_released = |view: &View| {
+                ballot.transfer || view.current_leader.is_some_and(|leader| shared.is_gone(leader))
+            };
+            request.leadership_transfer_from = shared.view().filter(is_released).map(|view| view.vote);
             Ok(raft.vote(request).await?.into())
         }
         Call::PreVote(ballot) => {
@@ -331,8 +333,6 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
         Call::Transfer { from, to, last } => {
             if to == shared.id() {
                 shared.hands_over(Term(from.term + 1), to);
-                // The first heartbeats must not wait for the Raft actor.
-                raft.runtime_config().tick(true);
             }
             let request = TransferLeaderRequest::new(from.into(), to, last.map(Into::into));
             let taken = raft.handle_transfer_leader(request).await?;

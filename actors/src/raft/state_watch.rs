@@ -1,6 +1,6 @@
 //! Follows openraft's state on openraft's threads, and wakes the Raft actor only for changes that it acts on.
 //!
-//! openraft publishes its state after every tick and message, even if nothing has changed.
+//! openraft publishes its state after every timer and message, even if nothing has changed.
 
 use std::collections::VecDeque;
 

@@ -11,7 +11,6 @@ use baton_messages::cluster::{Condition, ConditionReceived};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Member, MemberId, RECORD_NAME, Term};
 use baton_storage::LogIdRecord;
-use openraft::raft::Precondition;
 use openraft::{ChangeMembers, ServerState};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -278,12 +277,10 @@ async fn add(shared: Arc<ClusterState>, access: ThirdVote, address: String) -> R
     let member = claimed.map_err(|trouble| trouble.to_string())?;
     let _lock = shared.changing.lock().await;
     let voter = ChangeMembers::AddVoters([(MemberId::of(member.storage), member)].into());
-    let unchanged =
-        Precondition::LastMembershipLogId { last_membership_log_id: *view.membership_config.log_id() };
-    match raft.change_membership_if(voter, true, [unchanged]).await {
-        Ok(written) => {
-            info!(address, version = written.log_id.index, "added the vote record as the third voter")
-        }
+    match change::commit(&shared, &raft, &view, super::membership::Change { change: voter, retain: true })
+        .await
+    {
+        Ok(version) => info!(address, version = version.0, "added the vote record as the third voter"),
         // Leadership or the membership has changed. The next attempt starts from the new state.
         Err(error) => debug!(%error, "did not add the vote record"),
     }

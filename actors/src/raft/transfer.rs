@@ -1,8 +1,8 @@
 //! Transfers leadership to another voter.
 //!
 //! A hand-off can be aborted until openraft's transfer starts. From then on this leader accepts no more
-//! entries, and openraft offers no way to cancel the transfer. If no member takes over, the actor therefore
-//! restarts the openraft instance. The node can then follow a new leader or win an election as usual.
+//! entries in its term. If no election follows, the actor restarts the openraft instance.
+//! The node can then follow a new leader or win an election as usual.
 
 use std::time::Duration;
 
@@ -56,6 +56,10 @@ enum Outcome {
     NoTakeover,
 }
 
+fn no_successor(within: Duration) -> TransferError {
+    TransferError::NoSuccessor(u64::try_from(within.as_millis()).unwrap_or(u64::MAX))
+}
+
 async fn hand_over(raft: Openraft, view: View, term: Term, to: MemberId, within: Duration) -> Outcome {
     let own = *raft.node_id();
     if let Err(refused) = check(&view, own, term, to) {
@@ -86,6 +90,7 @@ async fn hand_over(raft: Openraft, view: View, term: Term, to: MemberId, within:
         }
     };
     match tokio::time::timeout(within, successor).await {
+        Ok(Some((_, leader))) if leader == own => Outcome::Refused(no_successor(within)),
         Ok(Some((term, leader))) => Outcome::Done(term, leader),
         Ok(None) => Outcome::Refused(TransferError::Stopped("it ended during the transfer".to_owned())),
         Err(_) => Outcome::NoTakeover,
@@ -115,7 +120,7 @@ impl Handler<TransferLeadership> for Raft {
                 if this.instance == instance {
                     this.begin_rebuild("no member took over leadership", ctx);
                 }
-                Err(TransferError::NoSuccessor(u64::try_from(within.as_millis()).unwrap_or(u64::MAX)))
+                Err(no_successor(within))
             }
         }))
     }

@@ -1,4 +1,4 @@
-//! Tests for three faults of the pinned openraft, which its version 0.10.2 fixes (ADR 1).
+//! Tests for three faults of openraft before version 0.10.2.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -127,8 +127,6 @@ fn snapshots_behind_a_hung_write_are_installed_in_order() {
 }
 
 /// Commits ten blocks while each sync of the followers takes this long, and returns the number of new terms.
-///
-/// A follower replies to a heartbeat only after its earlier writes.
 fn terms_with_slow_followers(sync: Duration) -> u64 {
     cluster_run(3, move |seed| {
         let mut cluster = running_cluster(seed);
@@ -150,12 +148,6 @@ fn syncs_longer_than_a_heartbeat_keep_the_leader() {
 }
 
 #[test]
-fn syncs_of_six_heartbeats_do_not_stop_the_chain() {
-    terms_with_slow_followers(HEARTBEAT * 6);
-}
-
-#[test]
-#[ignore = "fails with the pinned openraft (ADR 1)"]
 fn syncs_of_six_heartbeats_keep_the_leader() {
     assert_eq!(terms_with_slow_followers(HEARTBEAT * 6), 0);
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::MemberId;
 use baton_storage::{Head, LogIdRecord, Store, VoteRecord};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::duty::Response;
@@ -62,7 +62,8 @@ impl RecordVoter {
     async fn acknowledge(&self, leader: VoteRecord, end: Option<LogIdRecord>) -> Result<Appended, CallError> {
         let mut needs = self.link.need.subscribe();
         let need = needs.wait_for(|need| need.term == leader.term && need.response(end) != Response::Wait);
-        let need = *need.await.map_err(unreachable)?;
+        let late = |_| CallError::TimedOut(SYNC_TIMEOUT);
+        let need = *timeout(SYNC_TIMEOUT, need).await.map_err(late)?.map_err(unreachable)?;
         match need.response(end) {
             Response::Store(open) => match self.ask(leader, open).await {
                 Err(_) if planted(Mutation::LeaderCommitsAlone) => Ok(Appended::Success),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use baton_messages::command::Command;
 use baton_messages::types::MemberId;
-use baton_storage::raft_types::{Entry, Membership, Payload, TypeConfig};
+use baton_storage::raft_types::{Entry, LogId, Membership, Payload, TypeConfig};
 use baton_storage::{Head, LogIdRecord, MembersRecord, VoteRecord};
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, VoteRequest};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -205,16 +205,15 @@ impl From<VoteRequest<TypeConfig>> for Ballot {
         Self {
             vote: request.vote.into(),
             last: request.last_log_id.map(Into::into),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
+/// Omits `transfer`: openraft needs the vote of the leader that hands over, which the receiver supplies.
 impl From<Ballot> for VoteRequest<TypeConfig> {
     fn from(ballot: Ballot) -> Self {
-        let mut request = Self::new(ballot.vote.into(), ballot.last.map(Into::into));
-        request.leadership_transfer = ballot.transfer;
-        request
+        Self::new(ballot.vote.into(), ballot.last.map(Into::into))
     }
 }
 
@@ -242,25 +241,31 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(to) => Self::Partial(to.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
+impl From<AppendResult<TypeConfig>> for Appended {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<Appended> for AppendEntriesResponse<TypeConfig> {
-    fn from(appended: Appended) -> Self {
-        match appended {
-            Appended::Success => Self::Success,
-            Appended::Partial(to) => Self::PartialSuccess(to.map(Into::into)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
+impl Appended {
+    /// Converts the reply to a request with the entries after `previous`, up to `last`.
+    ///
+    /// Returns `None` for a conflict without a previous entry, which violates the protocol.
+    pub(crate) fn result(
+        self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendResult<TypeConfig>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::Partial(to) => Ok(to.map(Into::into)),
+            Self::Conflict => Err(AppendError::Conflict { log_id: previous?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
     }
 }
 

@@ -40,7 +40,7 @@ impl Slowest {
         }
     }
 
-    /// A heartbeat times out after one interval, and its reply may wait for a sync.
+    /// A heartbeat times out after one interval, and the first reply of a term waits for a sync.
     fn heartbeat(self) -> Duration {
         round_up((self.round_trip + self.sync) * 2 + SCHEDULING, HEARTBEAT_STEP)
     }
