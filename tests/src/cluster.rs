@@ -45,7 +45,6 @@ use baton_messages::cluster::{
     ChangeError, ChangeMembers, ClusterView, GetCluster, MemberChange, TransferError, TransferLeadership,
 };
 use baton_messages::command::Command;
-use baton_messages::mutation::inherit;
 use baton_messages::raft::{ProposeError, Record};
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::supervisor::{GetSupervisorView, SupervisorView};
@@ -87,16 +86,12 @@ const WAIT_LIMIT: Duration = Duration::from_secs(120);
 ///
 /// # Panics
 ///
-/// Panics if `check` panics.
-#[allow(clippy::disallowed_methods)] // A new thread has no thread-local state from an earlier run.
+/// Panics if `check` panics, or takes 15 minutes of real time.
 pub fn cluster_run<T: Send + 'static>(seed: u64, check: impl FnOnce(u64) -> T + Send + 'static) -> T {
-    let inherit = inherit();
-    let thread = std::thread::spawn(move || {
-        inherit();
+    crate::deadline::scenario(move || {
         seed_rng(Some(seed));
         check(seed)
-    });
-    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }
 
 /// A function that changes a node's wiring before the node starts.
@@ -388,6 +383,7 @@ impl Cluster {
                 }
             }
             HostRuntime::Turmoil(sim) => {
+                crate::deadline::check();
                 if let Err(error) = sim.step() {
                     panic!("a node ended: {error}");
                 }

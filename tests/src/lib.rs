@@ -48,6 +48,7 @@ pub mod campaign;
 mod client;
 mod cluster;
 mod da;
+mod deadline;
 mod engine;
 #[cfg(feature = "evm")]
 pub mod evm;

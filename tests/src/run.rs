@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use baton_actors::world::Clock;
-use baton_messages::mutation::inherit;
 use baton_messages::types::Timestamp;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::task::LocalSet;
 
+use crate::deadline;
 use crate::rate::Rate;
 
 /// Runs a future in a new thread, on virtual time, with a seeded tokio runtime.
@@ -20,34 +20,37 @@ use crate::rate::Rate;
 ///
 /// # Panics
 ///
-/// Propagates a panic of the future.
-#[allow(clippy::disallowed_methods)] // A fresh thread has no thread-local state from earlier runs.
+/// Propagates a panic of the future, and panics after 15 minutes of real time.
 pub fn sim_run<F, Fut, T>(seed: u64, make: F) -> T
 where
     F: FnOnce() -> Fut + Send + 'static,
     Fut: Future<Output = T>,
     T: Send + 'static,
 {
-    let inherit = inherit();
-    let thread = std::thread::spawn(move || {
-        inherit();
-        let runtime = Builder::new_current_thread()
-            .enable_all()
-            .start_paused(true)
-            .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
-            .build()
-            .expect("a runtime without i/o can be built");
-        let local = LocalSet::new();
-        let result = local.block_on(&runtime, make());
-        {
-            // Destructors may create timers, which requires a runtime context.
-            let _entered = runtime.enter();
-            drop(local);
-        }
-        drop(runtime);
-        result
+    deadline::scenario(move || block_on(seed, make))
+}
+
+pub(crate) fn block_on<Fut: Future>(seed: u64, make: impl FnOnce() -> Fut) -> Fut::Output {
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
+        .build()
+        .expect("a runtime without i/o can be built");
+    let local = LocalSet::new();
+    let mut future = Box::pin(make());
+    let checked = std::future::poll_fn(move |cx| {
+        deadline::check();
+        future.as_mut().poll(cx)
     });
-    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let result = local.block_on(&runtime, checked);
+    {
+        // Destructors may create timers, which requires a runtime context.
+        let _entered = runtime.enter();
+        drop(local);
+    }
+    drop(runtime);
+    result
 }
 
 /// Runs `check` for each seed.

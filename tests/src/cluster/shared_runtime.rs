@@ -97,6 +97,7 @@ impl SharedRuntime {
         runtime.block_on(async move {
             let mut time = pin!(sleep_until(deadline));
             let came = poll_fn(|cx| {
+                crate::deadline::check();
                 for (index, host) in hosts.iter_mut().filter(|(_, host)| !host.asleep) {
                     set_current_node(Some(*index));
                     // The result is ignored, because a host stays registered after its tasks have finished.

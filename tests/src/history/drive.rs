@@ -6,11 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use baton_messages::command::{PAUSE_VERSION, SHARED_VERSION};
-use baton_messages::mutation::inherit;
 use baton_messages::types::{Hash, Height};
 use baton_storage::runtime::seed_rng;
 use baton_wiring::wiring::Wiring;
@@ -49,24 +47,16 @@ pub(super) struct Adjust {
 }
 
 pub(super) fn run(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
-    let (sender, receiver) = mpsc::channel();
     let history = history.clone();
-    let inherit = inherit();
-    #[allow(clippy::disallowed_methods)] // A new thread has no thread-local state from an earlier run.
-    let thread = std::thread::spawn(move || {
-        inherit();
+    let ended = crate::deadline::within(LIMIT, move || {
         seed_rng(Some(history.seed));
         panics::start_capture();
-        // The receiver is gone if the run exceeded the time limit.
-        let _ = sender.send(in_thread(&history, app, adjust));
+        in_thread(&history, app, adjust)
     });
-    match receiver.recv_timeout(LIMIT) {
-        Ok(outcome) => {
-            let _ = thread.join();
-            outcome
-        }
-        Err(mpsc::RecvTimeoutError::Timeout) => lost(format!("progress: it did not end within {LIMIT:?}")),
-        Err(mpsc::RecvTimeoutError::Disconnected) => lost("panic: the cluster was not built".to_owned()),
+    match ended {
+        Some(Ok(outcome)) => outcome,
+        Some(Err(_)) => lost("panic: the cluster was not built".to_owned()),
+        None => lost(format!("progress: it did not end within {LIMIT:?}")),
     }
 }
 
