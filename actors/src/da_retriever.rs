@@ -32,7 +32,7 @@ use tracing::{debug, info, warn};
 
 use decode::{Decoder, Found};
 
-use crate::da_tail;
+use crate::da_reader::DaReader;
 use crate::timer::Timer;
 
 /// Settings of the DA retriever.
@@ -504,7 +504,7 @@ impl Reading {
     /// Checks whether the newest header is still at its DA height.
     async fn check(mut self) -> Result<Round, Error> {
         let Some((at, hash)) = self.held else { return Ok(Round::Checked(Some(true))) };
-        let blobs = match self.blobs(at).await {
+        let blobs = match self.da().block(at).await.map_err(Error::Da) {
             Ok(blobs) => blobs,
             Err(Error::Da(DaError::FromTheFuture(_))) => return Ok(Round::Checked(None)),
             // A pruned or unreadable block is no evidence that the header was lost.
@@ -538,7 +538,7 @@ impl Reading {
     }
 
     async fn hinted(mut self, height: DaHeight) -> Result<Round, Error> {
-        let blobs = self.blobs(height).await?;
+        let blobs = self.da().block(height).await?;
         let candidates = self.decode(height, blobs);
         self.offer(Offer { candidates, read: None }).await?;
         Ok(Round::Hinted { decoder: self.decoder })
@@ -548,20 +548,12 @@ impl Reading {
     /// `config.together` heights.
     async fn read(mut self, from: DaHeight, head: DaHeight) -> Result<Round, Error> {
         let last = head.0.min(from.0.saturating_add(self.config.together - 1));
-        let (links, config) = (self.links.clone(), self.config.clone());
-        let fetch_blobs = move |height| {
-            let (links, config) = (links.clone(), config.clone());
-            async move {
-                fetch_blobs(&links, &config, DaHeight(height)).await.map(|blobs| (DaHeight(height), blobs))
-            }
-        };
-        let mut all = futures::stream::iter(from.0..=last).map(fetch_blobs).buffered(self.config.in_flight);
+        let da = self.da();
+        let mut all = da.blocks(from.0..=last, self.config.in_flight);
         let (mut next, mut large) = (from, false);
-        while let Some(answer) = all.next().await {
-            let (height, blobs) = match answer {
-                Ok(answer) => answer,
-                // The DA node that replied does not have this height yet. The DA address may serve several
-                // nodes, and a node that is further ahead reported the head.
+        while let Some((height, blobs)) = all.next().await {
+            let blobs = match blobs.map_err(Error::Da) {
+                Ok(blobs) => blobs,
                 Err(Error::Da(DaError::FromTheFuture(_))) => {
                     return Ok(Round::Short { next, decoder: self.decoder, held: self.held });
                 }
@@ -608,7 +600,7 @@ impl Reading {
         let (Some((header, syncer)), within) = (&self.skip, self.config.reply_within) else {
             return Ok(pruned);
         };
-        let mut height = da_tail::ask(&self.links.get, pruned, head, within).await?;
+        let mut height = self.da().tail(pruned, head).await?;
         let tail = loop {
             let tail = header.send(GetDaHeader(height)).timeout(within).await;
             match tail.map_err(|source| Error::NoReply { callee: "DA layer", source })? {
@@ -622,8 +614,9 @@ impl Reading {
         Ok(height)
     }
 
-    async fn blobs(&self, height: DaHeight) -> Result<Vec<Blob>, Error> {
-        fetch_blobs(&self.links, &self.config, height).await
+    fn da(&self) -> DaReader<'static> {
+        let Config { header_namespace, data_namespace, reply_within, .. } = self.config;
+        DaReader::new(&self.links.get, &[header_namespace, data_namespace], reply_within).without_retries()
     }
 
     fn decode(&mut self, height: DaHeight, blobs: Vec<Blob>) -> Vec<Candidate> {
@@ -656,13 +649,3 @@ impl Reading {
 
 /// The syncer's name in `Error::NoReply`.
 const SYNCER: &str = "syncer";
-
-/// Fetches the blobs of the header and data namespaces at a DA height.
-async fn fetch_blobs(links: &Links, config: &Config, height: DaHeight) -> Result<Vec<Blob>, Error> {
-    let mut namespaces = vec![config.header_namespace];
-    if config.data_namespace != config.header_namespace {
-        namespaces.push(config.data_namespace);
-    }
-    let blobs = links.get.send(GetBlobs { height, namespaces }).timeout(config.reply_within).await;
-    Ok(blobs.map_err(|source| Error::NoReply { callee: "DA layer", source })??)
-}

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use actix::Recipient;
-use baton_messages::da::{DaError, GetBlobs, Namespace};
+use baton_messages::da::DaError;
 use baton_messages::epoch::Epochs;
 use baton_messages::types::DaHeight;
 
@@ -35,22 +34,6 @@ pub async fn find<T>(
         }
     }
     Ok(DaHeight(if last.0.saturating_sub(kept) > 100 * EDGE_BLOCKS { kept + EDGE_BLOCKS } else { kept }))
-}
-
-/// Like [`find`], through the DA actor.
-pub(crate) async fn ask(
-    get: &Recipient<GetBlobs>,
-    pruned: DaHeight,
-    last: DaHeight,
-    within: Duration,
-) -> Result<DaHeight, DaError> {
-    // An unused namespace keeps the replies small.
-    let namespace = Namespace::of("the tail of a DA node");
-    find(pruned, last, async |height| {
-        let reply = get.send(GetBlobs { height, namespaces: vec![namespace] }).timeout(within).await;
-        reply.map_err(|error| DaError::Unavailable(error.to_string()))?
-    })
-    .await
 }
 
 /// Returns whether the blocks below `tail` are gone for everyone. Otherwise the DA node is only young.

@@ -36,7 +36,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::da_pace::Pace;
-use crate::da_tail;
+use crate::da_reader::DaReader;
 use crate::timer::Timer;
 use crate::world::World;
 use stream::Stream;
@@ -450,25 +450,17 @@ async fn read(
     (from, to): (DaHeight, DaHeight),
     at_once: usize,
 ) -> Result<Round, Error> {
-    let fetch = |height| {
-        let get = GetBlobs { height: DaHeight(height), namespaces: vec![config.namespace] };
-        let request = links.get.send(get).timeout(config.reply_within);
-        async move {
-            let blobs = request.await??;
-            let own = blobs.into_iter().filter(|blob| blob.namespace == config.namespace);
-            Ok((DaHeight(height), own.map(|blob| blob.data).collect()))
-        }
-    };
-    let mut answers = futures::stream::iter(from.0..=to.0).map(fetch).buffered(at_once);
+    let da = DaReader::new(&links.get, &[config.namespace], config.reply_within).without_retries();
+    let mut answers = da.blocks(from.0..=to.0, at_once);
     let (mut read, mut bytes) = (vec![], 0);
-    while let Some(answer) = answers.next().await {
-        let (height, blobs): (DaHeight, Vec<Bytes>) = match answer {
-            Ok(answer) => answer,
-            Err(Error::Da(DaError::Pruned(_))) if read.is_empty() => {
+    while let Some((height, blobs)) = answers.next().await {
+        let blobs: Vec<Bytes> = match blobs {
+            Ok(blobs) => blobs.into_iter().map(|blob| blob.data).collect(),
+            Err(DaError::Pruned(_)) if read.is_empty() => {
                 let head = links.head.send(GetDaHead).timeout(config.reply_within).await??.height;
-                return Ok(Round::Pruned(da_tail::ask(&links.get, from, head, config.reply_within).await?));
+                return Ok(Round::Pruned(da.tail(from, head).await?));
             }
-            Err(error) => return Ok(Round::Read(read, Some(error))),
+            Err(error) => return Ok(Round::Read(read, Some(error.into()))),
         };
         bytes += blobs.iter().map(Bytes::len).sum::<usize>();
         read.push((height, blobs));

@@ -19,6 +19,8 @@ pub mod da_backlog;
 mod da_clock;
 pub mod da_cost;
 pub mod da_pace;
+#[doc(hidden)]
+pub mod da_reader;
 pub mod da_retriever;
 pub mod da_submitter;
 #[doc(hidden)]

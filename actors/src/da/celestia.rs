@@ -379,7 +379,7 @@ impl DaLayer for Celestia {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         if namespaces.is_empty() {
-            return Ok(Vec::new());
+            return self.header(height).await.map(|_| Vec::new());
         }
         let namespaces: Vec<NamespaceJson> = namespaces.iter().copied().map(NamespaceJson::from).collect();
         let started = Instant::now();

@@ -2,12 +2,10 @@
 //! with an unknown outcome. `verify` checks that DA still has the blobs that it accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
-use std::time::Duration;
 
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedData, SignedHeader};
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
-use baton_messages::da::{Blob, DaError, GetBlobs};
+use baton_messages::da::DaError;
 use baton_messages::types::{DaHeight, Height};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -15,15 +13,12 @@ use tracing::{debug, warn};
 
 use super::lane::LossCheck;
 use super::posting::{Error, Failed, Item, Posted, Posting};
-use crate::da_tail;
+use crate::da_reader::DaReader;
 
 /// Number of DA blocks fetched concurrently in a search. The lane posts nothing until the search ends.
 const IN_FLIGHT: usize = 16;
 /// Maximum number of DA blocks in one search. The next search continues from there.
 const MAX_SEARCH_BLOCKS: u64 = 10_000;
-/// Number of retries of a failed read during a search, and the pause between them.
-const SEARCH_RETRIES: u32 = 5;
-const SEARCH_PAUSE: Duration = Duration::from_millis(100);
 
 impl Posting {
     /// Searches DA for the blobs of a submission with an unknown outcome, and records the blobs that it
@@ -44,29 +39,35 @@ impl Posting {
         // Anyone can write to the namespace, so keep only the expected blobs.
         let wanted: BTreeSet<&Bytes> = items.iter().filter_map(|(_, blob)| blob.as_ref()).collect();
         let mut on_da: BTreeMap<Bytes, DaHeight> = BTreeMap::new();
-        let fetch = async |da_height| (da_height, self.blobs_at(da_height).await);
         let from = self.search_from(began)?.max(searched);
         let last = head.0.min(from.0.saturating_add(MAX_SEARCH_BLOCKS));
         if last < head.0 {
             debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
         }
-        let heights = (from.0..=last).map(DaHeight);
-        let mut answers = pin!(futures::stream::iter(heights).map(&fetch).buffered(IN_FLIGHT));
+        let da = self.da();
+        let mut answers = da.blocks(from.0..=last, IN_FLIGHT);
         let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
         while let Some((da_height, blobs)) = answers.next().await {
-            if let Err(Error::Da(error @ DaError::Pruned(_))) = &blobs {
-                let tail = da_tail::ask(&self.links.get, da_height, head, self.config.submit_within).await;
-                let tail = tail.map_err(Error::Da)?;
-                debug!(%da_height, %tail, %error, "skipping pruned DA blocks: their blobs may be posted twice");
-                let ahead = (tail.0..=head.0.min(tail.0.saturating_add(MAX_SEARCH_BLOCKS))).map(DaHeight);
-                answers.set(futures::stream::iter(ahead).map(&fetch).buffered(IN_FLIGHT));
-                to = DaHeight(tail.0 - 1);
-                continue;
-            }
-            // Stop if the DA node does not have this block yet. This can happen behind a load balancer, where
-            // the head and the block come from different DA nodes. A later search covers the remaining
-            // heights.
-            let Some(blobs) = blobs? else { break };
+            let blobs = match blobs {
+                Ok(blobs) => blobs,
+                Err(error @ DaError::Pruned(_)) => {
+                    let tail = da.tail(da_height, head).await.map_err(Error::Da)?;
+                    debug!(%da_height, %tail, %error, "skipping pruned DA blocks: their blobs may be posted twice");
+                    answers =
+                        da.blocks(tail.0..=head.0.min(tail.0.saturating_add(MAX_SEARCH_BLOCKS)), IN_FLIGHT);
+                    to = DaHeight(tail.0 - 1);
+                    continue;
+                }
+                // A later search covers the remaining heights.
+                Err(DaError::FromTheFuture(_)) => break,
+                // One unreadable block must not stop all submissions. Full nodes ignore duplicates.
+                Err(error @ DaError::Other(_)) => {
+                    warn!(height = %da_height, %error, "cannot read a DA block: its blobs may be posted twice");
+                    to = da_height;
+                    continue;
+                }
+                Err(error) => return Err(Error::Da(error).into()),
+            };
             to = da_height;
             for blob in blobs {
                 if wanted.contains(&blob.data) {
@@ -96,32 +97,8 @@ impl Posting {
         Ok(known.unwrap_or(self.reader.genesis().da_start_height).max(DaHeight(1)))
     }
 
-    /// Reads the lane's blobs at a DA height. Retries, so that one failed read does not abort a long search.
-    /// Returns `None` if the DA node does not have the block yet.
-    async fn blobs_at(&self, height: DaHeight) -> Result<Option<Vec<Blob>>, Error> {
-        let mut failures = 0;
-        loop {
-            let get = GetBlobs { height, namespaces: vec![self.namespace()] };
-            let blobs = self.links.get.send(get).timeout(self.config.submit_within).await;
-            match blobs.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })? {
-                Ok(blobs) => return Ok(Some(blobs)),
-                Err(DaError::FromTheFuture(_)) => return Ok(None),
-                Err(error @ DaError::Pruned(_)) => return Err(Error::Da(error)),
-                // Skip the block, because otherwise one unreadable DA block would stop all submissions. If
-                // the block did hold the blobs, they are posted twice. Baton's full nodes ignore such
-                // duplicates.
-                Err(error @ DaError::Other(_)) if failures == SEARCH_RETRIES => {
-                    warn!(%height, %error, "cannot read a DA block: its blobs may be posted twice");
-                    return Ok(Some(Vec::new()));
-                }
-                Err(error) if failures == SEARCH_RETRIES => return Err(Error::Da(error)),
-                Err(error) => {
-                    failures += 1;
-                    debug!(%error, %height, failures, "cannot read a DA block: retrying");
-                    tokio::time::sleep(SEARCH_PAUSE).await;
-                }
-            }
-        }
+    fn da(&self) -> DaReader<'static> {
+        DaReader::new(&self.links.get, &[self.namespace()], self.config.submit_within)
     }
 
     /// Checks that DA still has the lane's blobs up to block `up_to`. If blobs are lost, records their range
@@ -190,19 +167,17 @@ impl Posting {
         }
         let place = self.reader.da_height(self.lane, height)?.filter(|place| place.0 > 0);
         let (Some(place), Some(header)) = (place, self.reader.header(height)?) else { return Ok(None) };
-        let get = GetBlobs { height: place, namespaces: vec![self.namespace()] };
-        match self.links.get.send(get).timeout(self.config.submit_within).await {
-            Ok(Ok(blobs)) => Ok(Some(blobs.iter().any(|blob| holds(self.lane, &header, &blob.data)))),
-            Ok(Err(DaError::FromTheFuture(_))) if went_back => Ok(Some(false)),
+        match self.da().without_retries().block(place).await {
+            Ok(blobs) => Ok(Some(blobs.iter().any(|blob| holds(self.lane, &header, &blob.data)))),
+            Err(DaError::FromTheFuture(_)) if went_back => Ok(Some(false)),
             // The next submission could land above that height, and hide a reset.
-            Ok(Err(error @ DaError::FromTheFuture(_)))
+            Err(error @ DaError::FromTheFuture(_))
                 if place.0 <= self.head().await?.height.0.saturating_add(self.config.pool_blocks) =>
             {
                 Err(Error::Da(error))
             }
-            Ok(Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_)))) => Err(Error::Da(error)),
-            Ok(Err(_)) => Ok(None),
-            Err(source) => Err(Error::NoReply { callee: Error::DA_LAYER, source }),
+            Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_))) => Err(Error::Da(error)),
+            Err(_) => Ok(None),
         }
     }
 }

@@ -27,6 +27,7 @@ use tracing::{debug, error, info, warn};
 use super::Syncer;
 use super::follow::forks::persist_evidence;
 use super::inclusion::{Inclusion, UNKNOWN};
+use crate::da_reader::DaReader;
 use crate::da_tail;
 use crate::log_throttle::LogThrottle;
 
@@ -268,11 +269,10 @@ struct EpochCheck {
 
 impl EpochCheck {
     async fn judge(self) -> Result<Judgement, Error> {
-        let mut missing = match self.forced().await {
+        let da = DaReader::new(&self.links.get, &[self.config.namespace], self.config.reply_within);
+        let mut missing = match self.forced(&da).await {
             Err(Error::Da(DaError::Pruned(_))) => {
-                let PendingCheck { epoch, da, .. } = self.wanted;
-                let tail = da_tail::ask(&self.links.get, epoch.start, da, self.config.reply_within).await?;
-                return Ok(Judgement::Pruned(tail));
+                return Ok(Judgement::Pruned(da.tail(self.wanted.epoch.start, self.wanted.da).await?));
             }
             forced => forced?,
         };
@@ -307,18 +307,13 @@ impl EpochCheck {
     }
 
     /// Returns the hashes of the valid transactions forced in the epoch.
-    async fn forced(&self) -> Result<BTreeSet<Hash>, Error> {
+    async fn forced(&self, da: &DaReader<'_>) -> Result<BTreeSet<Hash>, Error> {
         let Epoch { start, end, .. } = self.wanted.epoch;
-        let fetch = |height| {
-            let get = GetBlobs { height: DaHeight(height), namespaces: vec![self.config.namespace] };
-            self.links.get.send(get).timeout(self.config.reply_within)
-        };
-        let mut answers = futures::stream::iter(start.0.max(1)..=end.0).map(fetch).buffered(IN_FLIGHT);
+        let mut answers = da.blocks(start.0.max(1)..=end.0, IN_FLIGHT);
         let (mut txs, mut bytes) = (vec![], 0);
-        while let Some(answer) = answers.next().await {
-            let own = answer??.into_iter().filter(|blob| blob.namespace == self.config.namespace);
+        while let Some((_, blobs)) = answers.next().await {
             let most = self.config.max_tx_bytes.min(OWED_BYTES);
-            for blob in own.filter(|blob| !blob.data.is_empty() && blob.data.len() <= most) {
+            for blob in blobs?.into_iter().filter(|blob| !blob.data.is_empty() && blob.data.len() <= most) {
                 bytes += blob.data.len();
                 if bytes <= OWED_BYTES {
                     txs.push(Tx(blob.data));

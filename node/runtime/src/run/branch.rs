@@ -4,10 +4,11 @@
 //! trusted block's ancestors, which takes 32 bytes for each block that it lacks.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_actors::da::{DaLayer, Proof};
+use baton_actors::da_reader::DaReader;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Height};
@@ -20,6 +21,8 @@ use crate::exit::ExitError;
 /// Number of DA heights that are read concurrently, and the number between two lines in the log.
 const IN_FLIGHT: usize = 8;
 const LOG_EVERY: u64 = 10_000;
+/// Limit on the retries of one block. The layer has its own timeout.
+const REPLY_WITHIN: Duration = Duration::from_secs(600);
 
 /// A DA layer on which, up to the trusted block, only that block's ancestors exist.
 pub(super) struct Branch<L> {
@@ -95,10 +98,10 @@ async fn add_parents(
     count: usize,
 ) -> Result<bool, DaError> {
     let head = layer.head().await?.height.0;
-    let read = async |height| (height, layer.get_all(DaHeight(height), &[namespace]).await);
-    let mut blocks = pin!(futures::stream::iter((first.0.max(1)..=head).rev()).map(read).buffered(IN_FLIGHT));
+    let da = DaReader::direct(layer, &[namespace], REPLY_WITHIN);
+    let mut blocks = da.blocks((first.0.max(1)..=head).rev(), IN_FLIGHT);
     while hashes.len() <= count
-        && let Some((height, blobs)) = blocks.next().await
+        && let Some((DaHeight(height), blobs)) = blocks.next().await
     {
         if matches!(blobs, Err(DaError::Pruned(_))) {
             return Ok(true);

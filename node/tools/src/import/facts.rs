@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_reader::DaReader;
 use baton_actors::da_retriever::decode::{Decoder, Found};
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::follow::Piece;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::http;
-use futures::stream::{self, Stream, StreamExt};
+use futures::stream::{Stream, StreamExt};
 use rustix::fs::FlockOperation;
 
 use super::judge::Seen;
@@ -264,18 +265,10 @@ pub async fn shown_in(
 ) -> Shown {
     let (chain, proposer) = (genesis.chain_id.clone(), genesis.proposer_address.clone());
     let mut decoder = Decoder::new(chain, proposer, config.da.max_blob_bytes.max(8 << 20)).any_key();
-    let mut namespaces = vec![Namespace::of(&config.da.namespace)];
-    let data = Namespace::of(&config.da.data_namespace);
-    if !namespaces.contains(&data) {
-        namespaces.push(data);
-    }
-    let (within, namespaces) = (limit(config), &namespaces);
-    let ask = |height| async move {
-        let blobs = tokio::time::timeout(within, da.get_all(DaHeight(height), namespaces)).await;
-        (DaHeight(height), blobs.unwrap_or_else(|_| Err(DaError::Other(NO_REPLY.to_owned()))))
-    };
+    let namespaces = [Namespace::of(&config.da.namespace), Namespace::of(&config.da.data_namespace)];
+    let da = DaReader::direct(da, &namespaces, limit(config));
     // Read the newest blocks first, because the DA node may have pruned many of the oldest.
-    shown(&mut decoder, proposers, stream::iter(blocks.rev()).map(ask).buffered(IN_FLIGHT)).await
+    shown(&mut decoder, proposers, da.blocks(blocks.rev(), IN_FLIGHT)).await
 }
 
 async fn shown(

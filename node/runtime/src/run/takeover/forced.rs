@@ -5,6 +5,7 @@
 
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_reader::DaReader;
 use baton_actors::da_tail;
 use baton_actors::inbox::stream::Stream;
 use baton_messages::command::ForcedPosition;
@@ -49,24 +50,23 @@ pub async fn forced_position(
         return Err(unreadable(format!("the DA node is at block {head}, but the chain has reached {known}")));
     }
     let (epochs, max_bytes) = (Epochs::of(reader.genesis()), config.da.max_blob_bytes);
-    let from = first_readable(config, da, &reader, epochs.position(point.forced), head).await?;
+    let headers = DaReader::direct(da, &[Namespace::of(&config.da.namespace)], within);
+    let from = first_readable(config, &headers, &reader, epochs.position(point.forced), head).await?;
     let mut stream = Stream::new(epochs, from, largest_forced(max_bytes, reader.chain_id()));
     let mut chain = Cursor {
         height: point.height.next().max(reader.initial_height()),
         index: 0,
         reader,
-        da,
-        config,
+        headers,
         checked: None,
     };
-    let read = |height| async move { timeout(within, da.get_all(DaHeight(height), &[namespace])).await };
+    let forced = DaReader::direct(da, &[namespace], within);
     let open_epoch = epochs.at(DaHeight(head.0.saturating_add(1))).start;
-    let mut heights = futures::stream::iter(stream.next().0..open_epoch.0).map(read).buffered(IN_FLIGHT);
+    let mut heights = forced.blocks(stream.next().0..open_epoch.0, IN_FLIGHT);
     // The position before the first missing transaction after the last one that was found.
     let mut gap = None;
-    while let Some(blobs) = heights.next().await {
-        let blobs = blobs.map_err(unreadable)?.map_err(unreadable)?.into_iter();
-        stream.push(blobs.filter(|blob| blob.namespace == namespace).map(|blob| blob.data));
+    while let Some((_, blobs)) = heights.next().await {
+        stream.push(blobs.map_err(unreadable)?.into_iter().map(|blob| blob.data));
         loop {
             let epoch = stream.show(DaHeight(stream.next().0 - 1), usize::MAX).txs;
             let Some(last) = epoch.last().map(|forced| forced.after) else { break };
@@ -99,15 +99,14 @@ pub async fn forced_position(
 /// Returns `from` or, if DA has pruned it and nothing there can still be owed, the first epoch that DA has whole.
 async fn first_readable(
     config: &Config,
-    da: &Celestia,
+    da: &DaReader<'_>,
     reader: &Reader,
     from: ForcedPosition,
     head: DaHeight,
 ) -> Result<ForcedPosition, ExitError> {
     let (epochs, start) = (Epochs::of(reader.genesis()), from.da_height.max(DaHeight(1)));
-    let read = async |height| da.get_all(height, &[Namespace::of(&config.da.namespace)]).await;
-    let Err(pruned @ DaError::Pruned(_)) = read(start.min(head)).await else { return Ok(from) };
-    let tail = da_tail::find(start, head, read).await.map_err(unreadable)?;
+    let Err(pruned @ DaError::Pruned(_)) = da.block(start.min(head)).await else { return Ok(from) };
+    let tail = da.tail(start, head).await.map_err(unreadable)?;
     let da_height = da_tail::first_whole_epoch(epochs, tail);
     // The grace of every skipped epoch ended while the chain was posting.
     let is_passed = reader.da_progress().da_height.0 >= da_height.0.saturating_add(epochs.size());
@@ -137,8 +136,7 @@ fn unreadable(error: impl std::fmt::Display) -> ExitError {
 /// A place among the transactions of the stored blocks.
 struct Cursor<'a> {
     reader: Reader,
-    da: &'a Celestia,
-    config: &'a Config,
+    headers: DaReader<'a>,
     height: Height,
     index: usize,
     /// The block of the last match, and the end of its epoch.
@@ -178,11 +176,8 @@ impl Cursor<'_> {
         let signature = self.reader.signature(self.height)?;
         let Some(signature) = signature.filter(|signature| !signature.is_empty()) else { return Ok(false) };
         let from = self.reader.da_progress().da_height.0.saturating_sub(DA_OVERLAP_BLOCKS);
-        let namespaces = [Namespace::of(&self.config.da.namespace)];
         for height in (from.max(self.reader.genesis().da_start_height.0).max(1)..end.0).rev() {
-            let read =
-                timeout(self.config.da.request_timeout, self.da.get_all(DaHeight(height), &namespaces));
-            let blobs = match read.await.map_err(unreadable)? {
+            let blobs = match self.headers.block(DaHeight(height)).await {
                 Err(DaError::Pruned(_)) => break,
                 blobs => blobs.map_err(unreadable)?,
             };

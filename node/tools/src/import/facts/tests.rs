@@ -2,6 +2,7 @@ use baton_actors::signer::key::{FileKey, Key};
 use baton_messages::chain::{DaHeaderEnvelope, Data, Header, Metadata, SignedData, SignedHeader, Signer};
 use baton_messages::types::Tx;
 use bytes::Bytes;
+use futures::stream;
 
 use super::*;
 
