@@ -325,7 +325,9 @@ fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> R
         400 | 500 if is_object(body) => Ok(()),
         401 | 403 => Err(DaError::Other(format!("{status}: {}", credentials::advice(token)))),
         413 => Err(DaError::TooBig(status.to_string())),
-        300..=499 if status != StatusCode::TOO_MANY_REQUESTS && status != StatusCode::REQUEST_TIMEOUT => {
+        // A rate limiter refuses a request before the DA node handles it.
+        429 => Err(DaError::NotSent(status.to_string())),
+        300..=499 if status != StatusCode::REQUEST_TIMEOUT => {
             Err(DaError::Other(format!("{status}; check the DA address")))
         }
         _ => Err(DaError::Unavailable(status.to_string())),

@@ -55,6 +55,7 @@ fn http_statuses_map_to_da_errors() {
     assert_eq!(fate(500, "<html>"), Err("timeout"));
     assert_eq!(fate(503, "{}"), Err("timeout"));
     assert_eq!(fate(429, ""), Err("timeout"));
+    assert!(matches!(check_status(StatusCode::TOO_MANY_REQUESTS, b"", None), Err(DaError::NotSent(_))));
     assert_eq!(fate(413, ""), Err("too_big"));
     assert_eq!(fate(401, ""), Err("unauthorized"));
     assert_eq!(fate(403, ""), Err("unauthorized"));
