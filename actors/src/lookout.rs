@@ -218,10 +218,11 @@ impl Lookout {
         let (inquiry, head, elapsed) =
             (&mut self.inquiry, search.head.unwrap_or_default(), self.world.elapsed());
         search.head.into_iter().for_each(|head| inquiry.da_clock.observe(head, elapsed));
-        // A DA node that has lost its network repeats an old head, without an error.
+        // A DA node that has lost its network repeats an old head, without an error. The timekeeper may have
+        // taken its time from that same node, so the wall clock must agree.
         let is_current = head.time == Timestamp(0)
-            || self.world.now() <= head.time.plus(MAX_HEAD_AGE)
-            || inquiry.da_clock.time(elapsed).is_some();
+            || self.world.now().max(self.world.wall()) <= head.time.plus(MAX_HEAD_AGE)
+            || inquiry.da_clock.keeps_pace();
         inquiry.cursor = Some(search.next);
         inquiry.is_pruned |= search.is_pruned;
         inquiry.da = match search.finding {
