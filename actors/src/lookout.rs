@@ -5,36 +5,37 @@
 //! issues no grant. Afterwards all members keep comparing their chains, and the leader keeps reading DA (`forks.rs`).
 
 mod forks;
+mod inquiry;
 mod sources;
 mod verdict;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, WrapFuture};
 use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
 use baton_messages::supervisor::IntegrityStop;
-use baton_messages::tips::{HeaderSeen, SurveyTips, TipDoubted, TipReport, TipSurvey};
-use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_messages::tips::{
+    DaEvidence, GetDaEvidence, HeaderSeen, SurveyTips, TipDoubted, TipReport, TipSurvey,
+};
+use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::{Reader, Store};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::da_clock::DaClock;
 use crate::log_throttle::LogThrottle;
 use crate::world::World;
+use inquiry::Inquiry;
 #[doc(hidden)]
 pub use sources::Sources;
-use sources::{Search, log_end};
+use sources::{Cursor, Search, log_end};
 use verdict::{Doubt, Facts, Finding, PATIENCE};
 
 /// Time without a leader after which a confirmation ends, because the chain may have continued elsewhere.
 const CONFIRMED_FOR: Duration = Duration::from_secs(30);
-/// Age above which a DA head counts only while it advances.
-const MAX_HEAD_AGE: Duration = Duration::from_secs(60);
 /// Bounds of the pause between two polls. It grows with the time since the tip became unconfirmed.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -82,17 +83,6 @@ pub struct Links {
     pub sources: Option<Sources>,
     /// Whether the configuration names peers.
     pub expects_peers: bool,
-}
-
-/// What the sources have shown since the tip became unconfirmed.
-#[derive(Debug, Default)]
-struct Inquiry {
-    da: Finding,
-    peers: Finding,
-    /// The next DA height to read.
-    cursor: Option<DaHeight>,
-    is_pruned: bool,
-    da_clock: DaClock,
 }
 
 /// The lookout actor.
@@ -176,13 +166,24 @@ impl Lookout {
         self.expire();
         // The last survey may have named a block that was still on its way.
         self.review();
-        ctx.spawn(self.survey(self.reader.tip().height).into_actor(self).map(|survey, this, ctx| {
+        let (survey, sources) = (self.survey(self.reader.tip().height), self.links.sources.clone());
+        let known = self.inquiry.shared.header.clone();
+        let examined = async move {
+            let survey = survey.await;
+            let shared = match sources.zip(survey.as_ref()) {
+                Some((sources, survey)) => sources.search_members(&survey.members, known).await,
+                None => Search { header: known, ..Search::default() },
+            };
+            (survey, shared)
+        };
+        ctx.spawn(examined.into_actor(self).map(|(survey, shared), this, ctx| {
             survey.iter().flat_map(|survey| &survey.members).for_each(|member| this.compare(member, ctx));
             this.expire();
             if survey.as_ref().is_some_and(|survey| survey.leads || survey.follows) {
                 this.led_at = Some(Instant::now());
             }
             this.survey = survey;
+            this.inquiry.shared = shared;
             this.suspect(None, ctx);
             this.review();
             ctx.run_later(this.pause(), Self::poll_members);
@@ -196,44 +197,32 @@ impl Lookout {
             ctx.run_later(MAX_PAUSE, Self::poll_da);
             return;
         }
-        let from = *self.inquiry.cursor.get_or_insert_with(|| sources.last_posted());
+        let first = || Cursor { next: sources.first_unsearched(), gap: None };
+        let from = self.inquiry.cursor.get_or_insert_with(first).clone();
         let watch_every = sources.da_block_time.clamp(MAX_PAUSE, CONFIRMED_FOR / 4);
-        let search = sources.search_da(from, self.world.now(), self.confirmed_at.is_none());
+        // A member without DA needs to know whether DA has anything above its own log.
+        let members = self.survey.iter().flat_map(|survey| &survey.members);
+        let ends = members.filter_map(|member| Some(member.evidence.as_ref()?.log_end));
+        let logged = ends.fold(log_end(&self.store), Height::max);
+        let search =
+            sources.clone().search_da(from.clone(), logged, self.world.now(), self.confirmed_at.is_none());
         ctx.spawn(search.into_actor(self).map(move |mut search, this, ctx| {
-            let header = search.header.take();
             // An unconfirmed node reads that block again, because its chain and its key may change.
-            search.next.0 += u64::from(header.is_some() && this.confirmed_at.is_some());
-            this.suspect(header, ctx);
-            let has_more = search.finding != Finding::Clear && search.next > from;
+            search.cursor.next.0 += u64::from(search.header.is_some() && this.confirmed_at.is_some());
+            this.suspect(search.header.clone(), ctx);
+            let (next, is_clear) = (search.cursor.next, search.finding == Finding::Clear);
+            let has_more =
+                search.cursor != from && (search.finding == Finding::Pending || search.header.is_some());
             if this.inquiry.cursor == Some(from) {
-                this.note_da(search);
+                this.inquiry.note_da(search, &this.world, log_end(&this.store));
+                if is_clear && this.inquiry.header.is_none() {
+                    ctx.spawn(sources.save_progress(next).into_actor(this));
+                }
                 this.review();
             }
             let pause = if this.confirmed_at.is_some() { watch_every } else { this.pause() };
             ctx.run_later(if has_more { MIN_PAUSE } else { pause }, Self::poll_da);
         }));
-    }
-
-    fn note_da(&mut self, search: Search) {
-        let (inquiry, head, elapsed) =
-            (&mut self.inquiry, search.head.unwrap_or_default(), self.world.elapsed());
-        search.head.into_iter().for_each(|head| inquiry.da_clock.observe(head, elapsed));
-        // A DA node that has lost its network repeats an old head, without an error. The timekeeper may have
-        // taken its time from that same node, so the wall clock must agree.
-        let is_current = head.time == Timestamp(0)
-            || self.world.now().max(self.world.wall()) <= head.time.plus(MAX_HEAD_AGE)
-            || inquiry.da_clock.keeps_pace();
-        inquiry.cursor = Some(search.next);
-        inquiry.is_pruned |= search.is_pruned;
-        inquiry.da = match search.finding {
-            Finding::Clear if !is_current => {
-                Finding::Unknown(format!("the DA node's newest block is of {}", head.time))
-            }
-            Finding::Clear if inquiry.is_pruned => Finding::Pruned,
-            // An outage does not refute what DA has shown.
-            Finding::Unknown(_) if matches!(inquiry.da, Finding::Signed(_) | Finding::Conflict(_)) => return,
-            finding => finding,
-        };
     }
 
     fn poll_peers(&mut self, ctx: &mut Context<Self>) {
@@ -244,10 +233,8 @@ impl Lookout {
         let is_patient = self.links.expects_peers && self.doubted_since.elapsed() < PATIENCE / 2;
         ctx.spawn(sources.search_peers(is_patient).into_actor(self).map(|search, this, ctx| {
             // A peer that disconnects does not refute what it has shown.
-            match this.inquiry.peers {
-                Finding::Conflict(_) => {}
-                Finding::Signed(height) if height > log_end(&this.store) => {}
-                _ => this.inquiry.peers = search.finding,
+            if !this.inquiry.peers.refutes(log_end(&this.store)) {
+                this.inquiry.peers = search.finding;
             }
             this.suspect(search.header, ctx);
             this.review();
@@ -267,6 +254,9 @@ impl Lookout {
             survey: self.survey.as_ref(),
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
+            shared: &self.inquiry.shared.finding,
+            is_above_gap: self.inquiry.is_above_gap(),
+            is_trying: is_recent(self.led_at) && self.told == Some(TipDoubted::default()),
             diverged_at: forks::diverged_at(&self.reader),
             waits_for_da: self.setup.waits_for_da,
             waited,
@@ -275,9 +265,10 @@ impl Lookout {
         let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
             Ok(None) => (TipDoubted::default(), false),
             Ok(Some(source)) => (self.confirm(&source), false),
-            Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
-                (TipDoubted::new(doubt.to_string(), doubt != Doubt::Applying), false)
-            }
+            Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => (
+                TipDoubted::new(doubt.to_string(), !matches!(doubt, Doubt::Applying | Doubt::Electing)),
+                false,
+            ),
             Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
             // An election is about to commit another block, which would make the code void.
             Err(_) if is_applying && waited < PATIENCE => {
@@ -348,6 +339,21 @@ impl Lookout {
 
 fn is_recent(time: Option<Instant>) -> bool {
     time.is_some_and(|time| time.elapsed() < CONFIRMED_FOR)
+}
+
+impl Handler<GetDaEvidence> for Lookout {
+    type Result = MessageResult<GetDaEvidence>;
+
+    fn handle(&mut self, _: GetDaEvidence, _: &mut Context<Self>) -> Self::Result {
+        let mut evidence = DaEvidence::default();
+        match self.confirmed_at {
+            _ if self.links.sources.is_none() => {}
+            Some(_) => evidence.is_highest = true,
+            None => evidence = self.inquiry.evidence(self.doubted_since.elapsed() < PATIENCE),
+        }
+        evidence.log_end = log_end(&self.store);
+        MessageResult(evidence)
+    }
 }
 
 impl Actor for Lookout {

@@ -30,7 +30,28 @@ pub struct MemberTip {
     pub name: String,
     pub is_voter: bool,
     pub report: TipReport,
+    /// Present in a survey in which no member vouches, unless the member has an earlier version.
+    pub evidence: Option<DaEvidence>,
 }
+
+/// What a member's DA node has shown it. Its encoding is part of the protocol between members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DaEvidence {
+    /// The height of the last block in the member's log, which may be uncommitted.
+    pub log_end: Height,
+    /// A header that the member's chain lacks. The receiver verifies it.
+    pub header: Option<SignedHeader>,
+    /// Whether the member has found nothing above `header`, or above its tip if there is no header.
+    pub is_highest: bool,
+    /// Whether the member's first result is still to come.
+    pub is_pending: bool,
+}
+
+/// Return this node's evidence for another member. Sent by Raft to the lookout.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "DaEvidence")]
+pub struct GetDaEvidence;
 
 /// Exchange reports with the other members. Sent by the lookout to Raft, which replies `None` while it is stopped.
 #[derive(Clone, Copy, Debug, Default, Message)]
@@ -50,6 +71,8 @@ pub struct TipSurvey {
     pub leads: bool,
     /// Whether another member leads this node.
     pub follows: bool,
+    /// Whether the members that could elect this node have yet to reply.
+    pub lacks_voters: bool,
     /// Whether the cluster has a vote record that this node has yet to read.
     pub is_record_unread: bool,
     /// Whether the vote record names a log entry that this node lacks.

@@ -84,6 +84,7 @@ async fn blobs_come_back_as_they_were_submitted() {
         let own = client.get_all(DaHeight(1), &both[..1]).await.unwrap();
         assert_eq!(own, [blobs[0].clone(), blobs[2].clone()]);
         assert_eq!(client.get_all(DaHeight(1), &[]).await.unwrap(), []);
+        assert!(matches!(client.get_all(DaHeight(3), &[]).await, Err(DaError::FromTheFuture(_))));
         assert_eq!(client.get_all(DaHeight(2), &both).await.unwrap(), [], "an empty height is no error");
         assert_eq!(client.get_all(DaHeight(0), &both).await.unwrap(), []);
         let future = client.get_all(DaHeight(3), &both).await;

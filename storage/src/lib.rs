@@ -12,6 +12,7 @@ mod base;
 mod chain;
 mod checkpoint;
 mod da_notes;
+mod da_searched;
 mod filler;
 pub mod follow;
 mod founding;

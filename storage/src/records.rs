@@ -78,6 +78,8 @@ pub(crate) mod meta {
     pub(crate) const BELONGED: &[u8] = b"belonged";
     /// The identity of a vote record, and the highest counter seen in it. Older versions ignore this key.
     pub(crate) const RECORD_COUNTER: &[u8] = b"record_counter";
+    /// The progress of the search for later headers on DA. Older versions ignore this key.
+    pub(crate) const DA_SEARCHED: &[u8] = b"da_searched";
     /// An `OthersSign`. Absent if the cluster never had another voter.
     pub(crate) const OTHERS_SIGN: &[u8] = b"others_sign";
     /// A `LeftOut`: forced transactions that the proposer omitted.

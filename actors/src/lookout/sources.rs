@@ -1,6 +1,5 @@
-//! Searches DA and the peers for headers that the key has signed and the chain lacks.
+//! Searches DA, the peers and the members' evidence for headers that the key has signed and the chain lacks.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -9,12 +8,13 @@ use baton_messages::command::Lane;
 use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::engine::GetNextProposer;
 use baton_messages::p2p::{FetchHead, FetchHeaders, GetNetInfo};
-use baton_messages::tips::HeaderSeen;
-use baton_messages::types::{DaHeight, Height, Timestamp};
+use baton_messages::tips::{HeaderSeen, MemberTip};
+use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use baton_storage::Store;
 use futures::StreamExt;
 
 use super::verdict::{Finding, PATIENCE};
+use crate::da_reader::DaReader;
 
 /// Number of DA blocks in one search, and the number of concurrent requests.
 const STEP: u64 = 256;
@@ -38,16 +38,25 @@ pub struct Sources {
     pub next_proposer: Option<Recipient<GetNextProposer>>,
 }
 
+/// The progress of the searches on DA.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Cursor {
+    /// The first DA height that is unread, or that has a finding.
+    pub(super) next: DaHeight,
+    /// The first height that was skipped, and the reason. Each search retries it, and continues there on success.
+    pub(super) gap: Option<(DaHeight, DaError)>,
+}
+
 /// The result of one search.
 #[derive(Debug, Default)]
 pub(super) struct Search {
     pub(super) finding: Finding,
     /// The header behind the finding.
     pub(super) header: Option<HeaderSeen>,
-    /// The first DA height that is unread, or that has a finding.
-    pub(super) next: DaHeight,
+    pub(super) cursor: Cursor,
     pub(super) head: Option<DaHead>,
-    pub(super) is_pruned: bool,
+    /// Whether the blocks behind the header were read too.
+    pub(super) is_highest: bool,
 }
 
 impl Search {
@@ -68,7 +77,7 @@ pub(super) fn log_end(store: &Store) -> Height {
 
 impl Sources {
     /// Returns the DA height of the last recorded header. Headers are posted in order, so no later one is below it.
-    pub(super) fn last_posted(&self) -> DaHeight {
+    fn last_posted(&self) -> DaHeight {
         let reader = self.store.reader();
         let progress = reader.da_progress();
         let place =
@@ -76,10 +85,34 @@ impl Sources {
         place.unwrap_or(progress.da_height.max(reader.genesis().da_start_height))
     }
 
-    /// Reads some DA blocks from `from` on. The finding is `Pending` if more are left.
-    pub(super) async fn search_da(self, from: DaHeight, now: Timestamp, is_urgent: bool) -> Search {
-        let mut search = Search { next: from, ..Search::default() };
-        if let Err(reason) = self.read_da(&mut search, now, is_urgent).await
+    /// Identifies what a search looks for. A later block may change the key that counts.
+    fn search_id(&self) -> Hash {
+        Hash::of(&[&self.store.reader().tip().hash.0[..], &self.namespace.0].concat())
+    }
+
+    /// Returns the first DA height that may have an unknown header.
+    pub(super) fn first_unsearched(&self) -> DaHeight {
+        self.last_posted().max(self.store.da_searched(self.search_id()).unwrap_or_default())
+    }
+
+    /// Saves that DA has no unknown header below `next`, if that spares a restart a whole search.
+    pub(super) async fn save_progress(self, next: DaHeight) {
+        if next.0 > self.first_unsearched().0.saturating_add(STEP) {
+            // The store reports its own failures.
+            let _ = self.store.save_da_searched(self.search_id(), next).await;
+        }
+    }
+
+    /// Reads some DA blocks, and stops at a header above `logged`. The finding is `Pending` if more are left.
+    pub(super) async fn search_da(
+        self,
+        cursor: Cursor,
+        logged: Height,
+        now: Timestamp,
+        is_urgent: bool,
+    ) -> Search {
+        let mut search = Search { cursor, ..Search::default() };
+        if let Err(reason) = self.read_da(&mut search, logged, now, is_urgent).await
             && search.header.is_none()
         {
             search.finding = Finding::Unknown(reason);
@@ -87,7 +120,13 @@ impl Sources {
         search
     }
 
-    async fn read_da(&self, search: &mut Search, now: Timestamp, is_urgent: bool) -> Result<(), String> {
+    async fn read_da(
+        &self,
+        search: &mut Search,
+        logged: Height,
+        now: Timestamp,
+        is_urgent: bool,
+    ) -> Result<(), String> {
         let head = self.head.send(GetDaHead).timeout(REPLY_WITHIN).await;
         let head = head.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         let (newest, known) = (head.height.0, self.last_posted().0);
@@ -96,45 +135,85 @@ impl Sources {
         if newest.max(1) < known && self.store.reader().tip().height > Height(0) {
             return Err(format!("the DA node is at block {newest}, but the chain has reached block {known}"));
         }
-        if search.next.0 == 0 {
+        let (da, cursor) = (DaReader::new(&self.blobs, &[self.namespace], REPLY_WITHIN), &mut search.cursor);
+        if cursor.next.0 == 0 {
             // The genesis has no DA height. Its age bounds the search, because no public layer has a block per second.
             let age = now.max(head.time).distance(self.store.reader().genesis().start_time);
-            search.next.0 = newest.saturating_sub(STEP + age.as_secs()).max(1);
+            cursor.next.0 = newest.saturating_sub(STEP + age.as_secs()).max(1);
+        }
+        if let Some((skipped, _)) = cursor.gap
+            && da.clone().without_retries().block(skipped).await.is_ok()
+        {
+            *cursor = Cursor { next: skipped, gap: None };
         }
         // A layer that was reset counts from the beginning again.
-        search.next.0 = search.next.0.min(newest.saturating_add(1));
-        let get = async |height| {
-            let get = GetBlobs { height: DaHeight(height), namespaces: vec![self.namespace] };
-            (height, self.blobs.send(get).timeout(REPLY_WITHIN).await)
-        };
-        let heights = search.next.0..=newest.min(search.next.0.saturating_add(STEP));
+        cursor.next.0 = cursor.next.0.min(newest.saturating_add(1));
+        let (from, heights) = (cursor.next, cursor.next.0..=newest.min(cursor.next.0.saturating_add(STEP)));
         let in_flight =
             if is_urgent { IN_FLIGHT } else { (heights.clone().count() / BLOCKS_PER_CONNECTION).max(1) };
-        let mut blocks = pin!(futures::stream::iter(heights).map(get).buffered(in_flight));
+        let mut blocks = da.blocks(heights, in_flight);
         while let Some((height, blobs)) = blocks.next().await {
-            let blobs = match blobs.map_err(|error| error.to_string())? {
+            let blobs = match blobs {
                 Ok(blobs) => blobs,
-                // The newest blocks can still show that the chain has continued.
-                Err(DaError::Pruned(_)) if search.header.is_none() => {
-                    (search.is_pruned, search.next.0) = (true, (height + 1).max(newest.saturating_sub(STEP)));
-                    return Ok(());
+                Err(_) if search.header.is_some() => return Ok(()),
+                // The later blocks can still show that the chain has continued.
+                Err(error) => {
+                    let is_stuck = search.cursor.gap.is_some() && height == from;
+                    search.cursor.next = match error {
+                        DaError::Pruned(_) => {
+                            da.tail(height, head.height).await.map_err(|error| error.to_string())?
+                        }
+                        DaError::FromTheFuture(_) => return Err(error.to_string()),
+                        _ => DaHeight(height.0 + 1),
+                    };
+                    let is_failing = is_stuck && !matches!(error, DaError::Pruned(_));
+                    search.cursor.gap.get_or_insert((height, error.clone()));
+                    return if is_failing { Err(error.to_string()) } else { Ok(()) };
                 }
-                Err(error) => return Err(error.to_string()),
             };
             for envelope in blobs.iter().filter_map(|blob| DaHeaderEnvelope::decode(&blob.data).ok()) {
                 let finding = self.examine(&envelope.signed).await?;
                 search.add(finding, HeaderSeen::new(envelope.signed, format!("DA block {height}")));
             }
             match search.finding {
-                Finding::Pending => search.next.0 = height + 1,
-                Finding::Signed(signed) if signed <= log_end(&self.store) => {}
+                Finding::Pending => search.cursor.next.0 = height.0 + 1,
+                Finding::Signed(signed) if signed <= logged => {}
                 _ => return Ok(()),
             }
         }
-        if search.next.0 > newest {
-            search.finding = Finding::Clear;
+        search.is_highest = search.cursor.gap.is_none();
+        if search.cursor.next.0 > newest {
+            search.finding = match &search.cursor.gap {
+                None => Finding::Clear,
+                Some((_, DaError::Pruned(_))) => Finding::Pruned,
+                Some((height, error)) => {
+                    Finding::Unknown(format!("DA block {height} is unreadable: {error}"))
+                }
+            };
         }
         Ok(())
+    }
+
+    /// Examines what the DA nodes of other members have shown. The finding is `Clear` if one of them shows nothing
+    /// that this node's log lacks. `known` is the last search's header, whose member may be gone.
+    pub(super) async fn search_members(&self, members: &[MemberTip], known: Option<HeaderSeen>) -> Search {
+        let (mut search, end) = (Search::default(), log_end(&self.store));
+        let shown = || members.iter().filter_map(|member| member.evidence.as_ref());
+        let headers = shown().filter_map(|evidence| evidence.header.clone());
+        for seen in headers.map(|signed| HeaderSeen::new(signed, "a member".to_owned())).chain(known.clone())
+        {
+            let Ok(finding) = self.examine(&seen.signed).await else {
+                return Search { header: known, ..Search::default() };
+            };
+            search.add(finding, seen);
+        }
+        search.finding = match search.finding {
+            finding if finding.refutes(end) => finding,
+            _ if shown().any(|evidence| evidence.is_pending) => Finding::Pending,
+            _ if shown().any(|evidence| evidence.is_highest) => Finding::Clear,
+            _ => Finding::Unknown(String::new()),
+        };
+        search
     }
 
     /// Examines the peers' newest headers. While `is_patient`, it waits for all configured peers to connect.

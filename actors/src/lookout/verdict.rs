@@ -25,6 +25,13 @@ pub(super) enum Finding {
     Conflict(Height),
 }
 
+impl Finding {
+    /// Returns whether the source has a block that a log with this last block lacks.
+    pub(super) fn refutes(&self, end: Height) -> bool {
+        matches!(self, Self::Conflict(_)) || matches!(self, Self::Signed(height) if *height > end)
+    }
+}
+
 /// The inputs of a decision.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts<'a> {
@@ -34,6 +41,12 @@ pub(super) struct Facts<'a> {
     pub(super) survey: Option<&'a TipSurvey>,
     pub(super) da: &'a Finding,
     pub(super) peers: &'a Finding,
+    /// The finding of the other members' DA nodes.
+    pub(super) shared: &'a Finding,
+    /// Whether the search on DA has skipped blocks, and is reading the later ones.
+    pub(super) is_above_gap: bool,
+    /// Whether the node already serves a leader without a confirmation. Only evidence stops it then.
+    pub(super) is_trying: bool,
     /// The height at which another member's chain differed, before this node stopped.
     pub(super) diverged_at: Option<Height>,
     pub(super) waits_for_da: bool,
@@ -51,6 +64,9 @@ pub(super) enum Doubt {
     /// DA has a block that is in the log, but only an election shows that it is committed.
     #[error("applying the log")]
     Applying,
+    /// An election brings this node's log to the members that can check it, or shows which of them are running.
+    #[error("confirming the last block with the other members")]
+    Electing,
     #[error("the vote record is ahead of this node: start the other machine, or restore the chain")]
     Record,
     #[error(
@@ -66,7 +82,7 @@ pub(super) enum Doubt {
 impl Doubt {
     /// Returns whether the doubt ends without an operator.
     pub(super) const fn is_passing(&self) -> bool {
-        matches!(self, Self::Looking | Self::Lagging(_) | Self::Applying)
+        matches!(self, Self::Looking | Self::Lagging(_) | Self::Applying | Self::Electing)
     }
 }
 
@@ -74,7 +90,7 @@ impl Doubt {
 ///
 /// A member's word outranks DA and peers, because a thief of the key can write to those.
 pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
-    let Facts { tip, end, survey, da, peers, waits_for_da, .. } = facts;
+    let Facts { tip, end, survey, da, peers, shared, waits_for_da, .. } = facts;
     let members = survey.map_or(&[][..], |survey| &survey.members);
     if let Some(member) = members.iter().find(|member| member.report.vouches && member.report.tip <= end) {
         return Ok(Some(&member.name));
@@ -88,7 +104,7 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     if survey.is_some_and(|survey| survey.is_record_ahead && !survey.follows) {
         return Err(Doubt::Record);
     }
-    for (source, finding) in [("DA", da), ("a peer", peers)] {
+    for (source, finding) in [("DA", da), ("a peer", peers), ("another member's DA", shared)] {
         match *finding {
             Finding::Conflict(height) => return Err(Doubt::Conflict(source, height)),
             Finding::Signed(height) if height > end => return Err(Doubt::Behind(source, height)),
@@ -98,15 +114,23 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     let is_patient = facts.waited < PATIENCE;
     let is_open =
         *peers == Finding::Pending || survey.is_none_or(|survey| survey.is_record_unread && is_patient);
-    let unconfirmed = |doubt| if waits_for_da { Err(doubt) } else { Ok(None) };
+    let unconfirmed = |doubt| match waits_for_da {
+        true if *shared == Finding::Clear && !is_open => Err(Doubt::Electing),
+        true => Err(doubt),
+        false if facts.is_trying => Ok(None),
+        false if facts.is_above_gap || *shared == Finding::Pending => Err(Doubt::Looking),
+        false if survey.is_none_or(|survey| survey.lacks_voters) => Err(Doubt::Electing),
+        false => Ok(None),
+    };
     match da {
         _ if is_open && is_patient => Err(Doubt::Looking),
         _ if is_open => unconfirmed(Doubt::Looking),
         Finding::Signed(height) if *height > tip => Err(Doubt::Applying),
-        Finding::Pruned if waits_for_da => {
-            Err(Doubt::Blind("the DA node has deleted the blocks to check".to_owned()))
+        Finding::Pruned => {
+            unconfirmed(Doubt::Blind("the DA node has deleted the blocks to check".to_owned()))
+                .map(|_| Some("DA"))
         }
-        Finding::Clear | Finding::Pruned => Ok(Some("DA")),
+        Finding::Clear => Ok(Some("DA")),
         Finding::Unknown(reason) => unconfirmed(Doubt::Blind(reason.clone())),
         _ if is_patient => Err(Doubt::Looking),
         _ => unconfirmed(Doubt::Looking),
@@ -120,9 +144,23 @@ mod tests {
     use super::Finding::{Clear, Conflict, Pending, Pruned, Signed, Unknown};
     use super::*;
 
+    static BLIND: Finding = Unknown(String::new());
+
     fn facts<'a>(survey: &'a TipSurvey, da: &'a Finding) -> Facts<'a> {
         let (tip, end, survey) = (Height(5), Height(6), Some(survey));
-        Facts { tip, end, survey, da, peers: &Clear, diverged_at: None, waits_for_da: true, waited: PATIENCE }
+        Facts {
+            tip,
+            end,
+            survey,
+            da,
+            peers: &Clear,
+            shared: &BLIND,
+            is_above_gap: false,
+            is_trying: false,
+            diverged_at: None,
+            waits_for_da: true,
+            waited: PATIENCE,
+        }
     }
 
     fn beside(tip: u64, vouches: bool) -> TipSurvey {
@@ -150,6 +188,24 @@ mod tests {
         }
         let early = Facts { waits_for_da: false, waited: Duration::ZERO, ..facts(&survey, &Pending) };
         assert_eq!(judge(early), Err(Doubt::Looking));
+    }
+
+    #[test]
+    fn a_blind_member_judges_by_the_evidence_of_the_others() {
+        let (mut survey, behind) = (beside(5, false), Doubt::Behind("another member's DA", Height(7)));
+        for (shared, waiting, trying) in [
+            (Signed(Height(7)), behind.clone(), Err(behind)),
+            (Pending, Doubt::Blind(String::new()), Err(Doubt::Looking)),
+            (Clear, Doubt::Electing, Ok(None)),
+        ] {
+            let blind = Facts { shared: &shared, ..facts(&survey, &BLIND) };
+            assert_eq!(judge(blind), Err(waiting));
+            assert_eq!(judge(Facts { waits_for_da: false, ..blind }), trying);
+        }
+        survey.lacks_voters = true;
+        let alone = Facts { waits_for_da: false, ..facts(&survey, &BLIND) };
+        assert_eq!(judge(alone), Err(Doubt::Electing));
+        assert_eq!(judge(Facts { is_trying: true, ..alone }), Ok(None));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::KeyView;
 use baton_messages::snapshot::Offer;
 use baton_messages::timing::{Measurement, TimingError};
-use baton_messages::tips::TipReport;
+use baton_messages::tips::{DaEvidence, TipReport};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
 use bytes::Bytes;
 use uuid::Uuid;
@@ -25,6 +25,9 @@ use uuid::Uuid;
 use super::denial::Denial;
 use super::transport::Class;
 use super::wire::{self, Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
+
+/// The request for a member's [`DaEvidence`].
+pub(super) const EVIDENCE: (Request, u8) = (Request::Reserved, 0);
 
 /// An encoded request whose reply is an `R`.
 #[derive(Clone)]
@@ -71,6 +74,7 @@ questions! {
     clock() -> Option<ClockReading> = Urgent(Request::Reserved), Answer::App(it) => codec::decode(&it).ok();
     tip(own: TipReport) -> Option<TipReport> =
         Urgent((Request::Reserved, own)), Answer::App(it) => codec::decode(&it).ok();
+    evidence() -> Option<DaEvidence> = Urgent(EVIDENCE), Answer::App(it) => codec::decode(&it).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -115,6 +119,10 @@ mod tests {
         (report.tip, report.vouches) = (Height(7), true);
         assert_eq!(tip(report).request[..], [1, 14, 7, 0, 1]);
         assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
+        let mut shown = DaEvidence::default();
+        (shown.log_end, shown.is_highest) = (Height(7), true);
+        assert_eq!(evidence().request[..], [1, 14, 0]);
+        assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
     }
 
     #[test]

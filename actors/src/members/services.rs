@@ -30,7 +30,7 @@ use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::signer::GetSignerView;
 use baton_messages::sync::Mutex;
-use baton_messages::tips::MemberTip;
+use baton_messages::tips::{GetDaEvidence, MemberTip};
 use baton_storage::{Completion, Snapshots};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -62,6 +62,7 @@ pub(crate) struct Registered {
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     pub(crate) clock: OnceLock<World>,
     pub(crate) tips: OnceLock<Recipient<MemberTip>>,
+    pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
 }

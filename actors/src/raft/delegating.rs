@@ -17,7 +17,7 @@ use baton_messages::report::DaReport;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
-use baton_messages::tips::{MemberTip, SurveyTips};
+use baton_messages::tips::{GetDaEvidence, MemberTip, SurveyTips};
 
 use super::requests::{control, pausing, relaying, reposting};
 use super::{Raft, change};
@@ -112,6 +112,16 @@ impl Raft {
     pub fn serving_tips(self, lookout: Option<Recipient<MemberTip>>) -> Self {
         if let Some(lookout) = lookout {
             self.services.registered.tips.get_or_init(|| lookout);
+        }
+        self
+    }
+
+    /// Enables sharing what this node's DA node has shown.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn serving_evidence(self, lookout: Option<Recipient<GetDaEvidence>>) -> Self {
+        if let Some(lookout) = lookout {
+            self.services.registered.evidence.get_or_init(|| lookout);
         }
         self
     }

@@ -7,7 +7,6 @@ use baton_messages::cluster::{ChangeError, ConditionReceived, ForwardedTxs, Memb
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
-use baton_messages::tips::TipReport;
 use baton_messages::types::{Member, Term};
 use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
@@ -98,7 +97,7 @@ async fn answer(
     services: &Services,
     caller: &Caller,
     request: Request,
-    tip: Option<TipReport>,
+    tip: Option<tips::Query>,
 ) -> Result<Answer, Refusal> {
     let shared = &services.cluster;
     let (here, view) = shared.here();
@@ -180,7 +179,7 @@ async fn answer(
             Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
         Request::Reserved => Ok(Answer::App(match tip {
-            Some(report) => tips::answer(services, &caller.name, caller_status, report).await?,
+            Some(query) => tips::answer(services, &caller.name, caller_status, query).await?,
             None => clocks::answer(services)?,
         })),
         // `wire::request` never returns `Status`.

@@ -55,7 +55,7 @@ fn signed_by(machine: &Machine, height: u64) -> SignedHeader {
 }
 
 /// Posts a header of the cluster's chain that `thief` has signed.
-fn forge(cluster: &Cluster, thief: &Machine, height: u64) {
+pub(super) fn forge(cluster: &Cluster, thief: &Machine, height: u64) {
     let (machine, signed) = (cluster.machine(0), signed_by(thief, height));
     let envelope = DaHeaderEnvelope { envelope_signature: thief.sign(&signed.encode()), signed };
     machine.ledger.append(vec![Blob { namespace: Namespace::of("headers"), data: envelope.encode().into() }]);

@@ -1,9 +1,10 @@
 //! Exchanges reports about the members' chains. A member of an earlier version denies the request, and is omitted.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::codec;
-use baton_messages::tips::{MemberTip, TipReport, TipSurvey};
+use baton_messages::tips::{GetDaEvidence, MemberTip, TipReport, TipSurvey};
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
 use bytes::Bytes;
@@ -13,23 +14,40 @@ use super::Services;
 use crate::members::admit::MemberStatus;
 use crate::members::denial::Denial;
 use crate::members::question;
-use crate::members::shared::ClusterState;
+use crate::members::shared::{ClusterState, View};
 use crate::members::wire::{self, Request};
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 
+/// A request that is encoded behind [`Request::Reserved`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Query {
+    Compare(TipReport),
+    Evidence,
+}
+
 pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipSurvey> {
+    let had_leader = shared.view().is_some_and(|view| leads(shared, &view) || follows(shared, &view));
     let replies = shared.ask_all(shared.others(), &question::tip(own).within(REPLY_WITHIN)).await;
+    let (members, reports): (Vec<_>, Vec<_>) =
+        replies.filter_map(|(member, report)| Some((member, report?))).unzip();
+    let mut evidence = BTreeMap::new();
+    if !own.vouches && !reports.iter().any(|report| report.vouches) {
+        let replies = shared.ask_all(members.clone(), &question::evidence().within(REPLY_WITHIN)).await;
+        evidence.extend(replies.filter_map(|(member, shown)| Some((member.storage, shown?))));
+    }
     let (view, mut survey) = (shared.view()?, TipSurvey::default());
-    for (member, report) in replies {
+    for (member, report) in members.iter().zip(reports) {
         let status = ClusterState::member_status(Some(&view), MemberId::of(member.storage));
-        survey.members.extend(report.map(|report| member_tip(&member.name, status, report)));
+        let mut tip = member_tip(&member.name, status, report);
+        tip.evidence = evidence.remove(&member.storage);
+        survey.members.push(tip);
     }
     let membership = view.membership_config.membership();
-    let has_quorum = membership.voter_ids().eq([shared.id()])
-        || view.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < shared.times.request_timeout);
-    survey.leads = view.state == ServerState::Leader && has_quorum;
-    survey.follows = shared.live_leader(&view).is_some_and(|leader| leader != shared.id());
+    let replied = 1 + survey.members.iter().filter(|member| member.is_voter).count();
+    // The vote record and some earlier versions never reply, but a leader shows that the voters were running.
+    survey.lacks_voters = !had_leader && !(1..replied * 2).contains(&membership.voter_ids().count());
+    (survey.leads, survey.follows) = (leads(shared, &view), follows(shared, &view));
     let (record, last) = (&shared.record, shared.reader().last_log());
     let last = last.map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
     let has_record = membership.nodes().any(|(_, member)| member.is_record());
@@ -38,25 +56,45 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     Some(survey)
 }
 
-/// Decodes a request, which is [`Request::Reserved`] followed by the caller's report.
-pub(crate) fn request(bytes: &[u8]) -> Option<TipReport> {
-    codec::decode(bytes)
-        .ok()
-        .and_then(|(request, report): (Request, _)| (request == Request::Reserved).then_some(report))
+fn leads(shared: &ClusterState, view: &View) -> bool {
+    let has_quorum = view.membership_config.membership().voter_ids().eq([shared.id()])
+        || view.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < shared.times.request_timeout);
+    view.state == ServerState::Leader && has_quorum
+}
+
+fn follows(shared: &ClusterState, view: &View) -> bool {
+    shared.live_leader(view).is_some_and(|leader| leader != shared.id())
+}
+
+/// Decodes a request of this service.
+pub(crate) fn request(bytes: &[u8]) -> Option<Query> {
+    match codec::decode(bytes) {
+        Ok((Request::Reserved, report)) => Some(Query::Compare(report)),
+        _ => (wire::encode(&question::EVIDENCE) == bytes).then_some(Query::Evidence),
+    }
 }
 
 pub(crate) async fn answer(
     services: &Services,
     name: &str,
     status: MemberStatus,
-    report: TipReport,
+    query: Query,
 ) -> Result<Bytes, Denial> {
     if status == MemberStatus::Stranger {
         return Err(Denial::Stranger);
     }
-    let lookout = services.registered.tips.get().ok_or(Denial::Stopped)?;
-    let own = lookout.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await;
-    Ok(wire::encode(&own.map_err(|_| Denial::Busy)?))
+    let reply = match query {
+        Query::Compare(report) => {
+            let lookout = services.registered.tips.get().ok_or(Denial::Stopped)?;
+            let own = lookout.send(member_tip(name, status, report)).timeout(REPLY_WITHIN);
+            own.await.map(|own| wire::encode(&own))
+        }
+        Query::Evidence => {
+            let lookout = services.registered.evidence.get().ok_or(Denial::Stopped)?;
+            lookout.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map(|own| wire::encode(&own))
+        }
+    };
+    reply.map_err(|_| Denial::Busy)
 }
 
 fn member_tip(name: &str, status: MemberStatus, report: TipReport) -> MemberTip {

@@ -142,7 +142,8 @@ impl Wiring {
         let served = ServedHistory { read: port(&history), view: port(&history) };
         let keys = actors.keys.clone();
         let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
-        raft_ctx.run(raft.serving_tips(lookout_address.as_ref().map(port)));
+        let lookout = lookout_address.as_ref();
+        raft_ctx.run(raft.serving_tips(lookout.map(port)).serving_evidence(lookout.map(port)));
         (node, ExtraPorts { archive, checked: port(&supervisor) })
     }
 
