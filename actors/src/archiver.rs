@@ -128,6 +128,15 @@ enum Round {
     Uploaded(Box<Upload>),
 }
 
+/// The state of the work beside the rounds. A chore begins only in `Idle`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Chore {
+    Idle,
+    Running,
+    /// The last chore failed less than [`CHORE_RETRY_ROUNDS`] ago.
+    BackingOff,
+}
+
 /// What a chore adds to the head.
 #[derive(Clone, Debug)]
 enum Done {
@@ -168,7 +177,7 @@ pub struct Archiver {
     /// The block for which a reachable archive waits, and the number of rounds since.
     stuck_at: Option<Height>,
     stuck_rounds: u32,
-    has_chore: bool,
+    chore: Chore,
     round_trouble: Trouble,
     chore_trouble: Trouble,
     room_throttle: LogThrottle,
@@ -196,7 +205,7 @@ impl Archiver {
             swept: None,
             stuck_at: None,
             stuck_rounds: 0,
-            has_chore: false,
+            chore: Chore::Idle,
             round_trouble: Trouble::default(),
             chore_trouble: Trouble::default(),
             room_throttle: LogThrottle::default(),
@@ -257,11 +266,14 @@ impl Archiver {
     }
 
     fn begin_chore(&mut self, ctx: &mut Context<Self>) {
-        let Some(head) = self.head.clone().filter(|_| !self.has_chore && self.done.is_none()) else { return };
+        if self.chore != Chore::Idle || self.done.is_some() {
+            return;
+        }
+        let Some(head) = self.head.clone() else { return };
         let newest = head.snapshots.last().map(|listed| listed.height);
         let (task, has_failed, sweeps) =
             (self.task.clone(), self.chore_trouble.0.is_some(), self.swept != newest);
-        self.has_chore = true;
+        self.chore = Chore::Running;
         let chore = async move {
             // Neither a repair nor a removal that fails may keep new snapshots out.
             if let Some(listed) = task.upload_due_snapshot(&head, has_failed).await? {
@@ -277,13 +289,13 @@ impl Archiver {
         };
         ctx.spawn(chore.into_actor(self).map(move |done: Result<_, Error>, this, ctx| {
             this.chore_trouble.set(done.as_ref().err());
-            this.has_chore = done.is_err();
+            this.chore = if done.is_ok() { Chore::Idle } else { Chore::BackingOff };
             match done {
                 Ok(Some(done)) => this.done = Some(done),
                 Ok(None) => this.swept = newest,
                 Err(_) => {
                     ctx.run_later(this.task.setup.interval * CHORE_RETRY_ROUNDS, |this, _| {
-                        this.has_chore = false
+                        this.chore = Chore::Idle;
                     });
                 }
             }

@@ -32,7 +32,7 @@ use tracing::{debug, error, info, warn};
 
 use self::round::{Cause, Error, Local, Outcome};
 use crate::blocking::blocking;
-use crate::history_pieces;
+use crate::history_pieces::Requested;
 use crate::log_throttle::LogThrottle;
 
 /// Interval between rounds while there is nothing to fetch. A snapshot import can create a gap at any time.
@@ -266,7 +266,7 @@ impl Handler<ReadHistory> for History {
         let (Some(local), Ok(permit)) = (self.local.clone(), self.reads.clone().try_acquire_owned()) else {
             return Box::pin(std::future::ready(vec![]));
         };
-        if let Some(index) = history_pieces::index(wanted) {
+        if let Requested::Piece { index } = Requested::of(wanted) {
             let pieces = self.large_item(local, wanted, permit, ctx);
             return Box::pin(
                 async move { Vec::from_iter(pieces.await.and_then(|pieces| pieces.get(index))) },

@@ -21,19 +21,33 @@ const PIECE_TIME: Duration = Duration::from_secs(8);
 /// Pause between two requests, which keeps them below a peer's rate limit.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns the index of the requested piece, or `None` if whole items are requested.
-pub(crate) fn index(wanted: ReadHistory) -> Option<u64> {
-    wanted.down_to.0.checked_sub(wanted.from.0)?.checked_sub(1)
+/// The meaning of a [`ReadHistory`].
+///
+/// The message has no field for a piece. Its range descends, so a `down_to` above `from` selects no items, and is
+/// used for the index instead: `down_to = from + 1 + index`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Requested {
+    /// The whole items in the range.
+    Items,
+    /// One piece of the item at `from`.
+    Piece { index: u64 },
 }
 
-fn request(wanted: ReadHistory, index: u64) -> ReadHistory {
+impl Requested {
+    pub(crate) fn of(ReadHistory { from, down_to, .. }: ReadHistory) -> Self {
+        if down_to <= from { Self::Items } else { Self::Piece { index: down_to.0 - from.0 - 1 } }
+    }
+}
+
+/// Encodes [`Requested::Piece`] for the first wanted item.
+fn piece_request(wanted: ReadHistory, index: u64) -> ReadHistory {
     ReadHistory { down_to: Height(wanted.from.0.saturating_add(index + 1)), ..wanted }
 }
 
 /// Returns the request for the last piece that the first wanted item can have, and the time allowed for all pieces.
 pub(crate) fn up_to(wanted: ReadHistory, max_record_bytes: u64) -> (ReadHistory, Duration) {
     let last = max_record_bytes.saturating_add(codec::MAX_ENCODED as u64) / PIECE_BYTES as u64;
-    (request(wanted, last), PIECE_TIME * u32::try_from(last + 1).unwrap_or(u32::MAX))
+    (piece_request(wanted, last), PIECE_TIME * u32::try_from(last + 1).unwrap_or(u32::MAX))
 }
 
 /// An item that is encoded for a transfer in pieces.
@@ -65,11 +79,13 @@ pub(crate) async fn fetch<F: Future<Output = Option<Vec<HistoryItem>>>>(
     wanted: ReadHistory,
     ask: impl Fn(ReadHistory) -> F,
 ) -> Option<Vec<HistoryItem>> {
-    let Some(last) = index(wanted) else { return ask(wanted).await.filter(|items| !items.is_empty()) };
+    let Requested::Piece { index: last } = Requested::of(wanted) else {
+        return ask(wanted).await.filter(|items| !items.is_empty());
+    };
     let (mut bytes, mut first_version, mut next) = (Vec::new(), None, 0);
     let mut deadline = Instant::now() + PIECE_TIME;
     while next <= last && Instant::now() < deadline {
-        match ask(request(wanted, next)).await?.pop() {
+        match ask(piece_request(wanted, next)).await?.pop() {
             Some(HistoryItem { record, .. }) => {
                 let (version, piece) = record.split_first_chunk::<{ size_of::<Hash>() }>()?;
                 if first_version.get_or_insert(*version) != version || piece.len() > PIECE_BYTES {
@@ -114,13 +130,21 @@ mod tests {
     /// Fetches at most three pieces. `serve` receives the number of the request and the index of the piece.
     async fn fetched(serve: impl Fn(u64, u64) -> Option<HistoryItem>) -> (Option<Vec<HistoryItem>>, u64) {
         let count = Cell::new(0);
-        let reply = |wanted| serve(count.replace(count.get() + 1), index(wanted).unwrap());
-        (fetch(request(WANTED, 2), |wanted| ready(Some(Vec::from_iter(reply(wanted))))).await, count.get())
+        let reply = |wanted| match Requested::of(wanted) {
+            Requested::Piece { index } => serve(count.replace(count.get() + 1), index),
+            Requested::Items => panic!("only pieces are requested"),
+        };
+        (
+            fetch(piece_request(WANTED, 2), |wanted| ready(Some(Vec::from_iter(reply(wanted))))).await,
+            count.get(),
+        )
     }
 
     #[test]
     fn the_encoding_of_pieces_is_stable() {
-        assert_eq!((index(WANTED), request(WANTED, 0).down_to), (None, Height(10)));
+        assert_eq!(Requested::of(WANTED), Requested::Items);
+        assert_eq!(Requested::of(ReadHistory { down_to: WANTED.from, ..WANTED }), Requested::Items);
+        assert_eq!(piece_request(WANTED, 0).down_to, Height(10));
         let expected = [&Hash::of(&[1, 0]).0[..], &[0, 0, 0, 2, 1, 0, 7]].concat();
         let pieces = Pieces::of(&item(7, 1));
         assert_eq!(pieces.get(0).unwrap().record, expected);

@@ -1,6 +1,7 @@
 //! Decides which snapshots and blocks an archive keeps. This module does no I/O.
 //!
-//! A restored sequencer starts from a snapshot below all the blocks that it must keep: the *anchor*.
+//! A restored sequencer starts from a snapshot below all the blocks that it must keep: the *anchor*. Some later
+//! snapshots are kept as its *successors*, which take its place as the chain grows.
 
 use baton_messages::types::Height;
 
@@ -28,15 +29,15 @@ impl Retention {
         head.snapshots.push(snapshot);
         let depth = self.blocks.max(self.member_blocks);
         let anchor = head.snapshots_below(depth).next().map(|listed| listed.height);
-        let recent = head.snapshots[head.snapshots.len().saturating_sub(self.snapshots.max(1))].height;
-        // The next anchors are half the depth apart.
-        let mut next = anchor.unwrap_or_default();
+        let recent_from = head.snapshots[head.snapshots.len().saturating_sub(self.snapshots.max(1))].height;
+        // The anchor and its successors are at least half the depth apart.
+        let mut keep_from = anchor.unwrap_or_default();
         head.snapshots.retain(|listed| {
-            let is_anchor = listed.height >= next;
-            if is_anchor {
-                next = Height(listed.height.0.saturating_add(depth / 2));
+            let is_anchor_or_successor = listed.height >= keep_from;
+            if is_anchor_or_successor {
+                keep_from = Height(listed.height.0.saturating_add(depth / 2));
             }
-            is_anchor || listed.height >= recent
+            is_anchor_or_successor || listed.height >= recent_from
         });
         if self.blocks > 0 && anchor.is_some() {
             // No run crosses such a multiple.

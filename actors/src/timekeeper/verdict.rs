@@ -41,22 +41,41 @@ impl Clocks<'_> {
         if self.members.is_empty() && self.da.is_none() {
             return None;
         }
-        let rank = |time: &Timestamp| {
-            (self.support(*time) + usize::from(self.fits_da(*time)), self.fits_da(*time), self.safety(*time))
-        };
-        let mut time = self.walls().max_by_key(rank)?;
-        if let Some(da) = self.da.filter(|da| !self.fits_da(time) && self.safety(*da) > self.safety(time)) {
-            time = self.walls().filter(|wall| self.fits_da(*wall)).max_by_key(rank).unwrap_or(da);
-        }
+        let time = self.winning_time()?;
+        let is_on_a_member = self.support(time) > 0;
+        let da_confirms = is_on_a_member && self.fits_da(time);
         // Clocks that have jumped together share a time source, so they do not confirm each other.
         let is_steady = self.members.iter().any(|it| it.is_steady && self.agree(it.wall, time));
+        let members_confirm = self.support(time) > 1 && is_steady;
         let is_overruled = !self.agree(self.own, time);
+        let is_alone = self.support(self.own) == 1;
         Some(Verdict {
             correction: is_overruled.then_some(time),
-            is_confirmed: (self.support(time) > 0 && self.fits_da(time))
-                || (self.support(time) > 1 && is_steady),
-            is_outlier: is_overruled && (self.support(time) > 0 || self.support(self.own) == 1),
+            is_confirmed: da_confirms || members_confirm,
+            is_outlier: is_overruled && (is_on_a_member || is_alone),
             da_dissent: self.da.filter(|_| !self.fits_da(self.own)),
+        })
+    }
+
+    /// Returns the best member clock, unless the DA layer disputes it with a safer time.
+    fn winning_time(&self) -> Option<Timestamp> {
+        let best = self.best_of(self.walls())?;
+        let Some(da) = self.da else { return Some(best) };
+        let da_overrules = !self.fits_da(best) && self.safety(da) > self.safety(best);
+        if !da_overrules {
+            return Some(best);
+        }
+        // DA's time lags, so a member clock that fits it is more exact.
+        let fitting = self.walls().filter(|wall| self.fits_da(*wall));
+        Some(self.best_of(fitting).unwrap_or(da))
+    }
+
+    /// Returns the time with the most votes of members and DA. DA's vote breaks a tie, and then safety does.
+    fn best_of(&self, times: impl Iterator<Item = Timestamp>) -> Option<Timestamp> {
+        times.max_by_key(|&time| {
+            let has_da_vote = self.fits_da(time);
+            let votes = self.support(time) + usize::from(has_da_vote);
+            (votes, has_da_vote, self.safety(time))
         })
     }
 

@@ -30,6 +30,17 @@ pub(super) struct Gap {
     newest: Timestamp,
 }
 
+/// The position of this node's chain relative to the gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Crossing {
+    /// No header above the gap confirms the chain yet, so the node is not ready.
+    Unconfirmed,
+    /// The node can be ready, but its next blocks may still have been posted in the gap.
+    Underway,
+    /// All further blocks are too new for the gap.
+    Complete,
+}
+
 impl Following {
     /// Sets the recipient of the reason why a gap makes the node unready.
     #[doc(hidden)]
@@ -57,14 +68,27 @@ impl Following {
         let _ = self.review_gap();
     }
 
+    fn crossing(&self, gap: Gap) -> Result<Crossing, StoreError> {
+        let reader = self.store.reader();
+        let done = if self.is_headers_only() { self.floor() } else { reader.da_progress().included };
+        if reader.header(done)?.is_some_and(|header| header.time > gap.newest) {
+            return Ok(Crossing::Complete);
+        }
+        // A light node reports no inclusion, so it waits for no confirmation.
+        if self.is_headers_only() {
+            return Ok(Crossing::Underway);
+        }
+        match reader.da_height(Lane::Header, done)? {
+            Some(posted_at) if posted_at >= gap.tail => Ok(Crossing::Underway),
+            _ => Ok(Crossing::Unconfirmed),
+        }
+    }
+
     /// Reports whether the chain has been found above the gap, and forgets the gap once no block can be in it.
     pub(super) fn review_gap(&mut self) -> Result<(), StoreError> {
-        let (Some(gap), reader) = (self.gap, self.store.reader()) else { return Ok(()) };
-        let done = if self.is_headers_only() { self.floor() } else { reader.da_progress().included };
-        let is_passed = reader.header(done)?.is_some_and(|header| header.time > gap.newest);
-        let is_found =
-            is_passed || self.is_headers_only() || reader.da_height(Lane::Header, done)? >= Some(gap.tail);
-        let reason = (!is_found).then(|| {
+        let Some(gap) = self.gap else { return Ok(()) };
+        let crossing = self.crossing(gap)?;
+        let reason = (crossing == Crossing::Unconfirmed).then(|| {
             format!(
                 "the DA node has pruned its blocks below {}, and no later one confirms this node's chain yet: old blocks \
                  must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)",
@@ -72,7 +96,7 @@ impl Following {
             )
         });
         self.gap_observer.iter().for_each(|observer| observer.do_send(DaGapChanged(reason.clone())));
-        self.gap.take_if(|_| is_passed);
+        self.gap.take_if(|_| crossing == Crossing::Complete);
         Ok(())
     }
 
