@@ -175,7 +175,7 @@ impl Prober {
             Ok(()) => warn!("disk space is critical: removed the reserve file"),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) if self.quiet.should_log(&error.to_string()) => {
-                error!(%error, "cannot remove the reserve file")
+                error!(%error, path = %self.reserve_file().display(), "cannot remove the reserve file")
             }
             Err(_) => {}
         }
@@ -192,7 +192,7 @@ impl Prober {
         }
         if let Err(error) = allocate(&file, wanted) {
             if self.quiet.should_log(&error.to_string()) {
-                warn!(%error, "cannot create the reserve file");
+                warn!(%error, path = %file.display(), "cannot create the reserve file");
             }
             let _ = fs::remove_file(&file);
         }

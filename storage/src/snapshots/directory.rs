@@ -45,6 +45,19 @@ impl Directory {
     }
 }
 
+/// Returns a function that adds `path` to an error, and keeps its kind.
+fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+fn read_file(path: &Path) -> io::Result<Bytes> {
+    fs::read(path).map(Bytes::from).map_err(at(path))
+}
+
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path).and_then(|directory| directory.sync_all()).map_err(at(path))
+}
+
 fn absent<T>(found: io::Result<T>) -> io::Result<Option<T>> {
     match found {
         Ok(found) => Ok(Some(found)),
@@ -55,37 +68,40 @@ fn absent<T>(found: io::Result<T>) -> io::Result<Option<T>> {
 
 impl SnapshotFiles for Directory {
     fn heights(&self) -> io::Result<Vec<Height>> {
-        let Some(folders) = absent(fs::read_dir(&self.path))? else { return Ok(vec![]) };
+        let Some(folders) = absent(fs::read_dir(&self.path).map_err(at(&self.path)))? else {
+            return Ok(vec![]);
+        };
         let mut heights = vec![];
         for folder in folders {
+            let folder = folder.map_err(at(&self.path))?;
             // Ignore entries with non-numeric names, because baton did not create them.
-            heights.extend(folder?.file_name().to_str().and_then(|name| name.parse().ok()).map(Height));
+            heights.extend(folder.file_name().to_str().and_then(|name| name.parse().ok()).map(Height));
         }
         heights.sort_unstable();
         Ok(heights)
     }
 
     fn read(&self, height: Height, name: &str) -> io::Result<Option<Bytes>> {
-        Ok(absent(fs::read(self.folder(height).join(name)))?.map(Bytes::from))
+        absent(read_file(&self.folder(height).join(name)))
     }
 
     fn write(&self, height: Height, name: &str, bytes: &[u8]) -> io::Result<()> {
         let folder = self.folder(height);
         if !folder.exists() {
-            fs::create_dir_all(&folder)?;
-            File::open(&self.path)?.sync_all()?;
+            fs::create_dir_all(&folder).map_err(at(&folder))?;
+            sync_directory(&self.path)?;
         }
-        self.expect_room(&folder, bytes.len())?;
+        self.expect_room(&folder, bytes.len()).map_err(at(&folder))?;
         let (path, part) = (folder.join(name), folder.join(format!("{name}.{UNFINISHED}")));
-        let mut file = File::create(&part)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&part, &path)?;
-        File::open(&folder)?.sync_all()
+        let mut file = File::create(&part).map_err(at(&part))?;
+        file.write_all(bytes).and_then(|()| file.sync_all()).map_err(at(&part))?;
+        fs::rename(&part, &path).map_err(at(&path))?;
+        sync_directory(&folder)
     }
 
     fn remove(&self, height: Height) -> io::Result<()> {
-        absent(fs::remove_dir_all(self.folder(height))).map(drop)
+        let folder = self.folder(height);
+        absent(fs::remove_dir_all(&folder)).map(drop).map_err(at(&folder))
     }
 }
 
@@ -104,10 +120,7 @@ impl Folder {
     ///
     /// Returns an error if either file is missing, unreadable or corrupt.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
-        let file = |name: &str| {
-            let explain = |error: io::Error| io::Error::new(error.kind(), format!("{name}: {error}"));
-            fs::read(path.join(name)).map_err(explain)
-        };
+        let file = |name: &str| fs::read(path.join(name)).map_err(at(Path::new(name)));
         let manifest = read(Height(0), MANIFEST, &file(MANIFEST)?)?;
         let next = read(Height(0), NEXT, &file(NEXT)?)?;
         Ok(Self { path: path.to_owned(), offer: Offer { manifest, next } })
@@ -126,6 +139,27 @@ impl Folder {
     /// Returns an error if the file cannot be read.
     pub fn chunk(&self, index: usize) -> io::Result<Bytes> {
         let index = u32::try_from(index).map_err(io::Error::other)?;
-        Ok(fs::read(self.path.join(chunk_name(index)))?.into())
+        read_file(&self.path.join(chunk_name(index)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_error_has_its_path_and_its_kind() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let directory = Directory::new(file.path(), 0);
+        for result in [
+            directory.heights().map(drop),
+            directory.read(Height(1), NEXT).map(drop),
+            directory.write(Height(1), NEXT, b""),
+            directory.remove(Height(1)),
+        ] {
+            let error = result.expect_err("a file is not a directory");
+            assert_eq!(error.kind(), io::ErrorKind::NotADirectory);
+            assert!(error.to_string().starts_with(&file.path().display().to_string()), "{error}");
+        }
     }
 }

@@ -14,8 +14,8 @@ use crate::devnet::plan::{Member, TlsPlace, passphrase_file};
 /// An error while creating a node's home.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or directory cannot be created.
-    #[error("cannot create {path}: {source}")]
+    /// A file or directory cannot be created, read or removed.
+    #[error("cannot access {path}: {source}")]
     File {
         path: String,
         /// The error from the operating system.
@@ -42,7 +42,8 @@ pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     if home.exists() && !marker.exists() {
         return Ok(false);
     }
-    make_dir(home.parent().expect("a member's home is inside the devnet's")).map_err(at(home))?;
+    let parent = home.parent().expect("a member's home is inside the devnet's");
+    make_dir(parent).map_err(at(parent))?;
     fs::write(&marker, "this home is being made\n").map_err(at(&marker))?;
     if home.exists() {
         fs::remove_dir_all(home).map_err(at(home))?;
@@ -50,7 +51,7 @@ pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
     make_dir(home).map_err(at(home))?;
     let passphrase = member.passphrase();
     let bytes = match &member.key_of {
-        None => fresh_passphrase().map_err(at(&passphrase))?,
+        None => fresh_passphrase()?,
         Some(first) => fs::read(passphrase_file(first)).map_err(at(&passphrase_file(first)))?,
     };
     write_passphrase(&passphrase, &bytes).map_err(at(&passphrase))?;
@@ -103,13 +104,16 @@ async fn run(executable: &Path, home: &Path, args: &[String]) -> Result<(), Erro
     match output {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => Err(fail(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
-        Err(error) => Err(fail(error.to_string())),
+        Err(error) => Err(fail(format!("cannot run {}: {error}", executable.display()))),
     }
 }
 
-fn fresh_passphrase() -> io::Result<Vec<u8>> {
+fn fresh_passphrase() -> Result<Vec<u8>, Error> {
+    let random = Path::new("/dev/urandom");
     let mut secret = [0_u8; 24];
-    fs::File::open("/dev/urandom").and_then(|mut source| io::Read::read_exact(&mut source, &mut secret))?;
+    fs::File::open(random)
+        .and_then(|mut source| io::Read::read_exact(&mut source, &mut secret))
+        .map_err(at(random))?;
     Ok(format!("{}\n", hex::encode(secret)).into_bytes())
 }
 
@@ -140,6 +144,7 @@ mod tests {
 
     use super::*;
     use crate::devnet::plan::{Ports, Role};
+    use crate::devnet::process::start;
 
     fn member(home: PathBuf) -> Member {
         let ports = Ports { rpc: 1, kv: Some(2), p2p: None, raft: None, eth: None };
@@ -170,6 +175,26 @@ mod tests {
         let program = Path::new("true");
         assert!(make(program, &member).await.unwrap());
         assert!(!member.home.join("half").exists());
+    }
+
+    #[tokio::test]
+    async fn a_file_error_names_the_path_that_failed() {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("no-program");
+        let names = |error: String, path: &Path| {
+            assert!(error.contains(&format!("{}: ", path.display())), "{error}");
+        };
+        // Unlike a missing permission, a file in place of a directory also stops root.
+        let file = dir.path().join("file");
+        fs::write(&file, "").unwrap();
+        let blocked = member(file.join("node1"));
+        names(start(&program, &blocked).unwrap_err().to_string(), &blocked.home);
+        names(make(&program, &blocked).await.unwrap_err().to_string(), &file);
+
+        let node = member(dir.path().join("node1"));
+        names(make(&program, &node).await.unwrap_err().to_string(), &program);
+        fs::create_dir(&node.log).unwrap();
+        names(start(&program, &node).unwrap_err().to_string(), &node.log);
     }
 
     #[tokio::test]

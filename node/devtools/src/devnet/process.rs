@@ -31,8 +31,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The child gets its own process group, so Ctrl-C reaches only the devnet, which then stops the children in
 /// order. If the devnet dies, the kernel signals the child (see `die_with_parent`).
 pub fn start(executable: &Path, member: &Member) -> io::Result<Child> {
-    fs::create_dir_all(&member.home)?;
-    let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&member.log)?;
+    let unwritable = |path: &Path, error: io::Error| {
+        io::Error::new(error.kind(), format!("cannot write to {}: {error}", path.display()))
+    };
+    fs::create_dir_all(&member.home).map_err(|error| unwritable(&member.home, error))?;
+    let log = OpenOptions::new().append(true).create(true).mode(0o600).open(&member.log);
+    let log = log.map_err(|error| unwritable(&member.log, error))?;
     Command::new(executable)
         .args(&member.args)
         .env(PARENT_PID_VAR, std::process::id().to_string())

@@ -25,12 +25,11 @@ pub(super) fn plan(
     store: &Store,
     signer: &Signer,
 ) -> Result<SnapshotPlan, ExitError> {
-    let path = config.files.snapshots();
     // Production stops if the free space falls below `disk.min_free`. As a safety margin, a snapshot must
     // leave twice that much space free.
-    let files = Directory::new(&path, config.min_free_disk.saturating_mul(2));
+    let files = Directory::new(config.files.snapshots(), config.min_free_disk.saturating_mul(2));
     let opened = Snapshots::open(Arc::new(files), genesis.hash(), config.snapshot.keep);
-    let snapshots = opened.map_err(|error| ExitError::retry_later(format!("{}: {error}", path.display())))?;
+    let snapshots = opened.map_err(ExitError::retry_later)?;
     Ok(SnapshotPlan::new(snapshots, store.clone(), signer.clone(), config.snapshot.interval))
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files;
+use baton_runtime::backup::failed;
 use rand::RngExt;
 use zeroize::Zeroizing;
 
@@ -77,7 +78,8 @@ pub(super) fn provide(
     if change == Change::New {
         let unfinished = begin(out)?;
         let created = create(plan, &at(&unfinished, member)?, &fixed, insecure_fast_kdf);
-        let renamed = created.and_then(|()| std::fs::rename(&unfinished, &root).map_err(ExitError::other));
+        let renamed =
+            created.and_then(|()| std::fs::rename(&unfinished, &root).map_err(failed("create", &root)));
         // The next run also removes the directory, so a failure here can be ignored.
         renamed.inspect_err(|_| drop(std::fs::remove_dir_all(&unfinished)))?;
     }
@@ -175,7 +177,7 @@ fn begin(out: &Path) -> Result<PathBuf, ExitError> {
     }
     let unfinished = out.join(UNFINISHED);
     if unfinished.exists() {
-        std::fs::remove_dir_all(&unfinished).map_err(ExitError::other)?;
+        std::fs::remove_dir_all(&unfinished).map_err(failed("remove", &unfinished))?;
     }
     Ok(unfinished)
 }
@@ -230,7 +232,7 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     }
     provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.
-    std::fs::remove_dir_all(home.data()).map_err(ExitError::other)?;
+    std::fs::remove_dir_all(home.data()).map_err(failed("remove", home.data()))?;
     let advice: String = advised().flat_map(|key| [key, "\n"]).collect();
     update(&home.root().join(ADVICE), advice.as_bytes())?;
     let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
