@@ -20,8 +20,12 @@ pub const MAX_ROSTER_BYTES: usize = 128 << 10;
 
 const MAX_NAME_BYTES: usize = 253;
 
+/// The entry of [`Roster::members`] that stands for `admission auto`. It is no valid name, and earlier versions read such
+/// a roster as open.
+const AUTO: &str = "*";
+
 /// The statements, for help texts and errors.
-pub const STATEMENTS: &str = "admit NODE[=PRIORITY]…, forget NODE…, members NODE[=PRIORITY]…, admission named|open, \
+pub const STATEMENTS: &str = "admit NODE[=PRIORITY]…, forget NODE…, members NODE[=PRIORITY]…, admission named|open|auto, \
     repair-after TIME|off, prefer-after TIME, maintenance on|off, revoke NAME|FINGERPRINT…, reinstate NAME|FINGERPRINT…";
 
 /// The named members, the rules for self-repair, and the revoked certificates. Names are in lower case.
@@ -30,7 +34,7 @@ pub const STATEMENTS: &str = "admit NODE[=PRIORITY]…, forget NODE…, members 
 pub struct Roster {
     /// Increases by one with every change. Zero if the roster is not in the log.
     pub revision: u64,
-    /// The named members, each with its priority as leader.
+    /// The named members, each with its priority as leader. With `admission auto`, there is also an entry `*`.
     pub members: BTreeMap<String, u8>,
     /// Whether only named members may join.
     pub is_closed: bool,
@@ -65,10 +69,21 @@ impl Roster {
         (bytes.len() <= MAX_ROSTER_BYTES).then(|| codec::decode(bytes).ok())?
     }
 
+    /// Returns whether admission is open until a statement names a member.
+    #[must_use]
+    pub fn is_auto(&self) -> bool {
+        !self.is_closed && self.members.contains_key(AUTO)
+    }
+
+    /// Returns the named members with their priorities.
+    pub fn named(&self) -> impl Iterator<Item = (&String, &u8)> {
+        self.members.iter().filter(|(name, _)| name.as_str() != AUTO)
+    }
+
     /// Returns whether an operator has named this member.
     #[must_use]
     pub fn names(&self, name: &str) -> bool {
-        self.members.contains_key(&name.to_lowercase()) && !self.revokes(name)
+        name != AUTO && self.members.contains_key(&name.to_lowercase()) && !self.revokes(name)
     }
 
     /// Returns whether a node may join at its own request.
@@ -106,9 +121,12 @@ impl Roster {
     }
 
     fn edit(&mut self, words: &[&str]) -> Result<(), String> {
+        if self.is_auto() && matches!(*words, ["admit" | "members" | "forget", ..]) {
+            self.set_admission("named");
+        }
         match *words {
             [] => {}
-            ["admission", mode @ ("named" | "open")] => self.is_closed = mode == "named",
+            ["admission", mode @ ("named" | "open" | "auto")] => self.set_admission(mode),
             ["maintenance", mode @ ("on" | "off")] => self.in_maintenance = mode == "on",
             ["repair-after", "off"] => self.repair_after = None,
             ["repair-after", text] => self.repair_after = Some(time(text)?),
@@ -132,6 +150,12 @@ impl Roster {
             _ => return Err(format!("`{:.80}` must be one of: {STATEMENTS}", words.join(" "))),
         }
         Ok(())
+    }
+
+    fn set_admission(&mut self, mode: &str) {
+        self.is_closed = mode == "named";
+        self.members.remove(AUTO);
+        self.members.extend((mode == "auto").then(|| (AUTO.to_owned(), 0_u8)));
     }
 
     fn admit(&mut self, word: &str) -> Result<(), String> {
@@ -174,8 +198,14 @@ fn time(text: &str) -> Result<Duration, String> {
 impl fmt::Display for Roster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# revision {}", self.revision)?;
-        writeln!(f, "admission {}", if self.is_closed { "named" } else { "open" })?;
-        self.members.iter().try_for_each(|(name, priority)| writeln!(f, "admit {name}={priority}"))?;
+        if !self.is_auto() {
+            writeln!(f, "admission {}", if self.is_closed { "named" } else { "open" })?;
+        }
+        self.named().try_for_each(|(name, priority)| writeln!(f, "admit {name}={priority}"))?;
+        // It follows the names, because `admit` ends this mode.
+        if self.is_auto() {
+            writeln!(f, "admission auto")?;
+        }
         match self.repair_after {
             Some(after) => writeln!(f, "repair-after {}s", after.as_secs())?,
             None => writeln!(f, "repair-after off")?,

@@ -79,7 +79,8 @@ pub(super) fn refusal(
             view?.current_leader != Some(shared.id()) || shared.reader().roster()?.admits(name)
         }
         (Request::Control(_) | Request::Pause { .. }, MemberStatus::Learner) => {
-            shared.reader().roster()?.names(name)
+            let roster = shared.reader().roster()?;
+            if roster.is_auto() { roster.admits(name) } else { roster.names(name) }
         }
         // A member without a leader may have missed the entries that named and added the caller.
         (Request::Raft(_), MemberStatus::Stranger) => {

@@ -13,6 +13,7 @@ mod home;
 mod peers;
 mod ports;
 mod posting;
+mod roster;
 mod services;
 mod signers;
 mod verdict;
@@ -106,6 +107,7 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     });
     let record = runtime.block_on(services::record(config));
     findings.extend(runtime.block_on(archive::check(config, genesis.as_ref())));
+    findings.extend(runtime.block_on(roster::check(config)));
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();

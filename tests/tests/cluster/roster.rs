@@ -266,3 +266,18 @@ fn an_empty_disk_is_told_to_wait_for_its_repair() {
         assert!(cluster.view(2).waits_for.unwrap().contains("repair-after"));
     });
 }
+
+#[test]
+fn only_automatic_admission_closes_at_the_first_name() {
+    let auto =
+        Roster::default().edited(&["admit a", "admission auto", "revoke b", "maintenance on"]).unwrap();
+    assert!(auto.admits("stranger") && !auto.admits("b") && !auto.names("*"));
+    for statement in ["admit c", "members c", "forget a", "admission named"] {
+        let named = auto.clone().edited(&[statement]).unwrap();
+        assert!(!named.admits("stranger") && !named.members.contains_key("*"), "{statement}");
+    }
+    assert!(auto.clone().edited(&["admission open", "admit c"]).unwrap().admits("stranger"));
+    assert!(Roster::default().edited(&["admit c"]).unwrap().admits("stranger"));
+    let text = auto.to_string();
+    assert_eq!(Roster::default().edited(&text.lines().collect::<Vec<_>>()), Ok(auto));
+}

@@ -322,7 +322,8 @@ pub(super) fn advertised(s: &Settings, key: TypedKey<String>, bound: &str) -> St
 }
 
 /// Returns the roster in `raft.roster`, if that has statements.
-pub(crate) fn first_roster(s: &Settings) -> Result<Option<Roster>, ConfigError> {
+#[doc(hidden)]
+pub fn first_roster(s: &Settings) -> Result<Option<Roster>, ConfigError> {
     let statements = s.non_empty(table::RAFT_ROSTER);
     let roster =
         statements.map(|text| Roster::default().edited(&text.split([';', '\n']).collect::<Vec<_>>()));

@@ -430,7 +430,7 @@ settings! {
         restore(Reset);
     RAFT_JOIN = own("raft.join", List, "").doc("Addresses of existing members, as `host:port`. A new node joins their cluster as a learner. Also `--join`."),
         restore(Reset);
-    RAFT_ROSTER = own("raft.roster", Text, "").doc("Statements of the cluster's first roster, separated by `;`. Once the log has one, use `baton cluster roster`. A new chain gets `admission named`.");
+    RAFT_ROSTER = own("raft.roster", Text, "").doc("Statements of the cluster's first roster, separated by `;`. Once the log has one, use `baton cluster roster`. A new chain gets `admission auto`, and from a plan `admission named`.");
     RAFT_WITNESS = own("raft.witness", Bool, "false").doc("Vote and store the log, without engine, key and DA. Also `--witness`.");
     RAFT_SNAP_COUNT = ignored("raft.snap_count", Count, "3", "the store itself is the snapshot")
         .when(RAFT_ENABLE)

@@ -24,7 +24,7 @@ pub(super) struct Finding {
     pub(super) check: &'static str,
     pub(super) level: Level,
     pub(super) found: String,
-    /// The operator's next step. Every warning and failure has one.
+    /// The operator's next step. Every warning and failure has one. At lower levels it is a recommendation.
     pub(super) remedy: Option<String>,
 }
 

@@ -19,7 +19,7 @@ pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
     let has_chain = has_chain(config, args);
     // `config check` recommends none: the roster is in the log, and a doubtful name has its own warning.
     for (key, value, applies) in [
-        (table::RAFT_ROSTER.name, "admission named", !has_chain),
+        (table::RAFT_ROSTER.name, "admission auto", !has_chain),
         (table::CONTROL_STRICT_ACCESS.name, "true", config.node.aggregator),
         (table::NODE_STRICT_ENV.name, "true", true),
     ] {

@@ -125,7 +125,8 @@ impl AdminService {
         for _ in 0..ATTEMPTS {
             self.check_revocation(&edit.principal)?;
             let mut roster = self.roster().or_else(|| edit.first.clone()).unwrap_or_default();
-            if roster.revision == 0 {
+            // Voters that have joined without a name must have one when admission closes.
+            if roster.revision == 0 || roster.is_auto() {
                 let cluster = self.node_status().await?.cluster;
                 let members =
                     cluster.ok_or_else(|| Refusal::new(Kind::Unavailable, "no reply from raft"))?.members;

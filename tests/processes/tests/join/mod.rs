@@ -3,6 +3,7 @@
 mod bad_sources;
 mod ethereum;
 mod pruned;
+mod scripts;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -39,7 +39,7 @@ fn votes(view: &ClusterView, name: &str) -> bool {
 fn lacks_spare(roster: &Roster, view: &ClusterView) -> bool {
     let mut running = view.members.iter().filter(|line| is_running(view, line)).map(|line| &line.member.name);
     roster.repair_after.is_some()
-        && roster.members.keys().any(|name| !votes(view, name))
+        && roster.named().any(|(name, _)| !votes(view, name))
         && !running.any(|name| roster.names(name) && !votes(view, name))
 }
 

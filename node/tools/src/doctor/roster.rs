@@ -1,0 +1,38 @@
+//! Recommends named admission. Open admission is a valid choice, so the finding does not fail `--strict`.
+
+use baton_messages::roster::Roster;
+use baton_web::admin::roster::{Reply, Request};
+use tokio::time::timeout;
+
+use super::finding::Finding;
+use crate::admin::client;
+use crate::admin::protocol::Command;
+use crate::config::Config;
+use crate::config::cluster::first_roster;
+
+const CHECK: &str = "roster";
+const ADVICE: &str = "recommended: run `baton cluster roster admission named`, and admit each new member by name \
+                      (docs/operate/roster.md)";
+
+pub(super) async fn check(config: &Config) -> Option<Finding> {
+    config.raft.cluster.as_ref()?;
+    let begins_closed = first_roster(&config.settings).ok().flatten().is_some_and(|first| first.is_closed);
+    let advised = |finding: Finding| Finding { remedy: Some(ADVICE.to_owned()), ..finding };
+    Some(match in_force(config).await {
+        Some(roster) if roster.is_closed => Finding::ok(CHECK, "only named members can join"),
+        Some(_) => advised(Finding::ok(CHECK, "any node with a valid certificate can join as a learner")),
+        None if begins_closed => {
+            Finding::skipped(CHECK, "needs a running node; raft.roster has named admission")
+        }
+        None => advised(Finding::skipped(CHECK, "needs a running node; admission may be open")),
+    })
+}
+
+/// Requests the roster from the running node.
+async fn in_force(config: &Config) -> Option<Roster> {
+    let request = serde_json::to_value(Request { roster: vec![], reason: String::new() }).ok()?;
+    let socket = config.files.admin_socket();
+    let reply = client::ask_line(config.files.root(), &socket, &request);
+    let line = timeout(client::reply_timeout(&Command::Status), reply).await.ok()?.ok()?;
+    serde_json::from_slice::<Reply>(&line).ok()?.ok()
+}
