@@ -161,3 +161,17 @@ fn a_restored_sequencer_assumes_that_the_lost_one_batches() {
     );
     assert_eq!(homes.batching("restored"), ["adaptive", "30s"]);
 }
+
+#[test]
+fn init_warns_of_a_fee_that_needs_a_gas_floor() {
+    let homes = Homes::with_first("", &[]);
+    for (home, fee, warns) in [
+        ("low", "0.45gwei", true),
+        ("enough", "4.5gwei", false),
+        ("floor", "0.45gwei --gas-per-byte 100", false),
+        ("confirmed", "0.45gwei --gas-per-byte 0", false),
+    ] {
+        let stderr = homes.init(home, &format!("--fund-dev-accounts --min-base-fee {fee}"), &[]);
+        assert_eq!(stderr.contains("--gas-per-byte 100"), warns, "{fee}: {stderr}");
+    }
+}

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::Address;
 use baton_actors::signer::files::{Overwrite, write_private};
 use baton_evm_engine::rules::chain::Reading;
+use baton_evm_engine::rules::fees::DEFAULT_GAS_PER_BYTE;
+use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
 use baton_storage::{Backend, Direction, Family};
@@ -21,6 +23,9 @@ use crate::logging::note;
 
 /// Maximum size of the genesis file, in bytes.
 const MAX_GENESIS_BYTES: u64 = 1 << 30;
+
+/// The minimum base fee, in wei, from which Ethereum's gas pays for DA at the prices in `docs/ethereum/fees.md`.
+const DA_COVERING_FEE: u64 = 4 * GWEI;
 
 /// Returns the path of the genesis file.
 pub(super) fn path(files: &Home, settings: &Settings) -> PathBuf {
@@ -120,7 +125,8 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
     show(&reading, settings);
-    missing_fees(&reading.chain).for_each(|warning| note(&format!("warning: {warning}")));
+    let low = low_fee(&reading.chain).filter(|_| args.ethereum.gas_per_byte.is_none());
+    missing_fees(&reading.chain).chain(low).for_each(|warning| note(&format!("warning: {warning}")));
     if args.ethereum.standard_contracts.is_none() && !args.ethereum.no_standard_contracts {
         note(&format!(
             "for Multicall3 and Permit2, create the chain with {}; in a plan, name that file in chain.standard_contracts",
@@ -168,6 +174,21 @@ fn missing_fees(chain: &Chain) -> impl Iterator<Item = String> {
         format!(
             "the chain has {effect}: create it with {flag}, or chain.{planned} in a plan, or set config.evolve.{key} \
              before its first start (docs/ethereum/fees.md)"
+        )
+    })
+}
+
+/// Returns a warning if the minimum base fee is likely to cover DA only with a gas floor for bytes.
+fn low_fee(chain: &Chain) -> Option<String> {
+    let fee = chain.fee_rules_at(0).unwrap_or_default().min_base_fee;
+    (1..DA_COVERING_FEE).contains(&fee).then(|| {
+        format!(
+            "a minimum base fee of {} may not cover DA, which takes about {} if a coin is worth one TIA: create the \
+             chain with a higher --min-base-fee, or with --gas-per-byte {DEFAULT_GAS_PER_BYTE} (chain.gas_per_byte in a \
+             plan), which needs a tenth of the fee but breaks `forge script`. --gas-per-byte 0 confirms the fee \
+             (docs/ethereum/fees.md)",
+            format_fee(fee),
+            format_fee(DA_COVERING_FEE)
         )
     })
 }
