@@ -1,5 +1,7 @@
 //! Reading, writing and validation of `genesis.json`, in ev-node's format.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -143,13 +145,27 @@ fn read(text: &str) -> Result<GenesisFile, GenesisError> {
             return Err(GenesisError::Field { name: name.clone(), value: value.to_string(), rule });
         }
     }
-    // Go matches JSON keys case-insensitively, so retry with lower-case keys. Two keys that differ only in
-    // case are ambiguous and remain an error.
-    if lowercase == fields || lowercase.len() != count {
+    // Go matches JSON keys case-insensitively and takes the last value of a repeated key, so retry in that way. Two
+    // keys that differ only in case are ambiguous and remain an error.
+    if (lowercase == fields && repeated_keys(text).is_empty()) || lowercase.len() != count {
         return Err(error);
     }
     serde_json::from_value(Value::Object(lowercase))
         .map_err(|error| GenesisError::Malformed(error.to_string()))
+}
+
+/// The entries of a JSON object in their order, including repeated keys.
+#[serde_with::serde_as]
+#[derive(Default, Deserialize)]
+struct Entries(#[serde_as(as = "serde_with::Map<_, _>")] Vec<(String, Value)>);
+
+/// Returns the keys that occur more than once in a genesis file, each with its last value.
+#[doc(hidden)]
+#[must_use]
+pub fn repeated_keys(text: &str) -> Map<String, Value> {
+    let entries: Entries = serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let mut seen = BTreeSet::new();
+    entries.0.into_iter().filter(|(name, _)| !seen.insert(name.clone())).collect()
 }
 
 /// Returns the rule that a field's value violates, if any.
@@ -181,8 +197,8 @@ fn format_unix_time(number: i64) -> String {
 impl Genesis {
     /// Parses and validates `genesis.json`.
     ///
-    /// As in ev-node, `da_epoch_forced_inclusion` defaults to 50, `da_start_height` defaults to 0, and keys
-    /// are case-insensitive.
+    /// As in ev-node, `da_epoch_forced_inclusion` defaults to 50, `da_start_height` defaults to 0, keys
+    /// are case-insensitive, and a repeated key has its last value.
     ///
     /// # Errors
     ///

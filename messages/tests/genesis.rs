@@ -152,3 +152,12 @@ fn every_field_affects_the_genesis_hash() {
         assert_ne!(other.hash(), genesis().hash(), "{other:?}");
     }
 }
+
+#[test]
+fn a_repeated_key_has_its_last_value() {
+    let appended = |entries: &str| Genesis::from_json(&file().to_string().replace('}', entries));
+    let last = Genesis { da_start_height: DaHeight(9), ..genesis() };
+    assert_eq!(appended(r#","da_start_height":9}"#), Ok(last));
+    assert!(matches!(appended(r#","da_start_height":"9"}"#), Err(GenesisError::Field { .. })));
+    assert!(appended(r#","da_start_height":9,"other":1}"#).unwrap_err().to_string().contains("`other`"));
+}

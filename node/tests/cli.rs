@@ -287,10 +287,12 @@ fn an_engine_in_another_process_needs_its_address() {
 #[test]
 fn init_without_a_passphrase_creates_no_home() {
     let node = Node::new();
-    let (code, _, message) = node.run(&["init"]);
-    assert_eq!(code, 78);
-    assert!(message.contains("signer.passphrase_file"), "{message}");
-    assert!(!node.home().root().exists());
+    for flag in ["--node.aggregator", "--chain_id=one", DA] {
+        let (code, _, message) = node.run(&["init", flag]);
+        assert_eq!(code, 78);
+        assert!(message.contains("signer.passphrase_file"), "{message}");
+        assert!(!node.home().root().exists());
+    }
     // A wrong passphrase path must not create a home either. Otherwise the wrong path would be saved in the
     // configuration, and the next `init` would keep it.
     let (code, _, message) = node.run(&["init", "--signer.passphrase_file", "/nowhere"]);

@@ -293,6 +293,17 @@ impl Store {
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
     }
 
+    /// Returns the genesis of the store in a directory, without changing the store. Returns `None` if it is unreadable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek_genesis(path: &Path) -> Option<Genesis> {
+        if !Rocks::exists(path) {
+            return None;
+        }
+        let bytes = Rocks::peek(path, Family::Meta, meta::IDENTITY).ok()??;
+        decode::<IdentityRecord>("identity", &bytes).ok().map(|identity| identity.genesis)
+    }
+
     /// Creates a store on an in-memory disk and opens it. The store is durable on return.
     ///
     /// # Errors

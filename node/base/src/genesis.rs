@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_messages::genesis::{Genesis, GenesisError};
+use baton_messages::genesis::{Genesis, GenesisError, repeated_keys};
 use baton_messages::types::Hash;
 use baton_ports::signer::files::{self, FileError, Overwrite};
 use zeroize::Zeroizing;
@@ -65,13 +65,28 @@ impl From<Error> for ExitError {
 /// Returns an error if the file is missing, unreadable or invalid. The error names the file and any invalid
 /// field.
 pub fn load(path: &Path) -> Result<Genesis, Error> {
+    Genesis::from_json(&read(path)?).map_err(|source| Error::Invalid { path: path.to_path_buf(), source })
+}
+
+/// Returns a warning for each key that a genesis file repeats.
+#[doc(hidden)]
+#[must_use]
+pub fn repeats(path: &Path) -> Vec<String> {
+    let keys = repeated_keys(&read(path).unwrap_or_default()).into_iter();
+    keys.map(|(key, value)| {
+        format!("{} repeats {key}: reading the last value, {value}, as ev-node does", path.display())
+    })
+    .collect()
+}
+
+fn read(path: &Path) -> Result<String, Error> {
     let bytes = files::read_public(path, LIMIT).map_err(|error| match error {
         FileError::Missing { path } => Error::Missing { path },
         other => Error::File(other),
     })?;
     let bytes = files::utf8(Zeroizing::new(bytes));
     let text = std::str::from_utf8(&bytes).map_err(|_| Error::NotText { path: path.to_path_buf() })?;
-    Genesis::from_json(text).map_err(|source| Error::Invalid { path: path.to_path_buf(), source })
+    Ok(text.to_owned())
 }
 
 /// Writes a genesis file atomically and durably.

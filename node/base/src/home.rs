@@ -189,6 +189,13 @@ impl Home {
         self.data.join("member")
     }
 
+    /// Marker file for a full node's home that was created before its chain was known. `baton start` creates its store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bare_mark(&self) -> PathBuf {
+        self.root.join("config/bare")
+    }
+
     /// Marker file that names the key created by `baton init`. The file shows that the key is new and has
     /// signed nothing. The marker is needed only until the guard exists.
     #[must_use]

@@ -1,5 +1,8 @@
 //! The checks that `baton start` runs before it opens the store, the guard or a port.
 
+#[doc(hidden)]
+pub mod assumed;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -81,14 +84,15 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     if let Err(other_owner) = home_to_write(args.home.as_deref()) {
         warn!("{other_owner}");
     }
+    let mut config = assumed::with_engine(config, &root, &args.flags)?;
     config.check_start()?;
     check_certificates(&config)?;
     config.raft.record.check()?;
     if let Some(warning) = config.raft.record.warning() {
         warn!("{warning}");
     }
+    let genesis = assumed::load_genesis(&mut config)?;
     let files = &config.files;
-    let genesis = genesis::load(&files.genesis())?;
     enable_spans(&genesis.chain_id);
     if config.raft.witness || !config.node.aggregator {
         return Ok(Start { config, genesis, keys: vec![] });

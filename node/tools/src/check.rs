@@ -26,7 +26,9 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     if !config.p2p.listen_address.is_empty() && files.node_key().exists() {
         keys::node_key(files)?;
     }
-    if !Rocks::exists(&files.store()) {
+    crate::genesis::repeats(&files.genesis()).iter().for_each(|repeat| note(&format!("warning: {repeat}")));
+    let has_store = Rocks::exists(&files.store());
+    if !has_store && !start::assumed::creates_store(config) {
         return Err(OpenError::NotInitialised(files.store()).into());
     }
     let has_engine = !config.raft.witness && !config.node.light;
@@ -34,7 +36,7 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
         app.check_home(files, &config.settings)?;
     }
     let uses_da = !config.raft.witness && (config.node.aggregator || !config.da.address.is_empty());
-    if uses_da {
+    if uses_da && has_store {
         let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
         let now = namespaces::configured(&config.settings);
         namespaces::check_stored(&files.store(), role, now, genesis.initial_height)?;

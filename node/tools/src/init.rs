@@ -8,6 +8,7 @@
 //! to a chain that already has blocks, the node must catch up with that chain before it produces.
 
 mod adopt;
+mod bare;
 mod copied;
 mod key;
 pub(crate) mod member;
@@ -57,6 +58,9 @@ const CHAIN_ID: &str = "baton";
 /// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
+    if bare::applies(&root, args)? {
+        return bare::create(&root, args);
+    }
     let (config, adopted) = configure(&root, args)?;
     let files = &config.files;
     let kind = config.settings.value(table::ENGINE_KIND);
@@ -91,6 +95,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         Some(ring) => provide_genesis(&config, args, ring)?,
         None => genesis::load(&files.genesis())?,
     };
+    genesis::repeats(&files.genesis()).iter().for_each(|repeat| note(&format!("warning: {repeat}")));
     if let Some((ring, proposer)) = ring.as_ref().zip(adopted.and_then(|adopted| adopted.proposer()))
         && ring.get(proposer).is_none()
     {

@@ -34,7 +34,7 @@ use crate::following::{self, Following, NoIntake};
 use crate::namespaces::{self, Role};
 use crate::place::open_options;
 use crate::rpc::{self, Limits};
-use crate::start::Start;
+use crate::start::{Start, assumed};
 use crate::status::following as board;
 use crate::wiring::Threads;
 use crate::{admin, failpoints, p2p};
@@ -53,7 +53,11 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         true => None,
         false => Some(Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?),
     };
-    let store = Store::open(open_options(&config.files, &genesis))?;
+    let options = open_options(&config.files, &genesis);
+    let store = match assumed::creates_store(&config) {
+        true => Store::create(options, uuid::Uuid::new_v4())?,
+        false => Store::open(options)?,
+    };
     if da.is_some() {
         let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
         namespaces::check(&store, role, namespaces::configured(&config.settings)).await?;
