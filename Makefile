@@ -14,7 +14,7 @@ run: ## Build, start an Ethereum chain of three nodes and send a transaction (NO
 release: ## Build the release binary target/dist/baton, with debug information in a separate file
 	@scripts/release.sh
 
-packages: ## Build tarballs, .deb files and images into target/packages (ARCHS="x86_64 aarch64", PROFILE=release)
+packages: ## Build tarballs, .deb files and images into target/packages (for this machine, or ARCHS="x86_64 aarch64"; PROFILE=release)
 	@scripts/packages.sh
 
 quick: ## Run unit tests, scenarios, 20 histories and ten process tests, or any tests by name (T=kill::)

@@ -10,13 +10,23 @@ set -euo pipefail
 cd "$root"
 umask 022
 
-read -r -a archs <<<"${ARCHS:-x86_64 aarch64}"
+read -r -a archs <<<"${ARCHS:-$host_arch}"
 profile=${PROFILE:-release}
+
+# A build takes up to an hour, so every architecture is checked before the first one.
+for arch in "${archs[@]}"; do
+    debian_arch "$arch" >/dev/null
+    prebuilt=BATON_BIN_$arch
+    if [ -z "${!prebuilt:-}" ]; then
+        need_rust_target "$arch"
+    elif [ ! -f "${!prebuilt}" ]; then
+        die "there is no program at ${!prebuilt}"
+    fi
+done
 
 tools=(python3:python3 jq:jq readelf:binutils dpkg-deb:dpkg buildah:buildah
     /usr/share/keyrings/debian-archive-keyring.gpg:debian-archive-keyring)
 for arch in "${archs[@]}"; do
-    debian_arch "$arch" >/dev/null
     tools+=("$arch-linux-gnu-objcopy:binutils-${arch/_/-}-linux-gnu")
     [ "$arch" = "$host_arch" ] || tools+=("qemu-$arch:qemu-user")
 done

@@ -31,11 +31,11 @@ jobs:
         run: |
           micromamba create --yes --prefix "$RUNNER_TEMP/deny" --channel conda-forge cargo-deny
           "$RUNNER_TEMP/deny/bin/cargo-deny" --locked check advisories
-      - run: make packages
+      - run: make packages ARCHS="x86_64 aarch64"
       - name: Install and run each package
         run: |
           for kind in tarball deb image compose; do
-            sudo env "PATH=$PATH:/usr/sbin" "BATON_CACHE=$BATON_CACHE" "tests/packages/$kind.sh"
+            sudo env "PATH=$PATH:/usr/sbin" "BATON_CACHE=$BATON_CACHE" ARCHS="x86_64 aarch64" "tests/packages/$kind.sh"
           done
       - uses: actions/upload-artifact@v4
         with:

@@ -15,10 +15,7 @@ triple=$arch-unknown-linux-gnu
 zig=0.17.1 zigbuild=0.24.1
 tools=$cache/zig-$zig-$zigbuild
 
-scripts/setup.sh >&2
-if [ ! -d "$(rustc --print target-libdir --target "$triple")" ]; then
-    rustup target add "$triple" >&2 || die "Rust's standard library for $triple is missing"
-fi
+need_rust_target "$arch"
 if [ ! -e "$tools/complete" ]; then
     python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
     say "packages: installing Zig $zig once, kept in $tools"

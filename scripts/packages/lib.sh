@@ -52,6 +52,14 @@ need() { # PROGRAM:PACKAGE or /FILE:PACKAGE...
     ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
 }
 
+# Installs the build tools, and Rust's standard library for an architecture.
+need_rust_target() {
+    local triple=$1-unknown-linux-gnu
+    "$root/scripts/setup.sh" >&2
+    [ -d "$(rustc --print target-libdir --target "$triple")" ] || rustup target add "$triple" >&2 ||
+        die "Rust's standard library for $triple is missing: install it, or remove $1 from ARCHS"
+}
+
 # Prints the newest glibc version whose symbols a program uses.
 glibc_of() { readelf --version-info --wide "$1" | grep -oP 'Name: GLIBC_\K[0-9.]+' | sort -V | tail -n 1; }
 

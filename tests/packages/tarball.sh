@@ -17,7 +17,7 @@ if [ ! -e "$sysroots/complete" ]; then
 fi
 isolate
 
-for arch in ${ARCHS:-x86_64 aarch64}; do
+for arch in ${ARCHS:-$host_arch}; do
     system=$work/$arch
     mkdir -p "$system"/{lib64,usr/local,proc,dev,root}
     cp -a "$sysroots/$arch-conda-linux-gnu/sysroot/lib64"/*.so* "$system/lib64"
