@@ -10,7 +10,10 @@ set -euo pipefail
 
 language=${1:-}
 case $language in
-    go) command -v go >/dev/null || die "Go is missing" ;;
+    go)
+        command -v go >/dev/null || die "Go is missing"
+        use_quick_go
+        ;;
     python) ;;
     *) die "usage: $0 go|python" ;;
 esac
@@ -21,8 +24,9 @@ commands=$(awk -v mark="\`\`\`sh $language" '$0 == mark { inside = 1; next } /^`
 
 where=$root/target
 if mkdir -p "$cache" 2>/dev/null && [ -w "$cache" ]; then where=$cache; fi
-files=$(cd "$root" && find messages/proto "tests/engines/$language" -type f | LC_ALL=C sort | xargs cat)
+files=$(cd "$root" && find messages/proto "tests/engines/$language" -type f ! -name '*.pyc' | LC_ALL=C sort | xargs cat)
 place=$where/engine-$language-$(printf '%s' "$commands$files" | sha256sum | cut -c 1-12)
+lock_cached "$place"
 if [ ! -e "$place/complete" ]; then
     rm -rf "$place"
     mkdir -p "$place"

@@ -49,6 +49,21 @@ deny_warnings() {
     [[ $messages != *'"level":"warning"'* ]]
 }
 
+# Makes Go compile without optimisation, debug information, C code and gRPC's trace pages. Programs that use the same
+# flags share the compiled standard library.
+# shellcheck disable=SC2089,SC2090  # Go parses the quotes
+use_quick_go() {
+    GOFLAGS="$(go env GOFLAGS) '-gcflags=all=-N -l -dwarf=false' -ldflags=-w -tags=grpcnotrace"
+    export GOFLAGS CGO_ENABLED=0
+}
+
+# Locks a path in the cache until the script ends, so that another clone waits for the result instead of deleting it.
+lock_cached() {
+    mkdir -p "$(dirname "$1")"
+    exec 9>"$1.lock"
+    flock 9
+}
+
 # Installs the peers of the external signers' tests, and exports their paths. A test whose peer is missing reports a skip.
 find_signers() {
     local path install=$root/scripts/signers.sh

@@ -9,5 +9,10 @@ where=$root/target
 if mkdir -p "$cache" 2>/dev/null && [ -w "$cache" ]; then where=$cache; fi
 cd "$root/tests/porcupine"
 judge=$where/porcupine-$(cat go.mod go.sum main.go | sha256sum | cut -c 1-12)
-[ -x "$judge" ] || go build -buildvcs=false -o "$judge" . >&2
+lock_cached "$judge"
+if [ ! -x "$judge" ]; then
+    use_quick_go
+    go build -buildvcs=false -o "$judge.partial" . >&2
+    mv "$judge.partial" "$judge"
+fi
 printf '%s\n' "$judge"

@@ -8,6 +8,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 once() { # directory, command...
+    lock_cached "$1"
     [ ! -e "$1/complete" ] || return 0
     say "signers: installing once, kept in $1"
     # An interrupted installation leaves a directory without the marker.
