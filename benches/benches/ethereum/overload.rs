@@ -181,7 +181,10 @@ fn drain(network: &Network, senders: &[Sender], tallies: &[Tally]) -> usize {
             let refusals = network.client(number).submit(&senders[number].requests, gap);
             *gap = refusals.into_iter().map(|(nonce, _)| nonce).collect();
         }
-        while let Some(count) = load::tx_count(&mut rpc, height + 1) {
+        // A consistent read can take longer than a block, so a scan up to the moving tip might never end.
+        let tip = network.height();
+        while height < tip {
+            let Some(count) = load::tx_count(&mut rpc, height + 1) else { break };
             height += 1;
             mined += count;
             if count > 0 {

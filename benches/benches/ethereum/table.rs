@@ -13,7 +13,9 @@ pub struct Table {
 }
 
 impl Table {
+    /// Adds a value, and prints it to stderr at once, so that an interrupted run leaves its figures.
     pub fn add(&mut self, row: &str, column: &str, value: f64) {
+        eprintln!("{column}: {row}: {}", figure(value));
         let cell = (index(&mut self.rows, row), index(&mut self.columns, column));
         self.cells.entry(cell).or_default().push(value);
     }

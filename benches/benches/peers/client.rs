@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// Timeout for a response.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for each read and write.
+const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Connection(BufReader<TcpStream>);
 
@@ -15,7 +15,8 @@ impl Connection {
     pub fn to(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(READ_TIMEOUT))?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
         Ok(Self(BufReader::new(stream)))
     }
 

@@ -14,7 +14,9 @@ pub fn kills(options: &Options) {
     let kill = |number| {
         // Vary the delay, so that the kills hit different phases of the block and heartbeat cycles.
         std::thread::sleep(Duration::from_millis(300 + number * 37 % 100));
-        fleet.kill_and_restart().as_secs_f64() * 1e3
+        let millis = fleet.kill_and_restart().as_secs_f64() * 1e3;
+        eprintln!("failover {number}: {millis:.0} ms");
+        millis
     };
     let took: Vec<f64> = (0..options.kills).map(kill).collect();
     let [p50, p90, p99, most] = [0.5, 0.9, 0.99, 1.0].map(|share| quantile(took.iter().copied(), share));

@@ -107,7 +107,9 @@ impl Case {
         load.feed(INTAKE, txs, queued);
         await_da();
         let cpu = (process::cpu(pid) - before).as_secs_f64() * 1e6 / txs as f64;
-        [cpu, process::memory(pid, "VmHWM"), start_up.as_secs_f64()]
+        let peak = process::memory(pid, "VmHWM");
+        eprintln!("{cpu:.1} CPU us/tx, peak {peak:.1} MiB, start-up {start_up:.2?}");
+        [cpu, peak, start_up.as_secs_f64()]
     }
 }
 

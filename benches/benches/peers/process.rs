@@ -20,11 +20,13 @@ pub fn baton() -> PathBuf {
 pub struct Process(pub Child);
 
 impl Process {
+    /// Starts a program. The kernel kills it when the calling thread ends, also after a SIGKILL of the harness.
     pub fn start(program: &Path, log: &Path, out: Stdio, args: &[&str]) -> Self {
         let log = fs::File::options().append(true).create(true).open(log).expect("a log can be written");
-        let mut command = Command::new(program);
+        let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig", "KILL", "--"]).arg(program);
         command.args(args).stdin(Stdio::null()).stdout(out).stderr(log);
-        Self(command.spawn().unwrap_or_else(|error| panic!("{}: {error}", program.display())))
+        Self(command.spawn().expect("setpriv of util-linux is installed"))
     }
 
     /// Starts `baton da` and waits until it listens.

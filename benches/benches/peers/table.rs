@@ -59,6 +59,10 @@ impl Row {
     fn measure(&self, kind: &Kind, time: Duration) -> Vec<f64> {
         for _ in 0..ATTEMPTS {
             if let Some(figures) = self.attempt(kind, time) {
+                let system = if matches!(kind, Kind::Baton) { "Baton" } else { "ev-node" };
+                for (value, unit) in figures.iter().zip(self.units()) {
+                    eprintln!("{system}: {}: {} {unit}", self.name, figure(*value));
+                }
                 return figures;
             }
             assert!(matches!(kind, Kind::EvNode(_)), "{}: a node of Baton ended under the load", self.name);
