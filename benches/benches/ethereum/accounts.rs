@@ -64,7 +64,7 @@ fn grow(site: &Site, genesis: &Genesis, sender: usize, accounts: Range<u64>) {
         txs::call(PAYER, 1 << 24, bounds.into_iter().flat_map(|bound| account(bound).into_word()).collect())
     });
     let network = site.start("--node.block_time 3s --engine.call_timeout 120s");
-    load::run(&network, &senders, GROWTH_WINDOW);
+    load::run(&network, &senders, GROWTH_WINDOW, site.options.connections);
     let balance = network.client(0).call("eth_getBalance", &json!([PAYER, "latest"]));
     assert_eq!(balance, json!(U256::from(FUNDS - u128::from(accounts.end))), "a payment failed");
     network.await_da();
@@ -111,7 +111,7 @@ fn measure(
     let network = Site { options, system, directory: copy.path() }.start("");
     let [new, existing] = loads.map(|senders| {
         network.await_compaction();
-        let run = load::run(&network, senders, options.window);
+        let run = load::run(&network, senders, options.window, options.connections);
         run.log(&format!("{}, {}", system.name, store.display()));
         run
     });

@@ -16,7 +16,6 @@ use crate::table::Table;
 use crate::threads::Threads;
 use crate::txs::{self, Sender};
 
-const CONNECTIONS: usize = 16;
 /// Transactions per request.
 pub const BATCH: usize = 20;
 /// Pause between polls, and before a refused transaction is repeated.
@@ -26,6 +25,7 @@ const PACED_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy)]
 pub struct Traffic {
+    pub connections: usize,
     /// Transactions per request.
     pub batch: usize,
     /// Transactions per second, or `None` for as many as possible.
@@ -105,8 +105,8 @@ fn await_mined(network: &Network, mut height: u64, total: u64, mined: &AtomicU64
 }
 
 /// Like `run_with`, in batches and as fast as possible.
-pub fn run(network: &Network, senders: &[Sender], window: u64) -> Run {
-    run_with(network, senders, window, Traffic { batch: BATCH, rate: None })
+pub fn run(network: &Network, senders: &[Sender], window: u64, connections: usize) -> Run {
+    run_with(network, senders, window, Traffic { connections, batch: BATCH, rate: None })
 }
 
 /// Sends all transactions of `senders`, which have equally many. At most `window` are sent and not mined.
@@ -119,7 +119,7 @@ pub fn run_with(network: &Network, senders: &[Sender], window: u64, traffic: Tra
     let send = |connection: usize| {
         let (mut rpc, mut refusals) = (network.client(connection), 0);
         for batch in nonces.chunks(traffic.batch) {
-            for sender in senders.iter().skip(connection).step_by(CONNECTIONS) {
+            for sender in senders.iter().skip(connection).step_by(traffic.connections) {
                 let (position, since) = (sent.fetch_add(batch.len() as u64, Relaxed), Instant::now());
                 while position >= mined.load(Relaxed) + window {
                     assert!(since.elapsed() < 2 * WAIT_TIMEOUT, "the window stays full");
@@ -136,7 +136,7 @@ pub fn run_with(network: &Network, senders: &[Sender], window: u64, traffic: Tra
     let pause = if traffic.rate.is_some() { PACED_PAUSE } else { PAUSE };
     let (last, refusals) = scope(|scope| {
         let clients: Vec<_> =
-            (0..CONNECTIONS).map(|connection| scope.spawn(move || send(connection))).collect();
+            (0..traffic.connections).map(|connection| scope.spawn(move || send(connection))).collect();
         let last = await_mined(network, first, total, &mined, pause);
         (last, clients.into_iter().map(|client| client.join().expect("the client succeeds")).sum())
     });

@@ -58,6 +58,8 @@ pub struct Options {
     pub minutes: u64,
     /// Transactions per request in the part `hour`.
     pub batch: usize,
+    /// Number of connections that submit transactions in a closed loop.
+    pub connections: usize,
     pub txs_per_sender: usize,
     /// Maximum number of transactions that are sent and not mined.
     pub window: u64,
@@ -74,7 +76,14 @@ impl Options {
     /// Reads all options. The error is a message for the user.
     pub fn read() -> Result<Self, String> {
         let workloads = Workload::ALL.map(|workload| (workload.name(), workload));
+        let connections = number("CONNECTIONS", 16)? as usize;
+        if connections > SENDERS {
+            return Err(format!(
+                "CONNECTIONS is {connections}, but must be at most {SENDERS}, one per sender"
+            ));
+        }
         Ok(Self {
+            connections,
             systems: systems()?,
             workloads: choices("WORKLOADS", "transfer erc20 swap", &workloads)?,
             overload_workloads: choices("WORKLOADS", "erc20", &workloads)?,

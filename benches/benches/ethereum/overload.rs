@@ -53,7 +53,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
         let (mut table, mut unmined) = (Table::default(), 0);
         for system in (0..options.rounds).flat_map(|_| options.batons()) {
             let start = || Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
-            let capacity = load::run(&start(), &probe, options.window);
+            let capacity = load::run(&start(), &probe, options.window, options.connections);
             capacity.log(&format!("{}, capacity", system.name));
             table.add("capacity, tx/s", &system.name, capacity.rate);
 

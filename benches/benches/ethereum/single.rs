@@ -24,7 +24,12 @@ fn measure(options: &Options, genesis: &Genesis, txs_per_sender: usize, rate: Op
     let (senders, mut table) = (Workload::Transfer.sign(genesis, txs_per_sender), Table::default());
     for system in (0..options.rounds).flat_map(|_| &options.systems) {
         let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
-        let run = load::run_with(&network, &senders, options.window, Traffic { batch: 1, rate });
+        let run = load::run_with(
+            &network,
+            &senders,
+            options.window,
+            Traffic { connections: options.connections, batch: 1, rate },
+        );
         run.log(&system.name);
         run.add_to(&mut table, &system.name);
     }

@@ -28,7 +28,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
             let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
             for (((workload, senders), (_, runs)), table) in signed.iter().zip(&mut results).zip(&mut costs) {
                 network.await_da();
-                let run = load::run(&network, senders, options.window);
+                let run = load::run(&network, senders, options.window, options.connections);
                 run.log(&format!("{}, {}", system.name, workload.name()));
                 run.add_to(table, &system.name);
                 let mut add = |row, value| table.add(row, &system.name, value);
