@@ -35,6 +35,7 @@ mod places;
 mod record_store;
 mod scrape;
 mod site;
+mod stacks;
 mod stalls;
 mod verify;
 

@@ -28,6 +28,8 @@ mod reads;
 mod rpc;
 mod single;
 mod site;
+#[path = "../../../tests/src/process/stacks.rs"]
+mod stacks;
 mod stores;
 mod table;
 mod threads;

@@ -184,7 +184,7 @@ impl Drop for Network {
             println!("The leader changed during a run.\n");
         }
         for node in &mut self.nodes {
-            let _ = node.process.0.kill();
+            node.process.kill();
         }
     }
 }

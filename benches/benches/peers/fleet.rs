@@ -174,7 +174,7 @@ impl Drop for Fleet {
     fn drop(&mut self) {
         for process in &mut self.started {
             if self.nodes.iter().any(|node| node.pid == process.0.id()) {
-                let _ = process.0.kill();
+                process.kill();
             }
         }
     }

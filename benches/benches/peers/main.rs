@@ -16,6 +16,8 @@ mod growth;
 mod load;
 mod numbers;
 mod process;
+#[path = "../../../tests/src/process/stacks.rs"]
+mod stacks;
 mod stages;
 mod table;
 

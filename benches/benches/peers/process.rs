@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::stacks::StacksOnPanic;
+
 /// Timeout of every wait.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -39,6 +41,13 @@ impl Process {
         server
     }
 
+    /// Sends SIGKILL. After a failed measurement, it first saves the stacks.
+    pub fn kill(&mut self) {
+        drop(StacksOnPanic(Some(self.0.id())));
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+
     pub fn runs(&mut self) -> bool {
         self.0.try_wait().is_ok_and(|ended| ended.is_none())
     }
@@ -47,6 +56,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if self.runs() {
+            drop(StacksOnPanic(Some(self.0.id())));
             signal(self.0.id(), Signal::TERM);
         }
         let since = Instant::now();

@@ -53,6 +53,7 @@ mod signer_service;
 mod signers;
 mod soak;
 mod spending;
+mod stacks;
 mod timing;
 mod traces;
 mod two_machines;

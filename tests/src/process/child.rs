@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::PATIENCE;
+use super::stacks::StacksOnPanic;
 
 /// Returns the path of the binary under test: `BATON_BIN` if set, otherwise the `baton` in the tests' target
 /// directory.
@@ -79,6 +80,7 @@ pub fn free_ports(count: u16) -> u16 {
 /// A child process that is killed on drop.
 #[derive(Debug)]
 pub struct Child {
+    _stacks: StacksOnPanic,
     child: tokio::process::Child,
     name: String,
 }
@@ -122,7 +124,7 @@ impl Child {
             .kill_on_drop(true)
             .spawn()
             .unwrap_or_else(|error| panic!("{name} does not start: {error}"));
-        Self { child, name: name.to_owned() }
+        Self { _stacks: StacksOnPanic(child.id()), child, name: name.to_owned() }
     }
 
     /// Returns the process ID.

@@ -10,11 +10,13 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::child::baton;
+use super::stacks::StacksOnPanic;
 use super::{CALM, PATIENCE};
 
 /// A devnet process and its output.
 #[derive(Debug)]
 pub struct Devnet {
+    _stacks: StacksOnPanic,
     pub child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
@@ -49,7 +51,7 @@ impl Devnet {
             .spawn()
             .expect("the program can be started");
         let stdout = child.stdout.take().expect("it is a pipe");
-        Self { child, lines: BufReader::new(stdout).lines() }
+        Self { _stacks: StacksOnPanic(child.id()), child, lines: BufReader::new(stdout).lines() }
     }
 
     /// Returns the next line, or `None` at the end of the output.
