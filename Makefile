@@ -23,7 +23,7 @@ quick: ## Run unit tests, scenarios, 20 histories and ten process tests, or any 
 test: ## Install missing tools and peers, build and run every test (T=filter)
 	@scripts/test.sh $(T)
 
-nightly: ## Run the tests with many more seeds and kills; takes hours (STEPS="histories kills")
+nightly: ## Run the tests with many more seeds and kills; takes hours, and resumes an interrupted run (STEPS="histories kills", MINUTES=30)
 	@scripts/nightly.sh $(STEPS)
 
 check: ## Check formatting, lints, docs, licences and scripts without changing files

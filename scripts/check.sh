@@ -72,6 +72,7 @@ check "test files" tests_check
 check "outside crates" outside_check
 check "licences and sources" deny
 check "scripts" scripts_check
+check "step runner" scripts/check-steps.sh
 check "workflows" workflows
 check "chart settings" scripts/chart/settings.sh --check
 check "hazards" scripts/check-hazards.sh

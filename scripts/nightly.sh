@@ -1,85 +1,88 @@
 #!/usr/bin/env bash
-# Runs the tests with more seeds, kills and time, which takes hours. Continues after a failure and lists the failed steps
-# at the end. Arguments select steps: histories seeds mutations kills memory wallets contracts tools bridge
-# app from-git blocks ethereum fuzz genesis rpc record geth abuse blue-green elections disks lease signers production upgrade
-# celestia archive ev-reth year packages tarball deb image compose chart.
+# Runs the tests with more seeds, kills and time, which takes hours. Arguments select steps. A second call continues
+# where the first one ended. docs/internals/testing.md lists the variables.
+# shellcheck disable=SC2016  # a step's own shell expands its command
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=scripts/steps.sh
+. "$root/scripts/steps.sh"
 cd "$root"
 
-scripts/setup.sh
-failed=()
-chosen=("$@")
-night() { # name, command...
-    if ((${#chosen[@]} > 0)) && [[ " ${chosen[*]} " != *" $1 "* ]]; then return 0; fi
-    step "$@" || failed+=("$1")
-}
+for name in MINUTES SEEDS; do
+    [[ ${!name:-1} =~ ^[1-9][0-9]*$ ]] || die "$name must be a whole number above zero"
+done
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+
 # Runs tests from one of the two test binaries, `simulated` or `processes`.
 run() { scripts/cargo.sh ci build --bin baton && scripts/cargo.sh ci test --test "$1" -- --nocapture "${@:2}"; }
+build() { scripts/cargo.sh ci build --bins --tests; }
+beside_geth() { BATON_GETH_SEEDS=$BATON_SEEDS run processes evm_differential::; }
+export -f run build beside_geth find_signers step say
+export root target
 
-BATON_SEEDS=${SEEDS:-1000} night histories run simulated histories::
-BATON_SEEDS=${SEEDS:-200} night seeds run simulated --skip histories:: --skip trust::
-night record scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::
-night mutations scripts/sim.sh mutations
-BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 night kills run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::
-night blue-green run processes control::blue_green:: --ignored
-night elections run processes elections:: --ignored --test-threads 1
-BATON_BIN=${CARGO_TARGET_DIR:-target}/ci/baton night memory scripts/soak.sh
-night wallets scripts/clients.sh --devnet
-night contracts scripts/contracts.sh
-night tools scripts/tools.sh
-BATON_BIN=${BATON_BIN:-${CARGO_TARGET_DIR:-target}/ci/baton} night bridge scripts/bridge.sh
-your_app() { BATON_YOUR_APP=$(scripts/your-app.sh) run processes your_app::; }
-night app your_app
-night from-git scripts/from-git.sh
-full_blocks() { BATON_GETH=$(scripts/geth.sh) BATON_BATCHES=6 run processes followers_execute_full_blocks_once --ignored; }
-night blocks full_blocks
-beside_geth() { BATON_GETH=$(scripts/geth.sh) BATON_GETH_SEEDS=${SEEDS:-200} run processes evm_differential::; }
-night geth beside_geth
+# The limit leaves room for a build, and for a first round that exceeds the budget.
+define_seeded() { # name, budget in minutes, seeds of the first round, most seeds, command, [preparation]
+    define_step "$1" $((${MINUTES:-$2} + 90)) "${6:-:}; build; seeded $2 $3 $4 $5"
+}
+
+define_step build 120 build
+define_seeded histories 120 30 1000 'run simulated histories::'
+define_seeded seeds 60 10 200 'run simulated --skip histories:: --skip trust::'
+define_step record 60 'scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::'
+define_step mutations 120 'scripts/sim.sh mutations'
+define_step kills 90 'BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 \
+    run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::'
+define_step blue-green 30 'run processes control::blue_green:: --ignored'
+define_step elections 60 'run processes elections:: --ignored --test-threads 1'
+define_step memory 45 'BATON_BIN=$target/ci/baton scripts/soak.sh'
+define_step wallets 60 'scripts/clients.sh --devnet'
+define_step contracts 60 scripts/contracts.sh
+define_step tools 60 scripts/tools.sh
+define_step bridge 60 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/bridge.sh'
+define_step app 90 'app=$(scripts/your-app.sh); BATON_YOUR_APP=$app run processes your_app::'
+define_step from-git 90 scripts/from-git.sh
+find_geth='BATON_GETH=$(scripts/geth.sh); export BATON_GETH'
+define_step blocks 60 "$find_geth; BATON_BATCHES=6 run processes followers_execute_full_blocks_once --ignored"
+define_seeded geth 20 2 200 beside_geth "$find_geth"
 # The trial measures latency, so it runs a release build unless BATON_BIN names another binary.
-abuse() {
-    [ -n "${BATON_BIN:-}" ] || scripts/cargo.sh build --release --locked --package baton || return
-    BATON_BIN=$(realpath "${BATON_BIN:-${CARGO_TARGET_DIR:-target}/release/baton}") run processes ::no_abuse_ --ignored --test-threads 1
-}
-night abuse abuse
-night abuse run simulated slow_blocks:: --ignored
-BATON_KILLS=${KILLS:-50} night disks run processes evm_long::replace:: --ignored
-night production run processes production:: --ignored
-real_stores() {
-    local stores=${BATON_RECORD_STORES:-}
-    [ -n "$stores" ] || stores=$(scripts/record-stores.sh) || return
-    BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1
-}
-night lease real_stores
-real_signers() {
-    find_signers
-    run processes signers:: --include-ignored --test-threads 1
-}
-night signers real_signers
+define_step abuse 180 '[ -n "${BATON_BIN:-}" ] || scripts/cargo.sh build --release --locked --package baton
+    status=0
+    BATON_BIN=$(realpath "${BATON_BIN:-$target/release/baton}") run processes ::no_abuse_ --ignored --test-threads 1 || status=$?
+    run simulated slow_blocks:: --ignored
+    exit "$status"'
+define_step disks 90 'BATON_KILLS=${KILLS:-50} run processes evm_long::replace:: --ignored'
+define_step production 60 'run processes production:: --ignored'
+define_step lease 90 'stores=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
+    BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1'
+define_step signers 45 'find_signers; run processes signers:: --include-ignored --test-threads 1'
 # These three take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
-night archive run processes backup::bucket
-night celestia run processes real_celestia --include-ignored --test-threads 1
-BATON_SEEDS=${SEEDS:-50} night ev-reth run processes ev_reth:: --test-threads 1
-night upgrade scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"
-night year scripts/year.sh pairs
+define_step archive 30 'run processes backup::bucket'
+define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
+define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
+define_step upgrade 120 'scripts/upgrade.sh "${UPGRADE_FROM:-80f2df9}"'
+define_step year 180 'scripts/year.sh pairs'
 # The four steps after this one test its output.
-night packages scripts/packages.sh
-for kind in tarball deb image compose; do night "$kind" "tests/packages/$kind.sh"; done
-chart() {
-    local from=${CHART_FROM:-e4200db2} old=${BATON_OLD:-}
-    [ -n "$old" ] || old=$(scripts/upgrade.sh "$from" --build-only) || return
-    CHART_FROM=$from BATON_OLD=$old scripts/chart.sh
-}
-night chart chart
-night ethereum scripts/ethereum-tests.sh
-night fuzz scripts/fuzz.sh
-BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} night genesis \
-    scripts/cargo.sh ci test --lib chain::tests::fuzz -- --nocapture
-BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} night rpc \
-    scripts/cargo.sh ci test --lib tests::fuzz::mutated_requests -- --nocapture
+define_step packages 240 scripts/packages.sh
+for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh"; done
+define_step chart 150 'export CHART_FROM=${CHART_FROM:-e4200db2}
+    old=${BATON_OLD:-$(scripts/upgrade.sh "$CHART_FROM" --build-only)}
+    BATON_OLD=$old scripts/chart.sh'
+define_step ethereum 90 scripts/ethereum-tests.sh
+define_step fuzz 45 scripts/fuzz.sh
+define_step genesis 45 'BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} \
+    scripts/cargo.sh ci test --lib chain::tests::fuzz -- --nocapture'
+define_step rpc 30 'BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} \
+    scripts/cargo.sh ci test --lib tests::fuzz::mutated_requests -- --nocapture'
 
-if ((${#failed[@]} > 0)); then
-    say "failed: ${failed[*]}"
-    exit 1
-fi
+# Prints the inputs of a result besides the commit: uncommitted changes, and the steps' variables.
+inputs() {
+    git diff --binary HEAD
+    git ls-files -z --others --exclude-standard | xargs -0r sha256sum
+    env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART)_FROM|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
+}
+
+scripts/setup.sh
+# Outside a repository, no result can be reused.
+commit=$(git rev-parse --short=12 HEAD 2>/dev/null || date +%s)
+run_steps "$target/nightly/$commit-$(inputs 2>/dev/null | sha256sum | cut -c 1-8)" "$@"

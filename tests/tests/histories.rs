@@ -11,7 +11,7 @@ use sim::history::{
 use sim::kind::Kind;
 use sim::{listed, story};
 
-/// Default number of histories. `make nightly` runs a thousand.
+/// Default number of histories. `make nightly` runs up to a thousand.
 const USUAL: u64 = 30;
 /// Minimum number of Ethereum histories.
 const ETHEREUM: u64 = 40;

@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# Tests the step runner of `make nightly` with cheap commands.
+# shellcheck disable=SC2016  # a step's own shell expands its command
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=scripts/steps.sh
+. "$root/scripts/steps.sh"
+
+if [ "${1:-}" = --run ]; then
+    export runner=$$
+    define_step good 5 'echo good >>ran'
+    define_step bad 5 'echo bad >>ran; false; true'
+    define_step slow 0.002 'sleep 600'
+    define_step cut 5 'echo cut >>ran; [ -e held ] || flock held sh -c "kill $runner; sleep 600"'
+    run_steps results "${@:2}"
+    exit
+fi
+
+unset AGAIN LIMIT MINUTES SEEDS
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+expect() { # exit code, steps that run, part of the output, arguments...
+    local status=0
+    : >ran
+    "$root/scripts/check-steps.sh" --run "${@:4}" 2>output || status=$?
+    [[ $status == "$1" && $(xargs <ran) == "$2" && $(<output) == *"$3"* ]] ||
+        die "expected $1, '$2' and '$3', but got $status, '$(xargs <ran)' and: $(<output)"
+}
+expect 1 '' "unknown step 'god'" good god
+expect 1 'good bad cut' 'interrupted in cut'
+flock --wait 60 held true || die "an interrupted step keeps running"
+expect 1 cut 'slow, in an earlier run: TIMED OUT'
+expect 1 bad 'failed: bad;' good bad
+expect 0 '' passed good cut
+AGAIN=1 expect 0 good passed good
+
+# Once unset, SECONDS is an ordinary variable. Each seed advances it by ten.
+unset SECONDS
+SECONDS=0
+round() { SECONDS=$((SECONDS + 10 * BATON_SEEDS)); }
+rounds() { seeded "$@" round | cut -d ' ' -f 3 | xargs; }
+[ "$(rounds 10 2 1000)" = "2 55" ] || die "the seeds do not fill their budget"
+[ "$(rounds 10 2 20)" = "2 20" ] || die "the seeds exceed their maximum"
+[ "$(SEEDS=500 rounds 10 2 20)" = 500 ] || die "SEEDS does not replace the budget"
+if seeded 10 2 20 false; then die "a failed round passes"; fi
