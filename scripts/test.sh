@@ -94,6 +94,7 @@ has_capability() {
         vault) [ -x "${BATON_VAULT:-}" ] ;;
         softhsm) [ -f "${BATON_SOFTHSM:-}" ] ;;
         kms-clients) [ -x "${BATON_KMS_CLIENTS:-}" ] ;;
+        gdb) command -v gdb >/dev/null && { [ "$(id -u)" = 0 ] || ! grep -qs '[1-3]' /proc/sys/kernel/yama/ptrace_scope; } ;;
         by-hand) false ;;
         *) true ;;
     esac

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade of three nodes under load: from an older commit ($1) to the working tree, back, and forward
-# again (docs/internals/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is cached by commit.
+# again (docs/internals/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is kept in the cache.
 # With --build-only after the commit, only prints the path of that binary.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -11,7 +11,9 @@ commit=${1:?name an older commit}
 place=${UPGRADE_DIR:-$root/target/upgrade}
 flags=(--locked --profile ci --features failpoints)
 commit=$(git rev-parse --verify --short=12 "$commit^{commit}") || die "there is no commit $commit"
-old=$place-programs/baton-$commit
+releases=$cache/releases
+mkdir -p "$releases" 2>/dev/null || releases=$place-programs
+old=$releases/baton-$commit
 if [ ! -x "$old" ]; then
     git worktree prune
     [ -d "$place" ] || git worktree add --detach "$place" "$commit"
@@ -20,18 +22,22 @@ if [ ! -x "$old" ]; then
     CARGO_TARGET_DIR=$place/target step "the older version, $commit" \
         "$place/scripts/cargo.sh" build "${flags[@]}" --workspace --bins
     mkdir -p "$(dirname "$old")"
-    cp "$place/target/ci/baton" "$old"
+    cp "$place/target/ci/baton" "$old.$$"
+    mv "$old.$$" "$old"
 fi >&2
 if [ "${2:-}" = --build-only ]; then exec echo "$old"; fi
 version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMMAND_VERSION: u8 = \([0-9]*\);/\1/p')
 step "this version" scripts/cargo.sh ci build --bins
-BATON_OLD=$old BATON_OLD_VERSION=$version step "the upgrade" scripts/cargo.sh ci test \
-    --test processes -- --nocapture an_upgrade_rolls_through_and_back_under_load
+export BATON_OLD=$old BATON_OLD_VERSION=$version
+status=0
+trial() { step "$1" scripts/cargo.sh ci test --test processes -- --nocapture --include-ignored "$2" || status=1; }
+trial "the upgrade" an_upgrade_rolls_through_and_back_under_load
+if git cat-file -e "$commit:node/evm" 2>/dev/null; then
+    trial "the upgrade of an Ethereum chain" evm_long::upgrade::
+    trial "an abused chain in a mixed cluster" evm_abuse::an_old_release
+else
+    say "$commit has no EVM: the Ethereum trials are skipped"
+fi
 # Version 4 brings the replicated queue and consistent reads.
-if ((version < 4)) && git cat-file -e "$commit:node/evm" 2>/dev/null; then
-    BATON_OLD=$old step "the upgrade of an Ethereum chain" scripts/cargo.sh ci test \
-        --test processes -- --nocapture --ignored --test-threads 1 evm_long::upgrade:: evm_abuse::an_old_release
-fi
-if ((version >= 4)); then
-    BATON_OLD=$old step "settings in a mixed cluster" scripts/cargo.sh ci test --test processes -- a_weaker_member_shows
-fi
+if ((version >= 4)); then trial "settings in a mixed cluster" a_weaker_member_shows; fi
+exit "$status"

@@ -1,6 +1,7 @@
-//! Upgrades an Ethereum cluster from a release without the replicated queue and consistent reads, under load.
+//! Upgrades an Ethereum cluster from an earlier release, member by member and under load.
 //!
-//! Each upgraded member has both features switched on. They must wait for the last member, and then begin.
+//! If that release has the replicated queue and consistent reads, their promises must hold throughout. Otherwise each
+//! upgraded member has both features switched on. They must wait for the last member, and then begin.
 
 use std::path::PathBuf;
 
@@ -26,6 +27,8 @@ const FEATURES: [(&str, [&str; 2]); 2] =
 
 /// Number of blocks for which the clients run in each state of the cluster.
 const BLOCKS_PER_STEP: u64 = 20;
+
+const SERVED: &str = "users are served under an old and under a new leader";
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
@@ -94,22 +97,54 @@ async fn check_without_quorum(cluster: &mut EthCluster, checks: &Checks) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs an earlier release; scripts/upgrade.sh builds one and runs this"]
-async fn an_upgrade_begins_quorum_and_consistent_reads() {
+async fn an_ethereum_cluster_upgrades_under_load() {
     let old =
         PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the earlier release's binary"));
+    let version: Option<u8> = std::env::var("BATON_OLD_VERSION").ok().and_then(|text| text.parse().ok());
+    if version.expect("BATON_OLD_VERSION is that release's command version") < SHARED_VERSION {
+        features_begin(old).await;
+    } else {
+        features_hold(old).await;
+    }
+}
+
+async fn features_hold(old: PathBuf) {
+    let wish = Wish { program: Some(old), ..Wish::of(MEMBERS, &BLOCK_TIMES) };
+    let mut cluster = EthCluster::start(wish, &users::genesis(), &NEW_SETTINGS).await;
+    for number in 0..MEMBERS {
+        shows(&cluster.members, number, Stage::Active).await.expect("the old release has both features");
+    }
+    let checks = Checks::default();
+    let clients = Clients::new(&cluster.eth, &checks);
+    let (users, readers) = (Users::start(&clients), Readers::start(&clients));
+    checks.record(SERVED, run_under(&cluster.members, 0, &clients).await);
+    for number in 0..MEMBERS {
+        upgrade(&mut cluster, number).await.expect("a member is upgraded");
+        let members = &cluster.members;
+        checks.record("both features stay active", shows(members, number, Stage::Active).await);
+        for leader in [(number + 1) % MEMBERS, number] {
+            checks.record(SERVED, run_under(members, leader, &clients).await);
+        }
+        println!("n{number} is upgraded; {} acknowledged", clients.all_acknowledged());
+    }
+    readers::finish(&clients, users, readers).await;
+    check_without_quorum(&mut cluster, &checks).await;
+    checks.conclude();
+}
+
+async fn features_begin(old: PathBuf) {
     let wish = Wish { program: Some(old), later: 1, ..Wish::of(MEMBERS, &BLOCK_TIMES) };
     let (mut cluster, checks) = (EthCluster::start(wish, &users::genesis(), &[]).await, Checks::default());
     let clients = Clients::new(&cluster.eth[..MEMBERS], &checks);
     let users = Users::start(&clients);
-    let served = "users are served under an old and under a new leader";
-    checks.record(served, run_under(&cluster.members, 0, &clients).await);
+    checks.record(SERVED, run_under(&cluster.members, 0, &clients).await);
 
     let last = MEMBERS - 1;
     for number in 0..last {
         upgrade(&mut cluster, number).await.expect("a member is upgraded");
         let members = &cluster.members;
         for leader in [last, number] {
-            checks.record(served, run_under(members, leader, &clients).await);
+            checks.record(SERVED, run_under(members, leader, &clients).await);
         }
         let version = command_version(members, number).await;
         let is_old = version.is_some_and(|version| version < SHARED_VERSION.into());
@@ -136,7 +171,7 @@ async fn an_upgrade_begins_quorum_and_consistent_reads() {
     }
     let readers = Readers::start(&clients);
     for leader in 0..MEMBERS {
-        checks.record(served, run_under(members, leader, &clients).await);
+        checks.record(SERVED, run_under(members, leader, &clients).await);
     }
     readers::finish(&clients, users, readers).await;
     cluster.members.start(MEMBERS, &[]);
