@@ -6,6 +6,8 @@
 # shellcheck disable=SC2034  # used by scripts/chart.sh
 declare -A series=([values]='
     bad_values_are_refused
+    no_injected_container_outlives_the_check
+    a_secret_in_values_gets_a_warning
 ' [three]='
     three_members_start_once
     the_full_node_follows
@@ -36,6 +38,34 @@ declare -A series=([values]='
     the_old_key_leaves_the_cluster
     an_empty_volume_gets_the_new_key
 ')
+
+no_injected_container_outlives_the_check() {
+    local values expected job agent='members.podAnnotations.vault\.hashicorp\.com/agent'
+    while read -r values expected; do
+        job=$(helm template baton "$chart" --show-only templates/upgrade-check.yaml \
+            --set-string "image.repository=r,settings.da.address=http://da,$agent-inject=true,$values")
+        [[ $job == *"$expected"* ]] || die "with $values, the Job lacks $expected"
+        [[ $job != *pre-populate-only* || $job != *stop_agent* ]] || die "with $values, the Job suppresses its agent"
+    done <<END
+$agent-inject-token=true agent-pre-populate-only":"true"
+$agent-cache-enable=true agent-enable-quit":"true"
+$agent-cache-enable=true trap stop_agent EXIT
+$agent-cache-enable=true,$agent-configmap=own agent-pre-populate-only":"true"
+$agent-enable-quit=true,$agent-cache-listener-port=8100 AGENT_PORT, value: "8100"
+members.podAnnotations.linkerd\.io/inject=enabled "linkerd.io/inject":"disabled"
+members.checkAnnotations.linkerd\.io/inject=enabled "linkerd.io/inject":"enabled"
+members.podAnnotations.sidecar\.istio\.io/inject=true "sidecar.istio.io/inject":"false"
+members.checkLabels.sidecar\.istio\.io/inject=true "sidecar.istio.io/inject":"true"
+END
+}
+
+a_secret_in_values_gets_a_warning() {
+    local place install=(helm install notes "$chart" --dry-run=client --set "image.repository=r,settings.da.address=http://da")
+    [[ $("${install[@]}") != *'WARNING: archive'* ]] || die "there is a warning without a secret"
+    for place in settings members.settings fullNodes.settings; do
+        [[ $("${install[@]}" --set "$place.archive.secret_access_key=s") == *'WARNING: archive'* ]] || die "$place gives no warning"
+    done
+}
 
 bad_values_are_refused() {
     SOURCE_DATE_EPOCH=0 "${root:?}/scripts/packages/chart.sh" "$work/baton.tgz"

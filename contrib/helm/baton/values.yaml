@@ -71,6 +71,9 @@ members:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
+  # Overrides for the pod of the Job before an upgrade, which by default opts out of service meshes.
+  checkAnnotations: {}
+  checkLabels: {}
   # For a cloud identity that may use a KMS key: docs/operate/signers.md.
   serviceAccountAnnotations: {}
   # For an external engine or signer, or further files and variables.
