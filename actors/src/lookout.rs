@@ -6,6 +6,7 @@
 
 mod forks;
 mod inquiry;
+mod resuming;
 mod sources;
 mod verdict;
 
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, WrapFuture};
+use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
@@ -83,6 +85,7 @@ pub struct Links {
     pub sources: Option<Sources>,
     /// Whether the configuration names peers.
     pub expects_peers: bool,
+    pub archive: Option<Recipient<GetArchiveView>>,
 }
 
 /// The lookout actor.
@@ -192,7 +195,10 @@ impl Lookout {
 
     fn poll_da(&mut self, ctx: &mut Context<Self>) {
         let Some(sources) = self.links.sources.clone() else { return };
-        if self.confirmed_at.is_some() && !self.survey.as_ref().is_some_and(|survey| survey.leads) {
+        // During a pause, any member may be the leader that checks the resume.
+        let watches =
+            self.survey.as_ref().is_some_and(|survey| survey.leads) || self.reader.pause().is_some();
+        if self.confirmed_at.is_some() && !watches {
             self.inquiry.cursor = None;
             ctx.run_later(MAX_PAUSE, Self::poll_da);
             return;

@@ -53,6 +53,11 @@ pub struct DaEvidence {
 #[rtype(result = "DaEvidence")]
 pub struct GetDaEvidence;
 
+/// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's lookout.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<(), String>")]
+pub struct CheckResume;
+
 /// Exchange reports with the other members. Sent by the lookout to Raft, which replies `None` while it is stopped.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Option<TipSurvey>")]

@@ -28,7 +28,7 @@ pub(super) enum Finding {
 impl Finding {
     /// Returns whether the source has a block that a log with this last block lacks.
     pub(super) fn refutes(&self, end: Height) -> bool {
-        matches!(self, Self::Conflict(_)) || matches!(self, Self::Signed(height) if *height > end)
+        refutation(&[("", self)], end).is_some()
     }
 }
 
@@ -86,6 +86,15 @@ impl Doubt {
     }
 }
 
+/// Returns the first evidence against a log with the last block `end`.
+pub(super) fn refutation(findings: &[(&'static str, &Finding)], end: Height) -> Option<Doubt> {
+    findings.iter().find_map(|&(source, finding)| match *finding {
+        Finding::Conflict(height) => Some(Doubt::Conflict(source, height)),
+        Finding::Signed(height) if height > end => Some(Doubt::Behind(source, height)),
+        _ => None,
+    })
+}
+
 /// Returns the source that confirms the tip, or `None` if the node may produce although none does.
 ///
 /// A member's word outranks DA and peers, because a thief of the key can write to those.
@@ -104,12 +113,8 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     if survey.is_some_and(|survey| survey.is_record_ahead && !survey.follows) {
         return Err(Doubt::Record);
     }
-    for (source, finding) in [("DA", da), ("a peer", peers), ("another member's DA", shared)] {
-        match *finding {
-            Finding::Conflict(height) => return Err(Doubt::Conflict(source, height)),
-            Finding::Signed(height) if height > end => return Err(Doubt::Behind(source, height)),
-            _ => {}
-        }
+    if let Some(doubt) = refutation(&[("DA", da), ("a peer", peers), ("another member's DA", shared)], end) {
+        return Err(doubt);
     }
     let is_patient = facts.waited < PATIENCE;
     let is_open =

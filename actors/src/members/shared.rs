@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
+use actix::Recipient;
 use baton_messages::cluster::{ClusterView, Condition, DiskSpace, LeaderHint, MemberView};
 use baton_messages::settings::ClusterSettings;
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, StateMachine, Store};
@@ -46,6 +48,7 @@ pub struct ClusterState {
     pub(crate) forming: Vec<String>,
     /// Serialises membership changes.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    pub(crate) check_resume: OnceLock<Recipient<CheckResume>>,
     pub(crate) times: Times,
     /// Detects members whose disk was rolled back.
     pub(crate) rollbacks: Arc<RollbackDetector>,
@@ -167,6 +170,7 @@ impl ClusterState {
             transport,
             metrics,
             forming,
+            check_resume: OnceLock::new(),
             changing: tokio::sync::Mutex::default(),
             times,
             rollbacks: Arc::default(),

@@ -17,7 +17,7 @@ use baton_messages::report::DaReport;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
-use baton_messages::tips::{GetDaEvidence, MemberTip, SurveyTips};
+use baton_messages::tips::{CheckResume, GetDaEvidence, MemberTip, SurveyTips};
 
 use super::requests::{control, pausing, relaying, reposting};
 use super::{Raft, change};
@@ -116,12 +116,13 @@ impl Raft {
         self
     }
 
-    /// Enables sharing what this node's DA node has shown.
+    /// Enables sharing what this node's DA node has shown, and checking the tip before a resume.
     #[doc(hidden)]
     #[must_use]
-    pub fn serving_evidence(self, lookout: Option<Recipient<GetDaEvidence>>) -> Self {
-        if let Some(lookout) = lookout {
-            self.services.registered.evidence.get_or_init(|| lookout);
+    pub fn with_lookout(self, lookout: Option<(Recipient<GetDaEvidence>, Recipient<CheckResume>)>) -> Self {
+        if let Some((evidence, check_resume)) = lookout {
+            self.services.registered.evidence.get_or_init(|| evidence);
+            self.shared.check_resume.get_or_init(|| check_resume);
         }
         self
     }

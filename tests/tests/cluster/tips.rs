@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_actors::p2p;
 use baton_messages::chain::{DaHeaderEnvelope, Header, P2pSignedHeader, SignedHeader};
+use baton_messages::cluster::{Pause, Resume};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::p2p::PeerId;
 use baton_messages::reads::Stage;
@@ -227,4 +228,34 @@ fn a_peer_counts_even_if_its_newest_header_has_a_later_key() {
         cluster.restart(0);
         assert_refuses(&mut cluster, 0, "a peer has block 1,");
     });
+}
+
+#[test]
+fn a_paused_copy_resumes_only_with_the_code() {
+    for (count, delay) in [(1, Duration::ZERO), (3, 5 * SECOND)] {
+        cluster_run(9, move |seed| {
+            let mut cluster = start(count, seed, ClusterPlan::default());
+            let (machine, leader) = (cluster.machine(0), cluster.wait_for_leader());
+            let pause = Pause { reason: "a drill".to_owned() };
+            cluster.ask(leader, async |node| node.ports().pause.send(pause).await).unwrap().unwrap().unwrap();
+            cluster.pass(2 * SECOND);
+            forge(&cluster, &machine, 1_000);
+            cluster.pass(delay);
+            let resume = |cluster: &mut Cluster| {
+                let reply =
+                    cluster.ask((leader + 1) % count, async |node| node.ports().resume.send(Resume).await);
+                reply.unwrap().unwrap()
+            };
+            let refusal = resume(&mut cluster).unwrap_err().to_string();
+            assert!(refusal.contains("DA has block 1000"), "{refusal}");
+            assert!(cluster.reader(leader).pause().is_some());
+            machine.confirm_tips(true, refusal.split_once("(code ").unwrap().1.split(')').next().unwrap());
+            cluster.kill(leader);
+            cluster.restart(leader);
+            cluster.pass(2 * SECOND);
+            cluster.elect(leader);
+            resume(&mut cluster).unwrap();
+            make_blocks(&mut cluster);
+        });
+    }
 }

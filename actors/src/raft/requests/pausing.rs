@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, PAUSE_VERSION, SHARED_VERSION, Verdict};
+use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Term};
 use tokio::time::{Instant, sleep};
 
@@ -55,6 +56,13 @@ pub(crate) async fn record(
         false => active,
     };
     check(reason.as_deref(), supported).map_err(refused)?;
+    let resumes = reason.is_none() && shared.reader().pause().is_some();
+    if let Some(lookout) = shared.check_resume.get().filter(|_| resumes) {
+        let checked = lookout.send(CheckResume).timeout(shared.times.request_timeout).await;
+        checked
+            .unwrap_or_else(|error| Err(format!("cannot check the last block: {error}")))
+            .map_err(ChangeError::Refused)?;
+    }
     let written = async {
         if supported > active {
             write(raft.clone(), term, Command::Activate(supported)).await?;

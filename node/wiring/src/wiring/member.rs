@@ -116,8 +116,16 @@ impl Wiring {
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
+        let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if let Some((setup, ctx)) = lookout {
-            ctx.run(self.lookout(setup, &actors, &supervisor, &sequencer_ctx.address(), reads_da));
+            ctx.run(self.lookout(
+                setup,
+                &actors,
+                &supervisor,
+                &sequencer_ctx.address(),
+                reads_da,
+                archive.clone(),
+            ));
         }
         self.start_notary(&actors);
 
@@ -129,7 +137,6 @@ impl Wiring {
             let proposed = actors.pool.as_ref().and_then(|pool| pool.proposed.clone());
             sequencer_ctx.run(self.sequencer(links.sequencer).building_ahead(proposed));
         }
-        let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if runs_syncer {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
             let rules = self.settings.supervisor.settings.rules.clone();
@@ -143,7 +150,8 @@ impl Wiring {
         let keys = actors.keys.clone();
         let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
         let lookout = lookout_address.as_ref();
-        raft_ctx.run(raft.serving_tips(lookout.map(port)).serving_evidence(lookout.map(port)));
+        raft_ctx
+            .run(raft.serving_tips(lookout.map(port)).with_lookout(lookout.map(|it| (port(it), port(it)))));
         (node, ExtraPorts { archive, checked: port(&supervisor) })
     }
 
@@ -349,6 +357,7 @@ impl Wiring {
         supervisor: &Addr<Supervisor>,
         sequencer: &Addr<Sequencer>,
         reads_da: bool,
+        archive: Option<Recipient<GetArchiveView>>,
     ) -> Lookout {
         let sources = lookout::Sources {
             store: self.parts.store.clone(),
@@ -366,6 +375,7 @@ impl Wiring {
             reads: actors.barrier.as_ref().map(port),
             integrity_stop: self.integrity_stop.clone(),
             sources: reads_da.then_some(sources),
+            archive,
             expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
         };
         Lookout::new(setup, links, self.parts.world.clone(), self.parts.store.clone())
