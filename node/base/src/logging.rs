@@ -4,6 +4,7 @@
 //! never blocks, even if the process that reads stderr stalls. This matters on a leader. A blocked log call
 //! can stop block production while the heartbeats continue, and then no follower takes over (hazard E3).
 
+mod p2p;
 mod targets;
 
 use std::io::{self, Write};
@@ -150,6 +151,7 @@ pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> 
         let handle = subscriber.reload_handle();
         (Box::new(subscriber.finish()), Box::new(move |filter| handle.reload(filter)))
     };
+    let logger: Logger = Box::new(logger.with(p2p::Throttle::default()));
     // Setting a second global subscriber fails, and the first one stays active.
     let started = match layer {
         Some(layer) => tracing::subscriber::set_global_default(logger.with(layer)),

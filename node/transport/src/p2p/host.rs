@@ -3,6 +3,8 @@
 //! The task receives `Command`s from the actor and sends `Event`s to it, both through bounded channels. If
 //! the actor falls behind, the task first drops gossip. If the event channel still fills up, the task stops
 //! polling the swarm, which applies backpressure to the peers.
+//!
+//! The logger passes each warning of this module once a minute (`node/base/src/logging/p2p.rs`).
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
@@ -189,6 +191,10 @@ impl Host {
                             match error {
                                 PublishError::NoPeersSubscribedToTopic => {
                                     debug!("no peer subscribes to gossip")
+                                }
+                                // A `SlowPeer` event follows.
+                                PublishError::AllQueuesFull(peers) => {
+                                    debug!(peers, "all gossip queues are full")
                                 }
                                 error => warn!(%error, "cannot publish a message"),
                             }
@@ -488,7 +494,7 @@ impl Host {
                 self.on_subscription(&peer_id, &topic, false);
             }
             gossipsub::Event::SlowPeer { peer_id, .. } => {
-                debug!(peer = %peer_id, "a peer is too slow for the messages");
+                warn!(peer = %peer_id, "a peer reads gossip too slowly: dropping messages for it");
             }
             _ => {}
         }
