@@ -1,13 +1,16 @@
 //! The deadlines of a vote record: this node's credentials, the servers' certificates, and etcd's quota.
 
 use std::error::Error;
+use std::sync::Once;
+use std::time::Duration;
 
 use baton_transport::validity;
 use baton_web::deadlines::{Deadline, Kind};
+use tracing::warn;
 
 use super::credentials::Certificates;
 use super::kubernetes::Access;
-use super::{EtcdTls, Location, Settings};
+use super::{EtcdTls, Location, Settings, etcd};
 use crate::expiry::{self, Reading, Trend};
 
 /// The subject of the store's deadlines.
@@ -15,6 +18,11 @@ const SERVER: &str = "record";
 /// The subject of this node's credentials.
 const CLIENT: &str = "record-client";
 const MAX_METRICS_BYTES: usize = 4 << 20;
+/// Half of the time for a reading, so that the rest remains for gRPC.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The warning about an unknown quota, which a process logs once.
+static NO_QUOTA: Once = Once::new();
 
 impl Settings {
     /// Returns the number of servers in the record's address.
@@ -38,23 +46,40 @@ impl Settings {
 
     pub(crate) async fn server_deadlines(&self, index: usize, room: &mut Trend, now: i64) -> Reading {
         let Some(access) = self.access(index)? else { return Ok(vec![]) };
+        let client = access.client()?;
+        let authorities =
+            access.certificates.map(|files| files.ca.certificates()).transpose()?.unwrap_or_default();
+        let Some(Location::Etcd(key)) = &self.location else {
+            let reply = client.get(access.server.join("version")?).send().await?;
+            return Ok(expiry::of_server(SERVER, &reply, &authorities));
+        };
         // Before etcd 3.6, only the metrics have the quota.
-        let is_etcd = matches!(self.location, Some(Location::Etcd(_)));
-        let url = access.server.join(if is_etcd { "metrics" } else { "version" })?;
-        let mut reply = access.client()?.get(url).send().await?;
-        let authorities = access.certificates.map(|files| files.ca.certificates()).transpose()?;
-        let mut all = expiry::of_server(SERVER, &reply, &authorities.unwrap_or_default());
-        if is_etcd && !reply.status().is_success() {
-            tracing::warn!(status = %reply.status(), "cannot watch etcd's quota: let this node read its /metrics");
-        } else if is_etcd {
-            let mut metrics = vec![];
-            while let Some(chunk) = reply.chunk().await?.filter(|_| metrics.len() < MAX_METRICS_BYTES) {
-                metrics.extend_from_slice(&chunk);
+        let request = client.get(access.server.join("metrics")?).timeout(METRICS_TIMEOUT);
+        let (mut all, free) = match request.send().await {
+            Ok(mut reply) if reply.status().is_success() => {
+                let mut metrics = vec![];
+                while let Some(chunk) = reply.chunk().await?.filter(|_| metrics.len() < MAX_METRICS_BYTES) {
+                    metrics.extend_from_slice(&chunk);
+                }
+                (
+                    expiry::of_server(SERVER, &reply, &authorities),
+                    free_bytes(&String::from_utf8_lossy(&metrics)),
+                )
             }
-            let left =
-                free_bytes(&String::from_utf8_lossy(&metrics)).and_then(|free| room.seconds_left(now, free));
-            all.extend(left.map(|seconds| expiry::forecast(Kind::Space, SERVER, now, seconds)));
-        }
+            // With `--listen-client-http-urls`, the client port serves only gRPC.
+            Ok(_) | Err(_) => {
+                let (presented, free) = etcd::inspect(&key.endpoints[index], self.etcd_tls.clone()).await?;
+                if free.is_none() {
+                    NO_QUOTA.call_once(|| {
+                        warn!("etcd's client port reports no quota: monitor its space yourself")
+                    });
+                }
+                let periods = validity::of_chain(presented.as_slice(), &authorities);
+                (Deadline::of_certificates(SERVER, periods), free)
+            }
+        };
+        let left = free.and_then(|free| room.seconds_left(now, free));
+        all.extend(left.map(|seconds| expiry::forecast(Kind::Space, SERVER, now, seconds)));
         Ok(all)
     }
 

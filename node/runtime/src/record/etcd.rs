@@ -9,6 +9,7 @@ mod wire;
 use std::sync::Arc;
 
 use baton_actors::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
+pub(super) use endpoints::inspect;
 use endpoints::{Endpoints, Repeat};
 use wire::{
     Compare, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,

@@ -4,13 +4,14 @@ mod chart;
 mod renewal;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use baton::tls_tool::{Pair, Validity, make_authority, make_node};
 use serde_json::{Value, json};
 use signer_fixtures::{Vault, write_secret};
 use sim::process::{CALM_FLAGS, Child, Link, Members, RecordStore, Wish, free_ports};
+use tokio::net::{TcpListener, TcpStream};
 
 const CAN_STOP: [&str; 5] = ["cluster", "wait", "--can-stop", "--timeout", "0s"];
 
@@ -162,7 +163,34 @@ async fn a_token_that_cannot_be_renewed_is_announced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_at_its_quota_is_announced() {
     let Some(programs) = RecordStore::programs("an_etcd_at_its_quota_is_announced") else { return };
-    let (directory, port) = (tempfile::tempdir().unwrap(), free_ports(2));
+    announce_a_full_etcd(&programs, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_etcd_with_its_own_http_port_is_readable() {
+    let Some(programs) = RecordStore::programs("an_etcd_with_its_own_http_port_is_readable") else { return };
+    announce_a_full_etcd(&programs, true).await;
+}
+
+/// Returns a port that passes only HTTP/2 on to `etcd`, as with `--listen-client-http-urls`, which older versions lack.
+async fn only_grpc(etcd: u16) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let port = listener.local_addr().expect("it is bound").port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let mut preface = [0; 3];
+                client.peek(&mut preface).await.ok().filter(|_| &preface == b"PRI")?;
+                let mut server = TcpStream::connect(("127.0.0.1", etcd)).await.ok()?;
+                tokio::io::copy_bidirectional(&mut client, &mut server).await.ok()
+            });
+        }
+    });
+    port
+}
+
+async fn announce_a_full_etcd(programs: &Path, is_grpc_only: bool) {
+    let (directory, port) = (tempfile::tempdir().expect("a directory"), free_ports(2));
     let [url, peer] = [port, port + 1].map(|port| format!("http://127.0.0.1:{port}"));
     let flags = format!(
         "--data-dir={}/etcd --listen-client-urls={url} --advertise-client-urls={url} --listen-peer-urls={peer} \
@@ -171,7 +199,12 @@ async fn an_etcd_at_its_quota_is_announced() {
     );
     let flags = Vec::from_iter(flags.split(' ').map(str::to_owned));
     let _etcd = Child::of(&programs.join("etcd"), "etcd", &flags, &[], &directory.path().join("log"));
+    let port = if is_grpc_only { only_grpc(port).await } else { port };
     let mut members = Members::new(wish(2, &[&format!("--raft.record.url=etcd://127.0.0.1:{port}/k")])).await;
     members.start_all().await;
     until_prints(&members, 0, &["cluster", "status"], "record has run out of space").await;
+    let is_zero = |line: &str| line.starts_with("evnode_deadline_unreadable_sources") && line.ends_with(" 0");
+    let is_read =
+        || async { members.answer(0, "/metrics").await.is_some_and(|(_, text)| text.lines().any(is_zero)) };
+    members.until("all sources to be readable", is_read).await;
 }

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tonic::client::Grpc;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
@@ -23,6 +23,7 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
 
+use super::wire::{self, StatusResponse};
 use crate::record::credentials::{Certificates, CredentialsError, Identity, Material, load_in_background};
 use crate::record::{CALL_TIMEOUT, EtcdTls, failure};
 
@@ -79,7 +80,7 @@ impl Endpoints {
             let attempt = async {
                 let channel = match channel {
                     Some(channel) => channel,
-                    None => self.connect(address).await?,
+                    None => connect(address, self.tls.clone()).await?.0,
                 };
                 self.update(moves, Current { moves, channel: Some(channel.clone()) });
                 was_sent = true;
@@ -110,16 +111,37 @@ impl Endpoints {
             *current = next;
         }
     }
+}
 
-    async fn connect(&self, address: &str) -> Result<Channel, VoteStoreError> {
-        let failed = |error: io::Error| failure::of_connection(address, &error);
-        let stream = TcpStream::connect(address).await.map_err(failed)?;
-        stream.set_nodelay(true).map_err(failed)?;
-        let Some(tls) = self.tls.clone() else { return handshake(stream, address).await.map_err(failed) };
-        let connector = load_in_background(move || tls.connector()).await?;
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other).map_err(failed)?;
-        handshake(connector.connect(name, stream).await.map_err(failed)?, address).await.map_err(failed)
+/// The certificate that a server has presented, if the connection has TLS.
+type Presented = Option<CertificateDer<'static>>;
+
+async fn connect(address: &str, tls: Option<EtcdTls>) -> Result<(Channel, Presented), VoteStoreError> {
+    let failed = |error: io::Error| failure::of_connection(address, &error);
+    let stream = TcpStream::connect(address).await.map_err(failed)?;
+    stream.set_nodelay(true).map_err(failed)?;
+    let Some(tls) = tls else { return Ok((handshake(stream, address).await.map_err(failed)?, None)) };
+    let connector = load_in_background(move || tls.connector()).await?;
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other).map_err(failed)?;
+    let stream = connector.connect(name, stream).await.map_err(failed)?;
+    let presented = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first()).cloned();
+    Ok((handshake(stream, address).await.map_err(failed)?, presented))
+}
+
+/// Returns one server's certificate, and the bytes left below its quota if it reports them. Has no timeout.
+pub(in crate::record) async fn inspect(
+    address: &str,
+    tls: Option<EtcdTls>,
+) -> Result<(Presented, Option<f64>), VoteStoreError> {
+    let (channel, presented) = connect(address, tls).await?;
+    match unary::<(), StatusResponse>(channel, wire::STATUS, ()).await {
+        Ok(status) => Ok((presented, status.free_bytes())),
+        // Some versions of etcd refuse this call unless the user is root.
+        Err(refusal) if refusal.source().is_none() && refusal.code() != Code::Unavailable => {
+            Ok((presented, None))
+        }
+        Err(status) => Err(of_status(address, &status)),
     }
 }
 

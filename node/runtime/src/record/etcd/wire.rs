@@ -1,4 +1,4 @@
-//! The messages of etcd's `KV` service, reduced to the fields that the record uses.
+//! The messages of etcd's `KV` and `Maintenance` services, reduced to the fields that the record uses.
 //!
 //! A field of a `oneof` is declared as optional, which has the same encoding.
 
@@ -6,6 +6,7 @@ use prost::Message;
 
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
+pub(super) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ResponseHeader {
@@ -102,4 +103,39 @@ pub(super) struct TxnResponse {
     pub(super) header: Option<ResponseHeader>,
     #[prost(bool, tag = "2")]
     pub(super) succeeded: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct StatusResponse {
+    #[prost(int64, tag = "3")]
+    db_size: i64,
+    /// The active alarms, as text.
+    #[prost(string, repeated, tag = "8")]
+    errors: Vec<String>,
+    /// Zero before etcd 3.6, and negative if the quota is disabled.
+    #[prost(int64, tag = "12")]
+    db_size_quota: i64,
+}
+
+impl StatusResponse {
+    /// Returns the room below the quota, if the status shows it.
+    pub(super) fn free_bytes(&self) -> Option<f64> {
+        if self.errors.iter().any(|alarm| alarm.contains("NOSPACE")) {
+            return Some(0.0);
+        }
+        (self.db_size_quota > 0).then_some(self.db_size_quota as f64 - self.db_size as f64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_shows_the_room_by_its_quota_or_its_alarm() {
+        let free = |bytes: &[u8]| StatusResponse::decode(bytes).unwrap().free_bytes();
+        assert_eq!(free(b"\x18\x0a\x60\x64"), Some(90.0));
+        assert_eq!(free(b"\x18\x0a\x42\x0dalarm:NOSPACE"), Some(0.0));
+        assert_eq!(free(b"\x18\x0a"), None);
+    }
 }
