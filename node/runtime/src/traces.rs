@@ -3,6 +3,8 @@
 #[cfg(feature = "otel")]
 mod exporter;
 #[cfg(feature = "otel")]
+mod options;
+#[cfg(feature = "otel")]
 mod span;
 
 use baton_ports::spans;
@@ -16,16 +18,16 @@ use crate::logging;
 ///
 /// A node that cannot export spans warns, and runs without them.
 pub(crate) fn start(config: &Config) -> Result<impl FnOnce(&str) + use<>, ExitError> {
-    let (layer, failure) = match config.settings.value(table::INSTRUMENTATION_TRACING).then(|| layer(config))
+    let (layer, warnings) = match config.settings.value(table::INSTRUMENTATION_TRACING).then(|| layer(config))
     {
-        Some(Ok(layer)) => (Some(layer), None),
-        Some(Err(reason)) => (None, Some(reason)),
-        None => (None, None),
+        Some(Ok((layer, ignored))) => (Some(layer), ignored),
+        Some(Err(reason)) => (None, vec![format!("instrumentation.tracing has no effect: {reason}")]),
+        None => (None, vec![]),
     };
     let rate = layer.is_some().then(|| config.settings.value(table::INSTRUMENTATION_TRACING_SAMPLE_RATE));
     logging::start_with(&config.log, layer)?;
-    if let Some(reason) = failure {
-        warn!("instrumentation.tracing has no effect: {reason}");
+    for warning in warnings {
+        warn!("{warning}");
     }
     Ok(move |chain: &str| {
         if let Some(rate) = rate {
@@ -34,15 +36,18 @@ pub(crate) fn start(config: &Config) -> Result<impl FnOnce(&str) + use<>, ExitEr
     })
 }
 
+/// Starts the exporter. Returns its layer, and warnings about ignored variables.
 #[cfg(feature = "otel")]
-fn layer(config: &Config) -> Result<logging::SpanLayer, String> {
-    let endpoint = config.settings.value(table::INSTRUMENTATION_TRACING_ENDPOINT);
-    let service = config.settings.value(table::INSTRUMENTATION_TRACING_SERVICE_NAME);
-    Ok(Box::new(exporter::start(&endpoint, span::resource(&service, &config.raft.node_id))?))
+fn layer(config: &Config) -> Result<(logging::SpanLayer, Vec<String>), String> {
+    let (lookup, mut ignored) = (|name: &str| std::env::var(name).ok(), vec![]);
+    let variables = options::Variables { lookup: &lookup, ignored: &mut ignored };
+    let layer: logging::SpanLayer =
+        Box::new(exporter::start(variables.options(&config.settings, &config.raft.node_id)?)?);
+    Ok((layer, ignored))
 }
 
 #[cfg(not(feature = "otel"))]
-fn layer(_: &Config) -> Result<logging::SpanLayer, String> {
+fn layer(_: &Config) -> Result<(logging::SpanLayer, Vec<String>), String> {
     Err("this build lacks the feature `otel`: use a package, or `make release`".to_owned())
 }
 

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A collector that writes each request as a line of JSON.
+/// A collector that writes each request as a line of JSON. The fake one requires an API key.
 struct Collector {
     address: String,
     file: PathBuf,
@@ -68,6 +68,7 @@ impl Collector {
             format!("--instrumentation.tracing_sample_rate={rate}"),
             "--instrumentation.tracing_service_name=rollup".to_owned(),
         ]);
+        wish.env.push(("OTEL_EXPORTER_OTLP_HEADERS".to_owned(), "x-api-key=made%20up".to_owned()));
         wish
     }
 
@@ -108,6 +109,9 @@ async fn receive(mut stream: BufReader<TcpStream>, file: &mut impl std::io::Writ
     let Some(length) = length.filter(|_| head.starts_with("POST /v1/traces ")) else { return Ok(()) };
     let mut line = vec![b'\n'; length + 1_usize];
     stream.read_exact(&mut line[..length]).await?;
+    if !head.contains("\r\nx-api-key: made up\r\n") {
+        return stream.write_all(b"HTTP/1.1 401 Unauthorized\r\nconnection: close\r\n\r\n").await;
+    }
     file.write_all(&line)?;
     stream.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await
 }
@@ -250,4 +254,16 @@ async fn an_invalid_endpoint_does_not_prevent_the_start() {
     members.start_all().await;
     members.reach(2).await;
     members.until("a warning", || is_logged(&members, "must be host:port or an HTTP URL")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_collector_gets_the_api_key_from_the_environment() {
+    let collector = Collector::fake().await;
+    let mut members = Members::new(collector.wish(1, 1.0)).await;
+    members.start(0, &[("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "x-api-key=revoked-key".to_owned())]);
+    members.until("a warning", || is_logged(&members, "check OTEL_EXPORTER_OTLP_HEADERS")).await;
+    assert!(collector.spans().is_empty() && !is_logged(&members, "revoked-key").await);
+    members.kill(0).await;
+    members.start(0, &[]);
+    members.until("a span", || async { !collector.spans().is_empty() }).await;
 }

@@ -3,26 +3,29 @@
 //! Recording never waits: a span is dropped if the queue is full, and a batch is dropped if its request fails.
 #![allow(clippy::disallowed_methods, reason = "the exporter is no actor, and runs in no simulation")]
 
+use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use baton_ports::http::{self, Proxy};
 use baton_ports::spans::TARGET;
-use reqwest::{Client, Response, Url};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 use tracing::span::{Attributes, Id};
 use tracing::{Subscriber, warn};
 use tracing_subscriber::layer::{Context, Layer};
 
+use super::options::Options;
 use super::span::{self, Span};
 
 const MAX_QUEUED_SPANS: usize = 16_384;
 const MAX_BATCH_SPANS: usize = 512;
 const BATCH_INTERVAL: Duration = Duration::from_millis(200);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -47,8 +50,7 @@ impl<S: Subscriber> Layer<S> for Queue {
 
 struct Exporter {
     runtime: Runtime,
-    client: Client,
-    url: Url,
+    options: Options,
     resource: Value,
     spans: Receiver<Span>,
     dropped: Arc<AtomicUsize>,
@@ -56,16 +58,14 @@ struct Exporter {
 }
 
 /// Starts the exporter's thread.
-pub(super) fn start(endpoint: &str, resource: Value) -> Result<Queue, String> {
-    let url = url(endpoint).ok_or("instrumentation.tracing_endpoint must be host:port or an HTTP URL")?;
-    let client = http::builder(Proxy::UnlessLocal(&url)).timeout(REQUEST_TIMEOUT).build();
-    let client = client.map_err(|error| error.to_string())?;
+pub(super) fn start(options: Options) -> Result<Queue, String> {
+    let resource = span::resource(&options.resource);
     let runtime = crate::this_thread().map_err(|error| error.to_string())?;
     let ((sender, spans), (flush, flushes)) = (sync_channel(MAX_QUEUED_SPANS), sync_channel(1));
     FLUSH.set(flush).map_err(|_| "this process already exports spans")?;
     let queue = Queue { spans: sender, dropped: Arc::default() };
     let mut exporter =
-        Exporter { runtime, client, url, resource, spans, dropped: queue.dropped.clone(), warned_at: None };
+        Exporter { runtime, options, resource, spans, dropped: queue.dropped.clone(), warned_at: None };
     let thread = std::thread::Builder::new().name("spans".to_owned()).spawn(move || {
         loop {
             let _flush = flushes.recv_timeout(BATCH_INTERVAL);
@@ -82,14 +82,15 @@ pub(super) fn flush() {
     }
 }
 
-/// Reads an endpoint as ev-node does: the scheme defaults to `http`, and the path to `/v1/traces`.
-fn url(endpoint: &str) -> Option<Url> {
-    let scheme = if endpoint.contains("://") { "" } else { "http://" };
-    let mut url = Url::parse(&format!("{scheme}{endpoint}")).ok()?;
-    if url.path() == "/" {
-        url.set_path("/v1/traces");
+fn post(options: &Options, body: &Value) -> RequestBuilder {
+    let request = options.client.post(options.url.clone());
+    if !options.gzip {
+        return request.json(body);
     }
-    matches!(url.scheme(), "http" | "https").then_some(url)
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let packed = encoder.write_all(body.to_string().as_bytes()).and_then(|()| encoder.finish());
+    let request = request.header(CONTENT_TYPE, "application/json").header(CONTENT_ENCODING, "gzip");
+    request.body(packed.expect("a write to memory cannot fail"))
 }
 
 impl Exporter {
@@ -100,7 +101,7 @@ impl Exporter {
         if count == 0 {
             return false;
         }
-        let request = self.client.post(self.url.clone()).json(&span::request(&self.resource, spans));
+        let request = post(&self.options, &span::request(&self.resource, spans));
         let sent = self.runtime.block_on(async {
             let mut response: Response = request.send().await?;
             // The connection is reused only after the body has been read.
@@ -110,6 +111,9 @@ impl Exporter {
         // reqwest's messages contain the URL, which may hold a secret.
         let failure = match sent {
             Ok(status) if status.is_success() => None,
+            Ok(status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {
+                Some(format!("the collector replied {status}; check OTEL_EXPORTER_OTLP_HEADERS"))
+            }
             Ok(status) => Some(format!("the collector replied {status}")),
             Err(error) if error.is_timeout() => Some("the collector does not reply".to_owned()),
             Err(_) => Some("the connection to the collector failed".to_owned()),
@@ -130,5 +134,23 @@ impl Exporter {
             self.warned_at = Some(Instant::now());
             warn!(spans, reason, "dropped spans: check instrumentation.tracing_endpoint and the sample rate");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::settings::Settings;
+    use crate::traces::options::Variables;
+
+    #[test]
+    fn a_batch_is_compressed_on_request() {
+        let lookup = |name: &str| (name == "OTEL_EXPORTER_OTLP_COMPRESSION").then(|| "gzip".to_owned());
+        let options =
+            Variables { lookup: &lookup, ignored: &mut vec![] }.options(&Settings::defaults(), "n1");
+        let request = post(&options.unwrap(), &Value::from(7)).build().unwrap();
+        assert_eq!(request.headers()[CONTENT_ENCODING], "gzip");
+        let body = flate2::read::GzDecoder::new(request.body().unwrap().as_bytes().unwrap());
+        assert_eq!(std::io::read_to_string(body).unwrap(), "7");
     }
 }

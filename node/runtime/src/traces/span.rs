@@ -1,5 +1,6 @@
 //! A finished span, and OTLP's JSON encoding.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -80,7 +81,7 @@ impl Visit for Span {
     }
 }
 
-fn attributes(all: impl IntoIterator<Item = (&'static str, Value)>) -> Value {
+fn attributes<'a>(all: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     let typed = |value: Value| match value {
         Value::String(text) => json!({ "stringValue": text }),
         number if number.is_i64() => json!({ "intValue": number.to_string() }),
@@ -90,13 +91,9 @@ fn attributes(all: impl IntoIterator<Item = (&'static str, Value)>) -> Value {
 }
 
 /// Describes the node that sends spans.
-pub(super) fn resource(service: &str, node: &str) -> Value {
-    let all = [
-        ("service.name", service),
-        ("service.instance.id", node),
-        ("service.version", env!("CARGO_PKG_VERSION")),
-    ];
-    json!({ "attributes": attributes(all.map(|(key, value)| (key, value.into()))) })
+pub(super) fn resource(all: &BTreeMap<String, String>) -> Value {
+    let all = all.iter().map(|(key, value)| (key.as_str(), Value::from(value.as_str())));
+    json!({ "attributes": attributes(all) })
 }
 
 /// Builds an `ExportTraceServiceRequest`.
