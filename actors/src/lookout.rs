@@ -284,7 +284,9 @@ impl Lookout {
                 let unused =
                     if self.setup.trusted_tip.is_empty() { "" } else { "; node.trust_tip has another code" };
                 let reason = format!("{doubt} (code {}){unused}; see {GUIDE}", self.code(&doubt));
-                if self.links.sources.is_some() && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
+                // A node that waits to join has no log, and Raft reports why.
+                let could_lead = self.links.sources.is_some() && self.reader.last_log().is_some();
+                if could_lead && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
                     warn!("this node produces no blocks: {reason}");
                 }
                 (TipDoubted::new(reason, true), true)

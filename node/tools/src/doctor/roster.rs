@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::finding::Finding;
 use crate::admin::client;
-use crate::admin::protocol::Command;
+use crate::admin::protocol::{Answer, Command};
 use crate::config::Config;
 use crate::config::cluster::first_roster;
 
@@ -22,16 +22,18 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
         Some(roster) if roster.is_closed => Finding::ok(CHECK, "only named members can join"),
         Some(_) => advised(Finding::ok(CHECK, "any node with a valid certificate can join as a learner")),
         None if begins_closed => {
-            Finding::skipped(CHECK, "needs a running node; raft.roster has named admission")
+            Finding::skipped(CHECK, "needs a running member; raft.roster has named admission")
         }
-        None => advised(Finding::skipped(CHECK, "needs a running node; admission may be open")),
+        None => advised(Finding::skipped(CHECK, "needs a running member; admission may be open")),
     })
 }
 
-/// Requests the roster from the running node.
+/// Requests the roster from the running node. A node that has yet to join knows none.
 async fn in_force(config: &Config) -> Option<Roster> {
     let request = serde_json::to_value(Request { roster: vec![], reason: String::new() }).ok()?;
     let socket = config.files.admin_socket();
+    let status = client::ask(config.files.root(), &socket, Command::Status).await;
+    matches!(status, Ok(Answer::Status(status)) if status.cluster.is_some()).then_some(())?;
     let reply = client::ask_line(config.files.root(), &socket, &request);
     let line = timeout(client::reply_timeout(&Command::Status), reply).await.ok()?.ok()?;
     serde_json::from_slice::<Reply>(&line).ok()?.ok()

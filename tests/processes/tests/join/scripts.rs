@@ -22,6 +22,10 @@ async fn any_node_joins_until_the_operator_names_a_member() {
     prints(&homes, 0, "doctor", "run `baton cluster roster admission named`").await;
     prints(&homes, 1, "cluster roster admit n1", "admission named\nadmit n0=0\nadmit n1=0\n").await;
     prints(&homes, 0, "doctor", "only named members can join").await;
+    homes.init(2, &homes.joiner(2)).await;
+    let _unnamed = homes.start(2, "");
+    prints(&homes, 2, "doctor", "n2 is not in the roster").await;
+    prints(&homes, 2, "doctor", "needs a running member").await;
 }
 
 /// Runs a bare `init` for `n1`. Returns the flags for its start.
