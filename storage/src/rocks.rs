@@ -5,9 +5,10 @@ use std::io;
 use std::ops::{Bound, ControlFlow, Deref};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, PoisonError};
 
-use baton_messages::sync::{Mutex, RwLock, RwLockReadGuard};
+use baton_messages::sync::{Mutex, RwLock};
 use bytes::Bytes;
 use fail::fail_point;
 use rocksdb::checkpoint::Checkpoint;
@@ -37,14 +38,9 @@ const INCOMING: &str = "INCOMING";
 pub struct Rocks {
     /// The database; `None` after closing and during a reopen. Never do slow work under this lock, because
     /// readers run on threads that must not block.
-    db: RwLock<Option<Arc<DB>>>,
-    /// Read-locked for the duration of each database call, however slow the device is.
-    ///
-    /// `close_db` first empties `db` to stop new calls. It then write-locks this field to wait for the calls
-    /// in progress.
-    in_use: RwLock<()>,
-    /// Serializes `close` and `reopen`.
-    lifecycle_lock: Mutex<()>,
+    db: RwLock<Option<InUse>>,
+    /// Serializes `close` and `reopen`. The channel disconnects when the last [`InUse`] is dropped.
+    lifecycle_lock: Mutex<Receiver<()>>,
     /// Serializes the uses of [`INCOMING`].
     incoming_lock: Mutex<()>,
     /// Whether the backend is closed permanently.
@@ -90,10 +86,10 @@ impl Rocks {
     }
 
     fn of(db: DB, path: &Path, access: Access) -> Self {
+        let (user, users) = mpsc::channel();
         Self {
-            db: RwLock::new(Some(Arc::new(db))),
-            in_use: RwLock::default(),
-            lifecycle_lock: Mutex::default(),
+            db: RwLock::new(Some(InUse { db: Arc::new(db), user })),
+            lifecycle_lock: Mutex::new(users),
             incoming_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
@@ -140,12 +136,9 @@ impl Rocks {
     }
 
     /// Borrows the database for one call.
-    fn db(&self) -> Result<InUse<'_>, StoreError> {
+    fn db(&self) -> Result<InUse, StoreError> {
         let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
-        let db_here = db.as_ref().ok_or_else(|| self.unavailable_error())?.clone();
-        // This never blocks: `in_use` is write-locked only after `db` has been emptied.
-        let in_use_lock = self.in_use.read().unwrap_or_else(PoisonError::into_inner);
-        Ok(InUse { db: db_here, _in_use_lock: in_use_lock })
+        db.clone().ok_or_else(|| self.unavailable_error())
     }
 
     /// Returns the error for a call made while `db` is `None`.
@@ -158,24 +151,25 @@ impl Rocks {
 
     /// Closes the database after the calls in progress have finished. The directory lock is released on
     /// return.
-    fn close_db(&self) {
+    fn close_db(&self, users: &Receiver<()>) {
         let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(db) = before {
-            drop(self.in_use.write().unwrap_or_else(PoisonError::into_inner));
+        if let Some(InUse { db, user }) = before {
+            drop(user);
+            users.recv().expect_err("nothing is sent");
             db.cancel_all_background_work(true);
         }
     }
 }
 
-/// A guard that keeps the database open during a call.
-struct InUse<'a> {
-    // This field is declared first, so it is dropped before the lock guard. When `close_db` gets the lock,
-    // `close_db` therefore holds the last reference to the database.
+/// A handle that keeps the database open during a call. It is no lock, so a scan's visitor may make further calls.
+#[derive(Clone)]
+struct InUse {
+    // This field is dropped first, so `close_db` holds the last reference once the channel has disconnected.
     db: Arc<DB>,
-    _in_use_lock: RwLockReadGuard<'a, ()>,
+    user: Sender<()>,
 }
 
-impl Deref for InUse<'_> {
+impl Deref for InUse {
     type Target = DB;
 
     fn deref(&self) -> &DB {
@@ -405,11 +399,11 @@ impl Backend for Rocks {
     /// While reopening, RocksDB replays the write-ahead log and writes the recovered data to synced table
     /// files. All data that is visible after the reopen is therefore durable, even if the last sync failed.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let _lock = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut users = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
         if self.closed.load(Ordering::Relaxed) {
             return Err(self.unavailable_error());
         }
-        self.close_db();
+        self.close_db(&users);
         fail_point!("storage.reopening");
         if !Self::exists(&self.path) {
             return Err(StoreError::missing(&self.path));
@@ -417,7 +411,8 @@ impl Backend for Rocks {
         let opened = Arc::new(open(&self.path, &options())?);
         is_ours(&|key| get(&opened, Family::Meta, key))?;
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
-        *db = Some(opened);
+        let (user, next_users) = mpsc::channel();
+        (*db, *users) = (Some(InUse { db: opened, user }), next_users);
         self.generation.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
@@ -427,9 +422,9 @@ impl Backend for Rocks {
     }
 
     fn close(&self) {
-        let _lock = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let users = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.closed.store(true, Ordering::Relaxed);
-        self.close_db();
+        self.close_db(&users);
     }
 }
 
@@ -542,6 +537,13 @@ mod tests {
         let rocks = Rocks::open(directory.path()).expect("it opens again");
         assert!(rocks.get(Family::KvState, b"kept") == Ok(Some(large)));
         assert_eq!(rocks.get(Family::KvState, b"removed"), Ok(None));
+    }
+
+    #[test]
+    fn a_frozen_view_allows_further_calls() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let rocks = Rocks::open(directory.path()).expect("it opens");
+        assert_eq!(rocks.freeze(&mut |_| rocks.get(Family::Meta, b"key").map(drop)), Ok(()));
     }
 
     /// One call hangs on the device while an unrelated failure triggers a reopen. New reads must fail instead

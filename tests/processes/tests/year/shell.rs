@@ -63,10 +63,11 @@ impl Shell {
     }
 
     /// Returns the arguments of `env` that run `line` without the user's settings and credentials.
-    fn arguments(&self, line: &str) -> [String; 8] {
+    fn arguments(&self, line: &str) -> [String; 9] {
         let root = self.root.display().to_string();
         let path = format!("PATH={root}/bin:{}", std::env::var("PATH").unwrap_or_default());
-        ["-i", "-C", &root, &path, &format!("HOME={root}"), "sh", "-c", line].map(str::to_owned)
+        ["-i", "-C", &root, &path, &format!("HOME={root}"), "RUST_BACKTRACE=1", "sh", "-c", line]
+            .map(str::to_owned)
     }
 
     /// Starts a server, with its output in `NAME.log`.
