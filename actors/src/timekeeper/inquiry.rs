@@ -116,6 +116,13 @@ impl Comparison {
         if awaits_da && time > tip.plus(MAX_UNCHECKED_STEP) {
             return false;
         }
+        // A tie goes to the slower clock. If the head fits this node's clock, DA is about to break the tie.
+        let loses_tie = verdict.is_some_and(|it| it.correction.is_some() && !it.is_confirmed);
+        let fits_head =
+            self.da.head_time().is_some_and(|head| head <= own.plus(tolerance) && own <= head.plus(da_lag));
+        if loses_tie && fits_head && self.world.is_steady() && self.may_hear_from_da(now) {
+            return false;
+        }
         self.apply(verdict, own);
         if has_passed || self.verdict.is_confirmed || self.verdict.correction.is_some() {
             (self.waiter, self.unconfirmed_step) = (None, None);

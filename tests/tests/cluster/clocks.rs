@@ -137,3 +137,19 @@ fn a_da_layer_with_a_wrong_time_only_raises_the_alert() {
         });
     }
 }
+
+#[test]
+fn one_slow_follower_does_not_overrule_the_leader_and_da() {
+    with_members(3, |cluster| {
+        let leader = cluster.wait_for_leader();
+        let slow = (leader + 1) % 3;
+        cluster.jump_clock(slow, -20_000);
+        cluster.kill((leader + 2) % 3);
+        // This covers the leader's first routine comparison.
+        for second in 0..68 {
+            pass(cluster, 1, RIGHT_TIME);
+            assert!(!alerts(cluster, leader), "after {second} s");
+        }
+        assert!(alerts(cluster, slow));
+    });
+}
