@@ -171,7 +171,7 @@ pub struct DaSubmitter {
     lanes: BTreeMap<Lane, LaneState>,
     trouble: Option<String>,
     outage: Outage,
-    /// Limit on the transaction bytes of new blocks. Set once DA has refused a block as too large.
+    /// Limit on the transaction bytes of new blocks. Set while DA refuses a block as too large.
     max_block: Option<usize>,
     /// The last observed DA height, and the time of the observation.
     head: Option<(DaHeight, Instant)>,
@@ -592,6 +592,8 @@ impl DaSubmitter {
     fn clear_trouble(&mut self) {
         if self.lanes.values().all(|progress| progress.failures == 0) {
             self.outage.ended();
+            // Lanes post in order, so DA has accepted any block that it had refused as too large.
+            self.max_block = None;
             self.set_trouble(None);
         }
     }

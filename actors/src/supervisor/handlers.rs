@@ -245,9 +245,8 @@ impl Handler<DaStateChanged> for Supervisor {
 
     fn handle(&mut self, message: DaStateChanged, _: &mut Context<Self>) {
         self.da_trouble = message.trouble;
-        // A newly started DA submitter has not discovered DA's size limit yet and reports `None`. Keep the
-        // limit that an earlier submitter found.
-        if message.max_block_bytes.is_some() && message.max_block_bytes != self.max_block_bytes {
+        // A new submitter reports no limit. If DA still refuses the block, the next attempt restores the limit.
+        if message.max_block_bytes != self.max_block_bytes {
             self.max_block_bytes = message.max_block_bytes;
             self.notify_producers();
         }

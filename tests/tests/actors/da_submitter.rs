@@ -743,3 +743,20 @@ fn a_block_over_the_da_limit_is_reported_and_later_ones_shrink() {
         assert!(reported.max_block_bytes.is_some());
     });
 }
+
+#[test]
+fn the_block_limit_ends_when_da_accepts_the_refused_block() {
+    sim_run(1, || async {
+        let mut rig = Rig::new(5, 5, 5);
+        let is_limited = Rc::new(Cell::new(true));
+        let refuses = is_limited.clone();
+        rig.refuse(move |_| refuses.get().then(|| DaError::TooBig("scripted".to_owned())));
+        let _submitter = rig.start();
+        pass(5_000).await;
+        assert!(rig.state.take().pop().expect("reported").max_block_bytes.is_some());
+        is_limited.set(false);
+        pass(5_000).await;
+        let reported = rig.state.take().pop().expect("reported");
+        assert_eq!((reported.trouble, reported.max_block_bytes), (None, None));
+    });
+}
