@@ -295,7 +295,9 @@ groups:
           runbook: "docs/operate/archive.md#if-the-archive-fails"
           summary: "{{ $labels.instance }} cannot use the archive"
       - alert: BatonForcedInclusionLeftOut
-        expr: evnode_sequencer_forced_inclusion_txs_malicious_total > 0
+        # The counter never falls. It stands in on nodes of earlier versions, which lack the gauge.
+        expr: evnode_node_forced_left_out == 1
+          or (evnode_sequencer_forced_inclusion_txs_malicious_total > 0 unless last_over_time(evnode_node_forced_left_out[10m]))
         labels: { severity: page }
         annotations:
           runbook: "docs/concepts/forced-inclusion.md#what-full-nodes-do"

@@ -23,7 +23,7 @@ crate::metrics! {
     /// Sync metrics.
     pub struct Metrics {
         prefix "sequencer" {
-            /// A nonzero value requires manual intervention.
+            /// Includes transactions that a later block has.
             pub left_out: Counter
                 => "forced_inclusion_txs_malicious", "Forced transactions that the proposer left out";
         }

@@ -154,7 +154,13 @@ impl Collector for Node {
         gauges.put("raft_voters", "Number of voters", raft.map(|raft| raft.voters.len() as u64))?;
         gauges.put("raft_learners", "Number of learners", raft.map(|raft| raft.learners.len() as u64))?;
 
-        if let Some(observer) = status.follow.as_ref().and_then(|follow| follow.observer.as_ref()) {
+        let observer = status.follow.as_ref().and_then(|follow| follow.observer.as_ref());
+        gauges.put(
+            "forced_left_out",
+            "1 while missing forced transactions stop finality on this full node",
+            observer.map(|view| view.left_out.is_some().into()),
+        )?;
+        if let Some(observer) = observer {
             gauges.put("executed_height", "Height of the last executed block", Some(observer.executed.0))?;
             gauges.put(
                 "da_trouble",
@@ -233,6 +239,8 @@ impl Collector for Node {
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::follow::{FollowView, ObserverView};
+    use baton_messages::status::NodeStatus;
     use prometheus_client::encoding::text::encode;
     use prometheus_client::registry::Registry;
 
@@ -247,5 +255,20 @@ mod tests {
         assert!(text.contains("\nready 0\n"), "an alarm on a value needs one: {text}");
         let series = format!("unready{{reason=\"{}\"}} 1", Report::silent().reasons[0]);
         assert!(text.contains(&series), "{text}");
+    }
+
+    #[test]
+    fn an_omission_is_exported_only_while_it_lasts() {
+        let (mut registry, snapshot) = (Registry::default(), Snapshot::default());
+        registry.register_collector(Box::new(Node::new(snapshot.clone())));
+        for (left_out, value) in [(Some("late".to_owned()), 1), (None, 0)] {
+            let observer = Some(ObserverView { left_out, ..ObserverView::default() });
+            let follow = Some(FollowView { observer, ..FollowView::default() });
+            let status = NodeStatus { follow, ..NodeStatus::default() };
+            snapshot.set(Some(Report { status, reasons: vec![] }));
+            let mut text = String::new();
+            encode(&mut text, &registry).unwrap();
+            assert!(text.contains(&format!("\nforced_left_out {value}\n")), "{text}");
+        }
     }
 }
