@@ -26,6 +26,7 @@ pub use baton_actors::barrier::Reads;
 pub use baton_actors::da_cost::BlockFees;
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv};
+use baton_actors::world::World;
 pub use baton_base::engines::KV;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
@@ -79,6 +80,21 @@ pub trait App: Send + Sync + 'static {
     /// Returns the errors of [`App::open`].
     fn open_with_reader(&self, site: &Site<'_>, _reader: Option<Reader>) -> Result<Opened, ExitError> {
         self.open(site)
+    }
+
+    /// Like [`App::open_with_reader`], for an app that predicts the next block's time. [`World::now`] returns that
+    /// time, even while other clocks overrule this machine's.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`App::open`].
+    fn open_with_world(
+        &self,
+        site: &Site<'_>,
+        reader: Option<Reader>,
+        _world: World,
+    ) -> Result<Opened, ExitError> {
+        self.open_with_reader(site, reader)
     }
 
     /// Opens only the engine, for a command on a stopped node such as `baton rollback`. Unlike `open`, it should

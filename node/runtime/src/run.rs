@@ -149,9 +149,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     newcomer.compare().await?;
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
+    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
     let signer = signing::register(&config, &store, &mut keys).await?;
     let has_external_key = keys.iter().any(|key| key.is_external());
-    let opened = Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, false);
+    let opened = Resources::open(config, genesis, store.clone(), signer, world.clone(), limits, false);
     let (mut outside, for_actors) = opened.await?;
     let (config, journal) = (outside.config.clone(), outside.journal.clone());
     let signer_metrics = signer::Metrics::default();
@@ -160,7 +161,6 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let cluster_metrics = cluster::Metrics::default();
     cluster_metrics.register(outside.registry.registry());
     let certificate_expiry = cluster_metrics.certificate_expiry.clone();
-    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
     let refusals = journal.clone().recipient();
     let responder = outside.publisher.responder();
     let transport =

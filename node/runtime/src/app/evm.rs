@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
-use baton_actors::world::Clock;
+use baton_actors::world::World;
 use baton_eth_rpc::address_index::Scope;
 use baton_eth_rpc::forward::{Forward, Member};
 use baton_eth_rpc::{self as rpc, Api, Submission, pending};
@@ -62,6 +62,15 @@ impl App for EvmApp {
     }
 
     fn open_with_reader(&self, site: &Site<'_>, record: Option<Reader>) -> Result<Opened, ExitError> {
+        self.open_with_world(site, record, World::new(Arc::new(SystemClock(0)), 0))
+    }
+
+    fn open_with_world(
+        &self,
+        site: &Site<'_>,
+        record: Option<Reader>,
+        world: World,
+    ) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
@@ -75,7 +84,7 @@ impl App for EvmApp {
         let mut shared = EvmHandle::new(Arc::clone(&chain));
         shared.senders = shared.senders.on_threads(pool::threads(settings));
         shared.pool = pool::configured(settings);
-        shared.clock = baton_evm_engine::Clock::new(|| SystemClock(0).now().0 / 1_000_000_000);
+        shared.clock = baton_evm_engine::Clock::new(move || block_seconds(&world));
         let signatures = match settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {
             true => Signatures::Any,
             false => Signatures::ReplayProtected,
@@ -266,6 +275,11 @@ fn server_address(settings: &Settings) -> Option<String> {
     settings.non_empty(table::ETH_ADDRESS).map(bindable)
 }
 
+/// Returns the Ethereum timestamp that a block would get now.
+fn block_seconds(world: &World) -> u64 {
+    world.now().0 / 1_000_000_000
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -276,5 +290,21 @@ mod tests {
         let flags = Flags([(table::ETH_ADDRESS.name, ":8545".to_owned())].into_iter().collect());
         let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
         assert_eq!(server_address(&settings).as_deref(), Some("0.0.0.0:8545"));
+    }
+
+    #[test]
+    fn calls_see_the_time_that_overrules_the_clock() {
+        use baton_messages::types::Timestamp;
+
+        struct Fast;
+        impl baton_actors::world::Clock for Fast {
+            fn now(&self) -> Timestamp {
+                Timestamp(15_400_000_000_000)
+            }
+        }
+        let world = World::new(Arc::new(Fast), 0);
+        assert_eq!(block_seconds(&world), 15_400);
+        world.correct(Some(Timestamp(1_000_000_000_000)));
+        assert_eq!(block_seconds(&world), 1_000);
     }
 }

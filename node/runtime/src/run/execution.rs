@@ -2,6 +2,7 @@
 
 use baton_actors::engine::Execution;
 use baton_actors::engine::kv::{self, Kv, View};
+use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 
@@ -28,7 +29,12 @@ impl Engine {
     /// # Errors
     ///
     /// Returns an error if the store holds another engine's state, or the engine fails to open.
-    pub(super) fn open(config: &Config, genesis: &Genesis, store: &Store) -> Result<Self, ExitError> {
+    pub(super) fn open(
+        config: &Config,
+        genesis: &Genesis,
+        store: &Store,
+        world: &World,
+    ) -> Result<Self, ExitError> {
         let kind = config.settings.value(table::ENGINE_KIND);
         app::claim(store.backend().as_ref(), &kind)?;
         let Some(app) = app::find(&kind) else {
@@ -45,7 +51,7 @@ impl Engine {
             store: store.backend(),
             queued,
         };
-        let mut app = app.open_with_reader(&site, Some(store.reader()))?;
+        let mut app = app.open_with_world(&site, Some(store.reader()), world.clone())?;
         let taken: Make<Box<dyn Execution>> = Box::new(|| unreachable!("the engine is made once"));
         let execution = Some(std::mem::replace(&mut app.engine, taken));
         Ok(Self { execution, view: None, app: Some(app) })

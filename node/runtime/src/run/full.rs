@@ -83,16 +83,16 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     }
 
     let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
+    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
     let (signer, catches_up) = (signer(&store, &genesis), config.node.aggregator);
     let archive = super::archive::reading(&mut config, &store).await?;
     // Only an archive has what a takeover needs beside a snapshot. A backup's queue is checked against every later block.
     let needs_every_block = catches_up && (archive.is_none() || store.restore_point()?.height > Height(0));
     let opened =
-        Resources::open(config, genesis, store.clone(), signer, clock.clone(), limits, needs_every_block);
+        Resources::open(config, genesis, store.clone(), signer, world.clone(), limits, needs_every_block);
     let (mut outside, for_actors) = opened.await?;
     let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
     let (alarm, alarmed) = Alarm::new();
-    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
     let following = Following {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
         metrics: following::Metrics::default(),

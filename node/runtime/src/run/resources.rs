@@ -11,7 +11,7 @@ use baton_actors::engine::kv::View;
 use baton_actors::engine::{self, Execution, SnapshotPlan};
 use baton_actors::journal::{self, Journal};
 use baton_actors::record_file::Rotation;
-use baton_actors::world::Clock;
+use baton_actors::world::World;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::GetCluster;
 use baton_messages::da::Namespace;
@@ -105,16 +105,16 @@ impl Resources {
         genesis: Genesis,
         store: Store,
         signer: Signer,
-        clock: Arc<dyn Clock>,
+        world: World,
         limits: Limits,
         needs_every_block: bool,
     ) -> Result<(Self, ForActors), ExitError> {
         let has_engine = has_engine(&config);
         let Engine { execution, view, mut app } = match has_engine {
-            true => Engine::open(&config, &genesis, &store)?,
+            true => Engine::open(&config, &genesis, &store, &world)?,
             false => Engine::default(),
         };
-        let now: journal::Now = Arc::new(move || clock.now());
+        let now: journal::Now = Arc::new(move || world.wall());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
