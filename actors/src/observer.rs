@@ -157,7 +157,8 @@ impl Handler<ForkFound> for Observer {
     /// Records the fork, which makes the node unready. Blocks at or above the fork's height never become
     /// final. The node keeps running, because one of the two branches is correct.
     fn handle(&mut self, message: ForkFound, _: &mut Context<Self>) {
-        self.fork.get_or_insert(message.reason);
+        // The syncer reports a further fork only if it is lower.
+        self.fork = Some(message.reason);
     }
 }
 

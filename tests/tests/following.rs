@@ -564,6 +564,25 @@ fn two_headers_for_one_height_are_reported_and_stop_finality() {
 }
 
 #[test]
+fn only_the_lowest_fork_is_reported() {
+    let machine = produced(13, 20);
+    let siblings = [7, 8, 9].map(|height| {
+        let real = block(&machine, height).header().clone();
+        envelope(&machine, Header { time: Timestamp(real.time.0 + 1), ..real })
+    });
+    machine.ledger.append(siblings.into());
+    let plan = FollowPlan::on(machine.another(1), Power::default());
+    sim_run(1, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("on");
+        node.until("evidence", |node| !node.reader().evidence().is_empty()).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let evidence = node.reader().evidence();
+        assert_eq!(Vec::from_iter(evidence.iter().map(|it| it.height)), [Height(7)]);
+        assert_eq!(node.observer().await.fork, Some(forks::describe(&evidence[0], false)));
+    });
+}
+
+#[test]
 fn a_conflicting_header_read_first_stops_finality_below_it() {
     let machine = produced(17, 20);
     let real = block(&machine, 7);

@@ -120,11 +120,15 @@ impl Syncer {
     }
 
     /// Stores the evidence and notifies subscribers. A full node stops finalizing at the fork, and a light
-    /// node stops following.
+    /// node stops following. Conflicts at or above a known fork are ignored.
     pub(super) fn keep(&mut self, evidence: Evidence, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let height = evidence.height;
-        follow.forked_at = Some(follow.forked_at.map_or(height, |known| known.min(height)));
+        // Two branches conflict at every later height. That evidence would leave no room for a lower fork's.
+        if follow.forked_at.is_some_and(|known| known <= height) {
+            return;
+        }
+        follow.forked_at = Some(height);
         let reason = describe(&evidence, follow.is_headers_only());
         error!(%reason, "fork found");
         let (writer, reader, metrics) = (follow.writer.clone(), self.reader.clone(), follow.metrics.clone());
