@@ -157,6 +157,9 @@ impl AdminService {
                     line.reasons.push("connections: the roster revokes its name".to_owned());
                     line.eligible = Some(false);
                 }
+                if let Some(Keys { reader, .. }) = &self.links.keys {
+                    super::forks::note(&mut status, &reader.evidence(), reader.tip().time);
+                }
                 Ok(Answer::Status(Box::new(status)))
             }
             Command::Keys => {

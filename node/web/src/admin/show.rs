@@ -172,7 +172,7 @@ fn notes(status: &Status) -> Vec<Note> {
     }
     for line in &status.members {
         for note in line.notes.iter().cloned() {
-            if health::Check::of_reason(&note).is_some() {
+            if health::Part::of_reason(&note).is_none() {
                 notes.push(Note::Warning { node: line.name.clone(), warning: note });
             } else if line.reasons.is_empty() {
                 notes.push(Note::Advisory { node: line.name.clone(), notes: note });
