@@ -8,19 +8,14 @@ use baton_messages::types::Height;
 
 use super::settings::configure;
 use super::verify::Contents;
-use crate::config::{Env, Flags, table};
+use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::keys::layout;
 use crate::{keys, start};
 
 /// Checks that a restored home would start with the backup's settings. Returns notes on those that it would lack.
 pub(super) fn check_settings(contents: &Contents) -> Result<Vec<String>, ExitError> {
-    let (mut flags, mut notes) = (Flags::default(), vec![]);
-    // A remote backup omits an address that may hold credentials.
-    if !contents.settings.setting(table::DA_ADDRESS).is_set() {
-        flags.0.insert(table::DA_ADDRESS.name, "http://localhost".to_owned());
-        notes.push("not included: da.address. Give it to the restore".to_owned());
-    }
+    let (flags, notes) = placeholders(&contents.settings);
     // The backup has the same files as a home that was just restored.
     let root = std::path::absolute(contents.files.root()).map_err(ExitError::other)?;
     let checked = configure(&root, flags, &Env::default(), contents)
@@ -28,6 +23,23 @@ pub(super) fn check_settings(contents: &Contents) -> Result<Vec<String>, ExitErr
     checked.map_err(|error| {
         ExitError::config(format!("a restore needs flags that correct the backup's settings: {error}"))
     })
+}
+
+/// Returns a placeholder and a note for each required setting that a backup withholds.
+fn placeholders(settings: &Settings) -> (Flags, Vec<String>) {
+    let mut flags = Flags::default();
+    // A remote backup omits an address that may hold credentials.
+    if !settings.setting(table::DA_ADDRESS).is_set() {
+        flags.0.insert(table::DA_ADDRESS.name, "http://localhost".to_owned());
+    }
+    // No backup has a secret from the environment.
+    if settings.non_empty(table::ARCHIVE_ACCESS_KEY_ID).is_some()
+        && settings.non_empty(table::ARCHIVE_SECRET_ACCESS_KEY).is_none()
+    {
+        flags.0.insert(table::ARCHIVE_SECRET_ACCESS_KEY.name, "withheld".to_owned());
+    }
+    let notes = flags.0.keys().map(|name| format!("not included: {name}. Give it to the restore")).collect();
+    (flags, notes)
 }
 
 /// Describes everything that a restored node needs beside the backup. Fails if a backup with private keys lacks one.
@@ -66,4 +78,27 @@ fn missing_keys(contents: &Contents) -> Result<Vec<String>, ExitError> {
         keys::parse_address(address).is_ok_and(|address| layout::holds(&contents.files, address))
     };
     Ok(needed.iter().map(hex::encode).filter(|address| !is_held(address)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_withheld_archive_secret_is_a_note() {
+        let saved = [
+            ("da.address", "http://localhost"),
+            ("archive.url", "s3://bucket"),
+            ("archive.endpoint", "http://localhost"),
+            ("archive.access_key_id", "id"),
+        ];
+        let mut flags = Flags(saved.map(|(key, value)| (key, value.to_owned())).into());
+        let settings = |flags: &Flags| Settings::gather(None, flags, &Env::default()).unwrap();
+        assert!(baton_runtime::archive::open(&settings(&flags)).is_err());
+        let (added, notes) = placeholders(&settings(&flags));
+        assert_eq!(notes, ["not included: archive.secret_access_key. Give it to the restore"]);
+        flags.0.extend(added.0);
+        assert!(baton_runtime::archive::open(&settings(&flags)).is_ok());
+        assert!(placeholders(&settings(&flags)).1.is_empty());
+    }
 }
