@@ -29,6 +29,8 @@ use crate::{init, keys, this_thread};
 const PROGRESS_BLOCKS: u64 = 100_000;
 /// Number of faults after which a verification ends.
 const MAX_FAULTS: usize = 20;
+/// Number of heads that a verification tries while retention removes their objects.
+const MAX_PASSES: usize = 5;
 /// Maximum time for which a restore watches the archive for a running member.
 const LONGEST_WATCH: Duration = Duration::from_secs(10);
 
@@ -216,10 +218,7 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
                 file.map_err(|error| archive::Error::Missing(format!("the engine's genesis ({error})"))),
             )?;
         }
-        for listed in &head.snapshots {
-            faults.add(archive.check_snapshot(listed.height).await)?;
-        }
-        check_blocks(&archive, &head, &mut faults).await?;
+        let head = check_contents(&archive, head, &mut faults).await?;
         if faults.0 > 0 {
             return Err(damaged());
         }
@@ -256,11 +255,44 @@ impl Faults {
     }
 }
 
-/// Checks the signature, the data and the parent of every block, up to the first fault.
-async fn check_blocks(archive: &Archive, head: &Head, faults: &mut Faults) -> Result<(), ExitError> {
+/// Checks snapshots and blocks, and returns the head that lists them.
+async fn check_contents(archive: &Archive, mut head: Head, faults: &mut Faults) -> Result<Head, ExitError> {
+    for _ in 0..MAX_PASSES {
+        match check_pass(archive, &head, faults).await? {
+            Some(newer) if faults.0 == 0 => head = newer,
+            _ => return Ok(head),
+        }
+        note("the leader has removed old objects: continuing with the new head");
+    }
+    Err(ExitError::retry_later(
+        "the leader removes objects faster than they are read: verify closer to the archive, or raise archive.snapshot_interval",
+    ))
+}
+
+/// Checks every snapshot, then the signature, the data and the parent of every block, up to the first lost run.
+///
+/// Returns the current head if that no longer lists an unreadable object.
+async fn check_pass(archive: &Archive, head: &Head, faults: &mut Faults) -> Result<Option<Head>, ExitError> {
+    for listed in &head.snapshots {
+        let read = archive.check_snapshot(listed.height).await;
+        if read.is_err() {
+            let now = archive.head().await.map_err(failed)?;
+            if now.genesis == head.genesis && now.snapshots.iter().all(|kept| kept.height != listed.height) {
+                return Ok(Some(now));
+            }
+        }
+        faults.add(read)?;
+    }
     let (mut height, mut parent) = (head.first, None);
     while height <= head.last {
-        let Some(run) = faults.add(archive.run_with(height, head).await)? else { break };
+        let read = archive.run_with(height, head).await;
+        if read.is_err() {
+            let now = archive.head().await.map_err(failed)?;
+            if now.genesis == head.genesis && now.first > height {
+                return Ok(Some(now));
+            }
+        }
+        let Some(run) = faults.add(read)? else { break };
         while run.has(height) {
             let header = checked(&run, height, parent.as_ref());
             parent = faults.add(header.ok_or_else(|| {
@@ -272,7 +304,7 @@ async fn check_blocks(archive: &Archive, head: &Head, faults: &mut Faults) -> Re
             height = height.next();
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 fn checked(run: &Run, height: Height, parent: Option<&Header>) -> Option<Header> {
@@ -280,4 +312,33 @@ fn checked(run: &Run, height: Height, parent: Option<&Header>) -> Option<Header>
     signed.verify_signer().ok()?;
     signed.header.validate_data(&run.data(height)?.data).ok()?;
     parent.is_none_or(|parent| signed.header.last_header_hash == parent.hash().0[..]).then_some(signed.header)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_an_object_that_is_still_listed_is_lost() {
+        let directory = tempfile::tempdir().unwrap();
+        let flags = Flags([("archive.url", directory.path().display().to_string())].into());
+        let archive = open(&Settings::gather(None, &flags, &Env::default()).unwrap()).unwrap().unwrap();
+        let head = |first: u64, snapshot: Option<u64>| {
+            let (mut head, mut listed) = (Head::default(), archive::Listed::default());
+            (head.format, head.first, head.last) = (archive::FORMAT, Height(first), Height(400));
+            if let Some(height) = snapshot {
+                listed.height = Height(height);
+                head.snapshots.push(listed);
+            }
+            head
+        };
+        let (now, mut faults) = (head(256, Some(300)), Faults(0));
+        archive.put(HEAD, serde_json::to_vec(&now).unwrap().into()).await.unwrap();
+        for old in [head(256, Some(280)), head(1, None)] {
+            assert_eq!(check_pass(&archive, &old, &mut faults).await.unwrap().as_ref(), Some(&now));
+            assert_eq!(faults.0, 0);
+        }
+        assert_eq!(check_contents(&archive, head(1, Some(280)), &mut faults).await.unwrap(), now);
+        assert_eq!(faults.0, 2, "snapshot 300 and block 256");
+    }
 }
