@@ -1,5 +1,8 @@
 //! Opens the archive of `archive.url`: a bucket or a directory through `object_store`, or a plain web server.
 
+mod role;
+#[cfg(test)]
+mod tests;
 mod web;
 
 use std::io;
@@ -8,15 +11,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::archive::{self, Archive, Objects};
+use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig};
 
 use crate::config::archive_url::ArchiveUrl;
 use crate::config::{Settings, table};
@@ -35,11 +38,13 @@ pub fn open(settings: &Settings) -> Result<Option<Archive>, ExitError> {
         Some(ArchiveUrl::Directory(root)) => {
             let prefix = Path::from_absolute_path(&root).map_err(|error| invalid(&error))?;
             let store = PrefixStore::new(LocalFileSystem::new().with_fsync(true), prefix);
-            Arc::new(Store { store: Box::new(store), root: Some(root) })
+            Arc::new(Store { store: Box::new(store), root: Some(root), is_reader: false })
         }
         Some(ArchiveUrl::Bucket { name, prefix }) => {
             let prefix = Path::from_url_path(prefix).map_err(|error| invalid(&error))?;
-            Arc::new(Store { store: Box::new(PrefixStore::new(bucket(settings, name)?, prefix)), root: None })
+            let has_no_role = std::env::var("AWS_EC2_METADATA_DISABLED")
+                .is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+            return bucket(settings, name, &prefix, AmazonS3Builder::from_env(), has_no_role).map(Some);
         }
     })))
 }
@@ -54,17 +59,24 @@ pub fn failed(error: archive::Error) -> ExitError {
     }
 }
 
-fn bucket(settings: &Settings, name: String) -> Result<AmazonS3, ExitError> {
-    let mut builder = AmazonS3Builder::from_env();
+/// Opens a bucket. `builder` holds the `AWS_` variables, and `has_no_role` forbids a request for the machine's role.
+fn bucket(
+    settings: &Settings,
+    name: String,
+    prefix: &Path,
+    mut builder: AmazonS3Builder,
+    has_no_role: bool,
+) -> Result<Archive, ExitError> {
     match (
         settings.non_empty(table::ARCHIVE_ACCESS_KEY_ID),
         settings.non_empty(table::ARCHIVE_SECRET_ACCESS_KEY),
     ) {
         (Some(id), Some(secret)) => {
             // The environment's session token belongs to other keys.
-            let places = [Key::Endpoint, Key::S3Endpoint, Key::Region, Key::VirtualHostedStyleRequest];
-            let places = places.map(|key| Some((key, builder.get_config_value(&key)?)));
-            builder = places
+            let kept =
+                [Key::Endpoint, Key::S3Endpoint, Key::Region, Key::VirtualHostedStyleRequest, Key::Checksum];
+            let kept = kept.map(|key| Some((key, builder.get_config_value(&key)?)));
+            builder = kept
                 .into_iter()
                 .flatten()
                 .fold(AmazonS3Builder::new(), |it, (key, value)| it.with_config(key, value));
@@ -99,21 +111,35 @@ fn bucket(settings: &Settings, name: String) -> Result<AmazonS3, ExitError> {
         Key::ContainerCredentialsRelativeUri,
         Key::ContainerCredentialsFullUri,
     ];
-    let has_no_role = settings.non_empty(table::ARCHIVE_ENDPOINT).is_some()
-        || std::env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
-    if has_no_role && sources.iter().all(|key| builder.get_config_value(key).is_none()) {
-        builder = builder.with_skip_signature(true);
+    let has_source = sources.iter().any(|key| builder.get_config_value(key).is_some());
+    // Object Lock requires a checksum, but not every compatible server accepts one.
+    if [Key::Endpoint, Key::S3Endpoint, Key::Checksum]
+        .iter()
+        .all(|key| builder.get_config_value(key).is_none())
+    {
+        builder = builder.with_config(Key::Checksum, "sha256");
     }
-    builder
+    let builder = builder
         .with_http_connector(web::Clients::new()?)
         .with_retry(RetryConfig {
             max_retries: 2,
             retry_timeout: Duration::from_secs(5),
             ..RetryConfig::default()
         })
-        .with_disable_bulk_delete(true)
-        .build()
-        .map_err(|error| ExitError::config(format!("archive.url: {error}")))
+        .with_disable_bulk_delete(true);
+    let build = |builder: AmazonS3Builder| -> Result<Store, ExitError> {
+        let bucket = builder.build().map_err(|error| ExitError::config(format!("archive.url: {error}")))?;
+        let is_reader = !settings.value(table::NODE_AGGREGATOR);
+        Ok(Store { store: Box::new(PrefixStore::new(bucket, prefix.clone())), root: None, is_reader })
+    };
+    if has_source || (!has_no_role && settings.non_empty(table::ARCHIVE_ENDPOINT).is_none()) {
+        return Ok(Archive(Arc::new(build(builder)?)));
+    }
+    let anonymous = build(builder.clone().with_skip_signature(true))?;
+    if has_no_role {
+        return Ok(Archive(Arc::new(anonymous)));
+    }
+    Ok(Archive(Arc::new(role::Fallback::new(anonymous, build(builder)?))))
 }
 
 /// A bucket or a directory.
@@ -121,6 +147,8 @@ struct Store {
     store: Box<dyn ObjectStore>,
     /// The directory. It is never created, because that would hide a missing mount.
     root: Option<PathBuf>,
+    /// Whether a denied block counts as missing. A sequencer must not assume that: it could sign the height again.
+    is_reader: bool,
 }
 
 baton_ports::debug_with!(Store { root });
@@ -138,13 +166,41 @@ impl Store {
 }
 
 /// Reduces an error to its cause. A server's reply can quote the request, with its credentials, and the status is public.
-fn cause(error: impl std::error::Error) -> io::Error {
+fn cause(error: impl std::error::Error + 'static) -> io::Error {
     let text = std::iter::successors(error.source(), |error| error.source())
         .last()
         .map_or(error.to_string(), ToString::to_string);
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
     let words = text.split(['<', '{']).take(1).chain(code).flat_map(str::chars);
-    io::Error::other(words.filter(|letter| !letter.is_control()).take(200).collect::<String>())
+    // `object_store` exposes the status and the URL only as text.
+    let status = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
+    let lacks_role = error.to_string().contains("/latest/api/token");
+    let kind = match status {
+        Some(status) => kind_of(status),
+        None if !lacks_role && is_unreachable(&error) => io::ErrorKind::ResourceBusy,
+        None => io::ErrorKind::Other,
+    };
+    io::Error::new(kind, words.filter(|letter| !letter.is_control()).take(200).collect::<String>())
+}
+
+/// Classifies an HTTP status. `ResourceBusy` stands for an outage, which no setting corrects.
+const fn kind_of(status: u16) -> io::ErrorKind {
+    match status {
+        401 | 403 => io::ErrorKind::PermissionDenied,
+        429 | 500 | 502..=504 => io::ErrorKind::ResourceBusy,
+        _ => io::ErrorKind::Other,
+    }
+}
+
+/// Returns whether a connection failed. An unknown name or an invalid certificate does not count.
+fn is_unreachable(error: &(dyn std::error::Error + 'static)) -> bool {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable, TimedOut};
+    let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+    matches!(
+        kind,
+        Some(ConnectionRefused | ConnectionReset | HostUnreachable | NetworkUnreachable | TimedOut)
+    ) || error.downcast_ref::<reqwest::Error>().is_some_and(reqwest::Error::is_timeout)
+        || error.source().is_some_and(is_unreachable)
 }
 
 /// Waits for the next part of a reply. The whole request may take minutes, because an object can be large.
@@ -177,12 +233,25 @@ impl Objects for Store {
             {
                 Ok(None)
             }
+            // Without the right to list, S3 denies a missing key. Only blocks are looked for.
+            Err(error @ object_store::Error::PermissionDenied { .. })
+                if self.is_reader
+                    && name.starts_with("blocks/")
+                    && error.to_string().contains("AccessDenied") =>
+            {
+                Ok(None)
+            }
             Err(error) => Err(cause(error)),
         }
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        self.store.put(&self.path(name).await?, content.into()).await.map(drop).map_err(cause)
+        let (path, mut attributes) = (self.path(name).await?, Attributes::new());
+        // These objects change under their names. A directory has no attributes.
+        if self.root.is_none() && [HEAD, HEAD_COPY, NEWEST, PROFILE].contains(&name) {
+            attributes.insert(Attribute::CacheControl, "no-cache".into());
+        }
+        self.store.put_opts(&path, content.into(), attributes.into()).await.map(drop).map_err(cause)
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
@@ -199,16 +268,5 @@ impl Objects for Store {
 
     fn list(&self, folder: &str) -> BoxStream<'static, io::Result<String>> {
         self.store.list(Some(&folder.into())).map_ok(|object| object.location.into()).map_err(cause).boxed()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_error_keeps_the_code_of_a_reply_and_not_the_quoted_request() {
-        let reply = "403 Forbidden: <?xml?><Error><Code>InvalidToken</Code><Token-0>secret</Token-0></Error>";
-        assert_eq!(cause(io::Error::other(reply)).to_string(), "403 Forbidden: InvalidToken");
     }
 }

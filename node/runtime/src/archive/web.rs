@@ -17,7 +17,7 @@ use object_store::client::{
 };
 use reqwest::{Body, Client, StatusCode, Url};
 
-use super::{cause, collect, next_part};
+use super::{cause, collect, kind_of, next_part};
 use crate::exit::ExitError;
 
 /// Maximum size of any reply, and of one that reports an error.
@@ -35,6 +35,7 @@ impl Clients {
         let remote = Url::parse("https://archive.invalid").expect("a valid URL");
         let [direct, proxied] = [Proxy::Never, Proxy::UnlessLocal(&remote)].map(|proxy| {
             let client = builder(proxy)
+                .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")))
                 .connect_timeout(Duration::from_secs(5))
                 .pool_idle_timeout(Duration::from_secs(10));
             client
@@ -97,7 +98,7 @@ impl Objects for Site {
             // A bucket that may not be listed does not reveal what is missing. Only blocks are looked for.
             StatusCode::FORBIDDEN if name.starts_with("blocks/") => Ok(None),
             StatusCode::NOT_FOUND => Ok(None),
-            status => Err(io::Error::other(format!("the server replies {status}"))),
+            status => Err(io::Error::new(kind_of(status.as_u16()), format!("the server replies {status}"))),
         }
     }
 
