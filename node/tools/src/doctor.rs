@@ -106,7 +106,7 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
         (ports, peers, da, engine)
     });
     let record = runtime.block_on(services::record(config));
-    findings.extend(runtime.block_on(archive::check(config, genesis.as_ref())));
+    findings.extend(runtime.block_on(archive::check(&config.settings, genesis.as_ref())));
     findings.extend(runtime.block_on(roster::check(config)));
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
