@@ -21,7 +21,7 @@ if [ "${1:-}" = ci ]; then
     fi
     # Test binaries are in the build directory, and cannot derive this path from their own.
     CI_PROGRAMS_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}/ci")
-    export CI_PROGRAMS_DIR
+    export CI_PROGRAMS_DIR AWS_EC2_METADATA_DISABLED=true
     # Cargo enables the features of dev-dependencies only if it builds a test. This one is small.
     if [ "$2" = build ]; then set -- "$@" --test genesis; fi
     features=failpoints

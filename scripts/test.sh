@@ -37,6 +37,8 @@ eval "$exports"
 
 # A fixed seed makes property tests repeatable. Set another seed to try other cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+# No test may look for a cloud's metadata service.
+export AWS_EC2_METADATA_DISABLED=true
 
 status=0
 lint=0
