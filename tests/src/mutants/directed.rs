@@ -52,8 +52,8 @@ pub(super) fn of(mutation: M) -> Directed {
         | M::DrainEarly
         | M::ForgetForwarded
         | M::CutMatchingEntry
-        | M::LeadBeforeOwnEntry
         | M::LocalForcedPosition => Common(include_str!("isolated-leaders.json")),
+        M::LeadBeforeOwnEntry => Common(include_str!("crashing-leaders.json")),
         M::SpeakWhileDiskHangs | M::DeafToDenial => Common(include_str!("trial-of-a-hanging-disk.json")),
         M::HangingEngineIsWell | M::LeadWithoutGuard => {
             Common(include_str!("trial-of-a-hanging-engine.json"))
