@@ -29,13 +29,14 @@ use super::backfill::Source;
 /// Number of blocks above an unsigned block that are searched for a later signature.
 const DEPTH: u64 = 64;
 
-/// Returns the next block to post to DA, if this member has missed that block's signature.
+/// Returns the next block to post to DA, or else the one after `repaired`, if this member has missed that block's signature.
 ///
 /// Signatures are recorded in height order. If a later block has a signature, the missing one will therefore
 /// not arrive through the log.
-pub(super) fn passed_over(reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
+fn passed_over(reader: &Reader, repaired: Option<Height>) -> Result<Option<(Height, Hash)>, StoreError> {
     let (done, initial, tip) = (reader.da_progress(), reader.initial_height(), reader.tip().height);
-    for done in [done.headers, done.data] {
+    let repaired = repaired.filter(|height| *height > done.headers);
+    for done in [done.headers, done.data].into_iter().chain(repaired) {
         let height = done.next().max(initial);
         if height >= tip || reader.signature(height)?.is_some() {
             continue;
@@ -117,6 +118,8 @@ struct Retry {
 #[derive(Debug, Default)]
 pub(super) struct SignatureRepair {
     busy: bool,
+    /// The height of the last repair. A snapshot can skip the signatures of consecutive blocks.
+    repaired: Option<Height>,
     /// The inclusive range of scanned heights. `None` before the first scan.
     seen: Option<(Height, Height)>,
     /// Signatures waiting for a retry, each with exponential backoff.
@@ -132,7 +135,7 @@ impl SignatureRepair {
 
     /// Returns the next block without a signature, and the number of earlier attempts for it.
     fn next(&mut self, reader: &Reader) -> Result<Option<(Height, Hash, u32)>, StoreError> {
-        if let Some((height, hash)) = passed_over(reader)?
+        if let Some((height, hash)) = passed_over(reader, self.repaired.take())?
             && self.retries.iter().all(|retry| retry.height != height)
         {
             return Ok(Some((height, hash, 0)));
@@ -266,6 +269,7 @@ impl Syncer {
             match got {
                 Ok(()) => {
                     info!(height = height.0, "fetched a signature that was missing after a snapshot");
+                    this.signature_repair.repaired = Some(height);
                     this.begin_signature_repair(ctx);
                 }
                 Err(error) => {
