@@ -619,10 +619,11 @@ impl Syncer {
             follow.release_cursor(true);
         }
         let writer = self.follow.as_ref().map(super::follow::Following::writer);
-        let engine = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
+        // An engine at an unknown position may hold an earlier snapshot. The store is settled when it is located.
+        let engine = self.position.as_ref().map(|(height, _)| *height);
         // Remove the snapshot's files, because they may have caused the failure.
         let removed = async move {
-            if let Some(writer) = writer
+            if let Some((writer, engine)) = writer.zip(engine)
                 && let Err(error) = writer.settle_base(engine).await
             {
                 warn!(%error, height = height.0, "failed to reset the store after a rejected snapshot");
