@@ -20,7 +20,7 @@ pub fn limit(block_time: Duration) -> Duration {
     Duration::from_millis((block_time.min(Duration::from_millis(100)) / 8).subsec_millis().into())
 }
 
-/// What the next round waits for.
+/// The condition that starts the next round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gathering {
     requests: usize,

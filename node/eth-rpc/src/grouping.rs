@@ -32,7 +32,7 @@ struct State<T> {
     gather_within: Duration,
     /// Number of groups that are being stored.
     in_flight: usize,
-    /// What the last stored group makes the open one wait for.
+    /// The condition that closes the open group, derived from the last stored one.
     gathering: Option<Gathering>,
     txs: Vec<T>,
     /// Each waiting submission's number of transactions and reply channel.

@@ -183,7 +183,7 @@ fn cause(error: impl std::error::Error + 'static) -> io::Error {
     io::Error::new(kind, words.filter(|letter| !letter.is_control()).take(200).collect::<String>())
 }
 
-/// Classifies an HTTP status. `ResourceBusy` stands for an outage, which no setting corrects.
+/// Classifies an HTTP status. `ResourceBusy` means an outage, which no setting corrects.
 const fn kind_of(status: u16) -> io::ErrorKind {
     match status {
         401 | 403 => io::ErrorKind::PermissionDenied,

@@ -13,7 +13,7 @@ use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run, listed_seeds, sto
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Starts a lazy Ethereum chain, and waits until its log stands still. Also returns its leader.
+/// Starts a lazy Ethereum chain, and waits until its log stops growing. Also returns its leader.
 fn idle(seed: u64) -> (Cluster, usize) {
     let plan = ClusterPlan {
         app: ChainApp::new(EvmChain),

@@ -14,7 +14,7 @@ use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Starts an Ethereum chain whose log stands still. Also returns its leader.
+/// Starts an Ethereum chain whose log does not grow. Also returns its leader.
 fn paused(seed: u64) -> (Cluster, usize) {
     let mut plan = ClusterPlan {
         app: ChainApp::new(EvmChain),
