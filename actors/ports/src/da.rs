@@ -64,6 +64,12 @@ pub trait DaLayer {
     fn has_mempool(&self) -> bool {
         false
     }
+
+    /// Returns the id of the network that the last head came from, such as Celestia's chain id. A member uses only
+    /// the network that holds its chain. A layer without ids is not checked.
+    fn network(&self) -> Option<String> {
+        None
+    }
 }
 
 /// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.
