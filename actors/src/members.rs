@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod pausing;
 pub(crate) mod pledge;
 pub(crate) mod process_voter;
+pub(crate) mod query;
 pub(crate) mod question;
 pub(crate) mod record;
 pub mod removal;

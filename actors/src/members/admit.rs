@@ -54,33 +54,15 @@ pub use self::MemberStatus as Standing;
 pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
     match request {
         Request::Identify | Request::Join { .. } => Ok(()),
-        Request::Raft(_)
-        | Request::Condition(_)
-        | Request::Forward { .. }
-        | Request::Fetch { .. }
-        | Request::Pause { .. }
-        | Request::Peer { .. }
-        | Request::Admit(_)
-        | Request::App(_)
-        | Request::Control(_)
-        | Request::Accepted
-        | Request::Offers { .. }
-        | Request::Chunk { .. }
-        | Request::History(_)
-        | Request::HistoryView
-        | Request::Keys
-        | Request::ReadIndex
-        | Request::DaHead
-        | Request::Timing { .. }
-        | Request::Reserved
-        | Request::Hint(_)
-        | Request::Report(_)
-        | Request::ClusterSettings
-        | Request::Status(..)
-        | Request::Settings => match known {
-            Some(known) if !known.eq_ignore_ascii_case(name) => Err(Denial::Impostor),
-            Some(_) | None => Ok(()),
-        },
+        _ => check_name(known, name),
+    }
+}
+
+/// Checks the caller's name like [`admit_name`], without exemptions.
+pub(crate) fn check_name(known: Option<&str>, name: &str) -> Result<(), Denial> {
+    match known {
+        Some(known) if !known.eq_ignore_ascii_case(name) => Err(Denial::Impostor),
+        Some(_) | None => Ok(()),
     }
 }
 

@@ -23,11 +23,9 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::denial::Denial;
+use super::query::{Inquiry, Query};
 use super::transport::Class;
-use super::wire::{self, Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
-
-/// The request for a member's [`DaEvidence`].
-pub(super) const EVIDENCE: (Request, u8) = (Request::Reserved, 0);
+use super::wire::{Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
 
 /// An encoded request whose reply is an `R`.
 #[derive(Clone)]
@@ -54,7 +52,7 @@ macro_rules! questions {
                 $($answer => Some($value),)+
                 _ => None,
             };
-            Question { request: wire::encode(&$request), class: Class::$class, within: None, reply }
+            Question { request: Inquiry::from($request).encode(), class: Class::$class, within: None, reply }
         }
     )*};
 }
@@ -71,10 +69,9 @@ questions! {
         Answer::Vote { granted, .. } => granted;
     cluster_settings() -> Option<ClusterSettings> =
         Bulk(Request::ClusterSettings), Answer::ClusterSettings(it) => it;
-    clock() -> Option<ClockReading> = Urgent(Request::Reserved), Answer::App(it) => codec::decode(&it).ok();
-    tip(own: TipReport) -> Option<TipReport> =
-        Urgent((Request::Reserved, own)), Answer::App(it) => codec::decode(&it).ok();
-    evidence() -> Option<DaEvidence> = Urgent(EVIDENCE), Answer::App(it) => codec::decode(&it).ok();
+    clock() -> Option<ClockReading> = Urgent(Query::Clock), Answer::App(it) => codec::decode(&it).ok();
+    tip(own: TipReport) -> Option<TipReport> = Urgent(Query::Tip(own)), Answer::App(it) => codec::decode(&it).ok();
+    evidence() -> Option<DaEvidence> = Urgent(Query::Evidence), Answer::App(it) => codec::decode(&it).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -121,7 +118,7 @@ mod tests {
         assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
         let mut shown = DaEvidence::default();
         (shown.log_end, shown.is_highest) = (Height(7), true);
-        assert_eq!(evidence().request[..], [1, 14, 0]);
+        assert_eq!(evidence().request[..], [1, 26, 2]);
         assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
     }
 
@@ -135,7 +132,7 @@ mod tests {
     #[test]
     fn a_question_accepts_only_its_own_kind_of_reply() {
         let (question, body) = (control("a".into()), Bytes::from("b"));
-        assert_eq!(wire::request(&question.request), Ok(Request::Control("a".into())));
+        assert_eq!(Inquiry::decode(&question.request), Ok(Request::Control("a".into()).into()));
         assert_eq!((question.reply)(Answer::App(body.clone())), None);
         assert_eq!((question.reply)(Answer::Control(body.clone())), Some(body));
     }

@@ -107,8 +107,7 @@ pub enum Request {
         /// The SHA-256 hash of the chunk.
         hash: Hash,
     },
-    /// Requests the receiver's clock. The reply is [`Answer::App`] with an encoded `ClockReading`. If a `TipReport`
-    /// follows, it requests the receiver's report instead. Earlier versions reserved this variant, and deny it.
+    /// The wire form of the queries for a clock and for a tip, which `members/query.rs` converts.
     Reserved,
     /// The block that the leader's engine built. The reply is [`Answer::Taken`].
     Hint(BuildHint),

@@ -97,3 +97,13 @@ fn has_other_leader(shared: &ClusterState, view: &View, caller: MemberId) -> boo
         false => leader != caller && shared.is_active_leader(leader),
     })
 }
+
+/// Returns whether the caller is the new disk of a member, which a repair adds instead of a join.
+pub(super) fn awaits_repair(shared: &ClusterState, caller: &Caller) -> bool {
+    let (Some(view), Some(roster)) = (shared.view(), shared.reader().roster()) else { return false };
+    let membership = view.membership_config.membership();
+    roster.repair_after.is_some()
+        && roster.names(&caller.name)
+        && membership.get_node(&caller.id).is_none()
+        && membership.nodes().any(|(_, member)| member.name == caller.name)
+}

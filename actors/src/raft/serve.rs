@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::cluster::{ChangeError, ConditionReceived, ForwardedTxs, MemberChange};
+use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
@@ -16,8 +16,9 @@ use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 use super::requests::{pausing, read_index, relaying};
-use super::{membership, roster, settings_record};
+use super::{roster, settings_record};
 use crate::members::admit::{self, Denial, MemberStatus};
+use crate::members::query::{Inquiry, Query};
 use crate::members::services::{
     Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
     timing, tips,
@@ -40,11 +41,14 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
         Box::pin(async move {
             let services = services.ok_or_else(|| Denial::Stopped.to_string())?;
             let name = caller.name.clone();
-            let request = wire::request(&bytes).map_err(malformed);
-            let tip = if request.is_err() { tips::request(&bytes) } else { None };
-            let request = tip.map_or(request, |_| Ok(Request::Reserved));
-            let is_typed = matches!(&request, Ok(Request::Condition(report)) if report.command_version >= SHARED_VERSION);
-            let answered = async { answer(&services, &caller, request?, tip).await };
+            let inquiry = Inquiry::decode(&bytes).map_err(malformed);
+            let is_typed = matches!(&inquiry, Ok(Inquiry::Request(Request::Condition(report))) if report.command_version >= SHARED_VERSION);
+            let answered = async {
+                match inquiry? {
+                    Inquiry::Request(request) => answer(&services, &caller, request).await,
+                    Inquiry::Query(query) => answer_query(&services, &caller, query).await,
+                }
+            };
             let Refusal { denial, reason } = match answered.await {
                 Ok(answer) => return Ok(wire::encode(&answer)),
                 Err(refusal) => refusal,
@@ -93,21 +97,37 @@ fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
 
-async fn answer(
-    services: &Services,
-    caller: &Caller,
-    request: Request,
-    tip: Option<tips::Query>,
-) -> Result<Answer, Refusal> {
+/// Returns the caller's name in the membership. An entry without an address has none, because it dates from when the
+/// member was a standalone node, and the member may have been renamed since. See `ClusterState::name_of`.
+fn recorded_name<'a>(view: Option<&'a View>, caller: &Caller) -> Option<&'a str> {
+    let member = view?.membership_config.membership().get_node(&caller.id)?;
+    (!member.address.is_empty()).then_some(member.name.as_str())
+}
+
+async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Result<Answer, Refusal> {
+    let (here, view) = services.cluster.here();
+    let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
+    // A node that reopens its store knows no members, but its clock still counts.
+    if caller_status == MemberStatus::Stranger && (here.initialised || query != Query::Clock) {
+        return Err(Denial::Stranger.into());
+    }
+    admit::check_name(recorded_name(view.as_ref(), caller), &caller.name)?;
+    services.cluster.metrics.record_contact(&caller.name);
+    Ok(Answer::App(match query {
+        Query::Clock => wire::encode(&clocks::answer(services)?),
+        Query::Tip(report) => {
+            wire::encode(&tips::compare(services, &caller.name, caller_status, report).await?)
+        }
+        Query::Evidence => wire::encode(&tips::evidence(services).await?),
+    }))
+}
+
+async fn answer(services: &Services, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
     let shared = &services.cluster;
     let (here, view) = shared.here();
     let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
     admit::admit(&here, caller.id, caller_status, &request)?;
-    let member = view.as_ref().and_then(|view| view.membership_config.membership().get_node(&caller.id));
-    // Skip the name check for a membership entry without an address. Such an entry dates from when the member
-    // was a standalone node, and the member may have been renamed since. See `ClusterState::name_of`.
-    let member = member.filter(|member| !member.address.is_empty());
-    admit::admit_name(member.map(|member| &*member.name), &caller.name, &request)?;
+    admit::admit_name(recorded_name(view.as_ref(), caller), &caller.name, &request)?;
     admit_disk(shared, caller, caller_status, &request, view.as_ref())?;
     if let Some(reason) = roster::refusal(shared, view.as_ref(), caller, &request) {
         shared.metrics.deny(Denial::Stranger);
@@ -178,12 +198,8 @@ async fn answer(
         Request::Timing { millis } => {
             Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
-        Request::Reserved => Ok(Answer::App(match tip {
-            Some(query) => tips::answer(services, &caller.name, caller_status, query).await?,
-            None => clocks::answer(services)?,
-        })),
-        // `wire::request` never returns `Status`.
-        Request::Status(..) => Err(Denial::Malformed.into()),
+        // `Inquiry::decode` converts these.
+        Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             hints::receive(services, caller.id, hint);
             Ok(Answer::Taken)
@@ -432,25 +448,19 @@ async fn join(
     if !leads {
         return Err(JoinRefusal::NotLeader(shared.hint()));
     }
+    if roster::awaits_repair(shared, caller) {
+        return Err(JoinRefusal::Refused(format!(
+            "member {} exists with another storage: outside maintenance, the leader adds the new disk at that \
+             member's address once the old one has been silent for `repair-after`",
+            caller.name
+        )));
+    }
     let change = MemberChange::Add { name: member.name.clone(), address: member.address.clone() };
     let identity = wire::Identity { member, cluster: caller.cluster, ..wire::Identity::default() };
     match change::carry_out(shared, &change, None, false, Some(identity)).await {
         Ok(version) => {
             info!(name = %caller.name, storage = %caller.storage, version = version.0, "a node joined as a learner");
             Ok(())
-        }
-        Err(ChangeError::Refused(reason))
-            if reason == membership::Refusal::OtherStorage(caller.name.clone()).to_string()
-                && shared
-                    .reader()
-                    .roster()
-                    .is_some_and(|it| it.repair_after.is_some() && it.names(&caller.name)) =>
-        {
-            Err(JoinRefusal::Refused(format!(
-                "member {} exists with another storage: outside maintenance, the leader adds the new disk at that \
-                 member's address once the old one has been silent for `repair-after`",
-                caller.name
-            )))
         }
         Err(error) => {
             warn!(name = %caller.name, storage = %caller.storage, %error, "cannot add a node that requested to join");

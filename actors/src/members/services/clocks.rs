@@ -1,19 +1,18 @@
 //! Reads the other members' clocks. A member of an earlier version denies the request, and is omitted.
 
 use baton_messages::clock::{ClockReading, READING_TIMEOUT};
-use bytes::Bytes;
 
 use super::Services;
 use crate::members::denial::Denial;
+use crate::members::question;
 use crate::members::shared::ClusterState;
-use crate::members::{question, wire};
 
 pub(crate) async fn collect(shared: &ClusterState) -> Vec<ClockReading> {
     let replies = shared.ask_all(shared.others(), &question::clock().within(READING_TIMEOUT)).await;
     replies.filter_map(|(_, reading)| reading).collect()
 }
 
-pub(crate) fn answer(services: &Services) -> Result<Bytes, Denial> {
+pub(crate) fn answer(services: &Services) -> Result<ClockReading, Denial> {
     let world = services.registered.clock.get().ok_or(Denial::Stopped)?;
-    Ok(wire::encode(&ClockReading::new(world.wall(), world.is_steady())))
+    Ok(ClockReading::new(world.wall(), world.is_steady()))
 }

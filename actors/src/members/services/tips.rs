@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::codec;
-use baton_messages::tips::{GetDaEvidence, MemberTip, TipReport, TipSurvey};
+use baton_messages::tips::{DaEvidence, GetDaEvidence, MemberTip, TipReport, TipSurvey};
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
-use bytes::Bytes;
 use openraft::{Instant, ServerState};
 
 use super::Services;
@@ -15,16 +13,8 @@ use crate::members::admit::MemberStatus;
 use crate::members::denial::Denial;
 use crate::members::question;
 use crate::members::shared::{ClusterState, View};
-use crate::members::wire::{self, Request};
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
-
-/// A request that is encoded behind [`Request::Reserved`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Query {
-    Compare(TipReport),
-    Evidence,
-}
 
 pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipSurvey> {
     let had_leader = shared.view().is_some_and(|view| leads(shared, &view) || follows(shared, &view));
@@ -66,35 +56,20 @@ fn follows(shared: &ClusterState, view: &View) -> bool {
     shared.live_leader(view).is_some_and(|leader| leader != shared.id())
 }
 
-/// Decodes a request of this service.
-pub(crate) fn request(bytes: &[u8]) -> Option<Query> {
-    match codec::decode(bytes) {
-        Ok((Request::Reserved, report)) => Some(Query::Compare(report)),
-        _ => (wire::encode(&question::EVIDENCE) == bytes).then_some(Query::Evidence),
-    }
-}
-
-pub(crate) async fn answer(
+/// Passes a member's report to the lookout, and returns this node's.
+pub(crate) async fn compare(
     services: &Services,
     name: &str,
     status: MemberStatus,
-    query: Query,
-) -> Result<Bytes, Denial> {
-    if status == MemberStatus::Stranger {
-        return Err(Denial::Stranger);
-    }
-    let reply = match query {
-        Query::Compare(report) => {
-            let lookout = services.registered.tips.get().ok_or(Denial::Stopped)?;
-            let own = lookout.send(member_tip(name, status, report)).timeout(REPLY_WITHIN);
-            own.await.map(|own| wire::encode(&own))
-        }
-        Query::Evidence => {
-            let lookout = services.registered.evidence.get().ok_or(Denial::Stopped)?;
-            lookout.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map(|own| wire::encode(&own))
-        }
-    };
-    reply.map_err(|_| Denial::Busy)
+    report: TipReport,
+) -> Result<TipReport, Denial> {
+    let lookout = services.registered.tips.get().ok_or(Denial::Stopped)?;
+    lookout.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
+}
+
+pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> {
+    let lookout = services.registered.evidence.get().ok_or(Denial::Stopped)?;
+    lookout.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 
 fn member_tip(name: &str, status: MemberStatus, report: TipReport) -> MemberTip {
