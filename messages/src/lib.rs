@@ -26,6 +26,7 @@ pub mod mutation;
 pub mod p2p;
 pub mod raft;
 pub mod reads;
+pub mod reason;
 pub mod relay;
 pub mod repair;
 pub mod report;

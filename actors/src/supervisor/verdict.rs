@@ -4,6 +4,7 @@
 //! interface for operators use this one list of reasons.
 
 use actix::{Context, Handler};
+use baton_messages::reason::ReasonsFound;
 use baton_ports::health::{Check, Checked};
 use tracing::{info, warn};
 
@@ -44,6 +45,17 @@ impl Handler<Checked> for Supervisor {
         }
         self.checks.insert(check, reasons);
         self.review(ctx);
+    }
+}
+
+impl Handler<ReasonsFound> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, ReasonsFound { kind, texts, .. }: ReasonsFound, ctx: &mut Context<Self>) {
+        let part = kind.row().fallback.and_then(|kind| super::Part::of_reason(kind.name()));
+        if let Some(part) = part {
+            self.health(part, texts.into_iter().next(), ctx);
+        }
     }
 }
 
