@@ -30,6 +30,7 @@ define_step build 120 build
 define_seeded histories 120 30 1000 'run simulated histories::'
 define_seeded seeds 60 10 200 'run simulated --skip histories:: --skip trust::'
 define_step record 60 'scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::'
+define_step proofs 30 'BATON_PROOF_CHANGES=29000 run simulated proofs::cost::'
 define_step mutations 120 'scripts/sim.sh mutations'
 define_step kills 90 'BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 \
     run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::'

@@ -15,6 +15,7 @@ mod layering;
 mod light;
 mod one_node;
 mod p2p;
+mod proofs;
 mod replaced;
 mod slow_blocks;
 mod storage_faults;

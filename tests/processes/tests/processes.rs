@@ -33,6 +33,7 @@ mod evm_full_node;
 mod evm_history;
 mod evm_kill;
 mod evm_long;
+mod evm_proofs;
 mod follow;
 mod follow_p2p;
 mod follow_snapshot;

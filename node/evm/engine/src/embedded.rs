@@ -50,7 +50,7 @@ use crate::execution::filter::Filter;
 use crate::execution::pace::Pace;
 use crate::state::records::{HEAD, block_record, head, root};
 use crate::state::tables::{self, BlockRecord, Head, Key, damaged};
-use crate::state::{self, State};
+use crate::state::{self, State, checkpoints};
 
 /// Key under which the key-value app, another engine, stores its position. If this key exists, the store
 /// belongs to that app.
@@ -76,6 +76,7 @@ impl Default for Config {
 pub struct Evm {
     pub(crate) backend: Arc<dyn Backend>,
     config: Config,
+    checkpoints: Option<checkpoints::Config>,
     pub(crate) shared: EngineSide,
     /// The engine's in-memory state. `None` before `init_chain`.
     at: Option<LoadedState>,
@@ -101,6 +102,7 @@ pub(crate) struct LoadedState {
     pub(crate) head: Head,
     block: BlockRecord,
     pub(crate) state: State,
+    checkpoints: checkpoints::Writer,
 }
 
 /// Reason why the engine's state cannot be opened.
@@ -124,7 +126,7 @@ impl LoadedState {
             || damaged("a block", &format!("that of the engine's position {} is missing", head.number));
         let block = block_record(backend, head.number)?.ok_or_else(missing)?;
         let state = State::new(block.header.state_root);
-        Ok(Some(Self { head, block, state }))
+        Ok(Some(Self { head, block, state, checkpoints: Default::default() }))
     }
 }
 
@@ -179,6 +181,7 @@ impl Evm {
         Ok(Self {
             backend,
             config,
+            checkpoints: None,
             shared,
             at,
             needs_reload: false,
@@ -190,6 +193,13 @@ impl Evm {
             importing,
             record: None,
         })
+    }
+
+    /// Keeps trie checkpoints from the next block on, which bound the work per proof. With `None`, the default, the
+    /// next block removes all checkpoints.
+    #[must_use]
+    pub fn with_checkpoints(self, checkpoints: Option<checkpoints::Config>) -> Self {
+        Self { checkpoints, ..self }
     }
 
     fn loaded_state(&mut self) -> Result<Option<&mut LoadedState>, EngineError> {
@@ -269,6 +279,7 @@ impl Evm {
         prune_states(self.backend.as_ref(), &mut batch, &mut head, number.saturating_sub(keep))?;
         // The state in memory is now ahead of the store, and must be reloaded if the write fails.
         (at.state, self.needs_reload) = (state, true);
+        at.checkpoints.add_block(self.backend.as_ref(), &mut batch, self.checkpoints, &record, &head)?;
         self.commit(batch, head, Some(record))?;
         self.pace.finished(changes, sealing + began.elapsed());
         let results = skipped.iter().map(|skipped| match skipped {
@@ -288,7 +299,8 @@ impl Evm {
         let root = record.header.state_root;
         let rules = chain.rules_of(&record.header);
         let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
-        self.at = Some(LoadedState { head: head.clone(), block: record, state });
+        self.at =
+            Some(LoadedState { head: head.clone(), block: record, state, checkpoints: Default::default() });
         self.needs_reload = true;
         self.commit(batch, head, None)?;
         Ok(root)
@@ -302,6 +314,7 @@ impl Evm {
         let (number, record) = (at.head.number, at.block.clone());
         let mut batch = Batch::default();
         let root = at.state.take_back(backend.as_ref(), &mut batch, number)?;
+        at.checkpoints.revert_block(backend.as_ref(), &mut batch, &record)?;
         let missing = || EngineError::Corrupt(format!("block {} is missing", number - 1));
         let parent = block_record(backend.as_ref(), number - 1)?.ok_or_else(missing)?;
         if root != parent.header.state_root {

@@ -6,6 +6,7 @@
 //! When a block overwrites a value, the old value is saved under the block's number. The saved values form
 //! the undo log, which is used for rollbacks and historical queries.
 
+pub mod checkpoints;
 pub mod database;
 mod earned;
 pub mod proof;

@@ -30,6 +30,7 @@ use crate::{Chain, Config, Evm, EvmHandle};
 
 mod building;
 mod caching;
+mod checkpoints;
 mod ethereum;
 mod extensions;
 mod history;

@@ -16,6 +16,7 @@ use baton_eth_rpc::forward::{Forward, Member};
 use baton_eth_rpc::{self as rpc, Api, Submission, pending};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::pool::{Signatures, StoreLedger};
+use baton_evm_engine::state::checkpoints;
 use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
@@ -98,7 +99,7 @@ impl App for EvmApp {
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open(Arc::clone(store), shared.clone(), config).map_err(|error| refusal(&path, error))?;
-        let engine = engine.with_settings_record(record);
+        let engine = engine.with_settings_record(record).with_checkpoints(trie_checkpoints(settings));
         if let Some(warning) = genesis::unused_recipient(settings, shared.fee_recipient()) {
             tracing::warn!(warning, "check the configuration");
         }
@@ -223,6 +224,7 @@ impl App for EvmApp {
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open_for_repair(Arc::clone(store), shared, config).map_err(|error| refusal(&path, error))?;
+        let engine = engine.with_checkpoints(trie_checkpoints(settings));
         let fault = engine.wrong_rules()?.map(|wrong| Fault {
             valid_up_to: match wrong {
                 WrongRules::Above(height) | WrongRules::Extension(height) => Some(height),
@@ -258,6 +260,11 @@ impl App for EvmApp {
 #[doc(hidden)]
 pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::Chain, ExitError> {
     genesis::read(&genesis::path(files, settings))
+}
+
+fn trie_checkpoints(settings: &Settings) -> Option<checkpoints::Config> {
+    let is_enabled = settings.value(table::NODE_ARCHIVE) || settings.value(table::ETH_PROOF_CHECKPOINTS);
+    is_enabled.then(|| checkpoints::Config::keeping(settings.value(table::ETH_PROOF_BLOCKS)))
 }
 
 /// Converts an error from opening the engine with the genesis file at `path`.

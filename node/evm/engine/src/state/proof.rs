@@ -1,8 +1,9 @@
 //! Merkle proofs for accounts and storage slots, at the latest or a recent block.
 //!
-//! Only the latest tries are stored on disk. The tries of an older block are rebuilt in memory by reverting
-//! the changes of all later blocks.
+//! The tries of an older block are rebuilt in memory by reverting the changes of later blocks. The rebuild starts at
+//! the next [checkpoint](super::checkpoints), or at the last executed block if there is none.
 
+mod base;
 mod overlay;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +14,11 @@ use alloy_trie::EMPTY_ROOT_HASH;
 use baton_storage::{Backend, Family, StoreError, View};
 use bytes::Bytes;
 
+use self::base::Base;
 #[doc(hidden)]
 pub use self::overlay::Overlay;
 use super::tables::{self, Account, Head, SlotName, damaged};
-use super::{StoredNodes, records};
+use super::{checkpoints, records, slot_leaf};
 use crate::state;
 
 /// Maximum age of a block whose tries are rebuilt without a view of the store, in blocks. Matches geth.
@@ -50,13 +52,12 @@ pub type Keys = BTreeMap<Address, BTreeSet<U256>>;
 /// The state tries after a given block. Its methods fail if the store cannot be read, or `allow` refuses.
 #[doc(hidden)]
 pub struct Trees<'a> {
-    backend: &'a dyn Backend,
-    view: Option<&'a dyn View>,
+    base: Base<'a>,
     number: u64,
     state_root: B256,
-    /// The block whose tries are stored.
-    head: u64,
-    /// The accounts and slots that the blocks up to `head` have changed.
+    /// The block whose tries `base` holds.
+    base_number: u64,
+    /// The accounts and slots that the blocks up to `base_number` have changed.
     changed: Keys,
 }
 
@@ -119,24 +120,26 @@ impl<'a> Trees<'a> {
         allow: Allow<'_>,
     ) -> Result<Self, StoreError> {
         let head = match view {
-            Some(view) => overlay::get(view, Family::KvMeta, records::HEAD)?
+            Some(view) => base::first(view, Family::KvMeta, records::HEAD, records::HEAD)?
                 .map(|bytes| tables::decode::<Head>("the engine's position", &bytes))
                 .transpose()?,
             None => records::head(backend)?,
         };
         let (head, mut changed) = (head.map_or(0, |head| head.number), Keys::new());
-        for number in header.number + 1..=head {
+        let checkpoint = checkpoints::next(backend, header.number, head)?;
+        let (base, base_number) = (Base { backend, view, checkpoint }, checkpoint.unwrap_or(head));
+        for number in header.number + 1..=base_number {
             add_changes(backend, number, &mut changed, allow)?;
         }
-        Ok(Self { backend, view, number: header.number, state_root: header.state_root, head, changed })
+        Ok(Self { base, number: header.number, state_root: header.state_root, base_number, changed })
     }
 
     /// Rebuilds the account trie.
     pub fn accounts(&self, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
-        let backend = self.backend;
-        let head =
-            records::block_record(backend, self.head)?.ok_or_else(|| damaged("a block", &"missing"))?;
-        let mut trie = Overlay::new(StoredNodes { backend, owner: None }, self.view, head.header.state_root);
+        let backend = self.base.backend;
+        let block = records::block_record(backend, self.base_number)?
+            .ok_or_else(|| damaged("a block", &"missing"))?;
+        let mut trie = Overlay::new(self.base, None, block.header.state_root);
         let addresses: Vec<Address> = self.changed.keys().copied().collect();
         trie.revert(
             addresses,
@@ -152,13 +155,12 @@ impl<'a> Trees<'a> {
 
     /// Rebuilds the storage trie of an account.
     pub fn storage(&self, address: Address, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
-        let backend = self.backend;
+        let backend = self.base.backend;
         let root_after = |number| {
             let account = state::account_at(backend, address, number);
             account.map(|account| account.map_or(EMPTY_ROOT_HASH, |account| account.storage_root))
         };
-        let stored = StoredNodes { backend, owner: Some(address) };
-        let mut trie = Overlay::new(stored, self.view, root_after(self.head)?);
+        let mut trie = Overlay::new(self.base, Some(address), root_after(self.base_number)?);
         let slots: Vec<U256> = self.changed.get(&address).into_iter().flatten().copied().collect();
         trie.revert(
             slots,
@@ -169,23 +171,40 @@ impl<'a> Trees<'a> {
         if trie.root() == root_after(self.number)? { Ok(trie) } else { Err(changed("the storage")) }
     }
 
+    /// Fails if the block's state has been pruned or rolled back. The undo log then yields another block's values.
+    pub fn check_retained(&self) -> Result<(), StoreError> {
+        let is_retained = |head: Head| (head.oldest..=head.number).contains(&self.number);
+        if records::head(self.base.backend)?.is_some_and(is_retained) {
+            Ok(())
+        } else {
+            Err(changed("the state"))
+        }
+    }
+
     /// Proves an account and some of its slots.
     pub fn prove(&self, address: Address, slots: &[U256], allow: Allow<'_>) -> Result<Proof, StoreError> {
-        let mut storage = self.storage(address, allow)?;
+        let stored = state::account_at(self.base.backend, address, self.number)?;
+        let (account, mut storage) = (stored.unwrap_or(Account::EMPTY), self.storage(address, allow)?);
+        if storage.root() != account.storage_root {
+            return Err(changed("the storage"));
+        }
         let slots = slots.iter().map(|slot| {
-            Ok((state::slot_at(self.backend, address, *slot, self.number)?, storage.prove(slot_key(*slot))?))
+            let value = state::slot_at(self.base.backend, address, *slot, self.number)?;
+            Ok((value, storage.prove_leaf(slot_key(*slot), (!value.is_zero()).then(|| slot_leaf(value)))?))
         });
         Ok(Proof {
             slots: slots.collect::<Result<_, StoreError>>()?,
-            account: state::account_at(self.backend, address, self.number)?.unwrap_or(Account::EMPTY),
-            nodes: self.accounts(allow)?.prove(keccak256(address))?,
+            account,
+            nodes: self
+                .accounts(allow)?
+                .prove_leaf(keccak256(address), stored.as_ref().map(Account::leaf))?,
         })
     }
 
     /// Returns the nodes that are needed to execute the next block and to compute its state root. `keys` are the
     /// accounts and slots that it reads; those that it changes are added.
     pub fn witness(&self, keys: &mut Keys, allow: Allow<'_>) -> Result<BTreeSet<Bytes>, StoreError> {
-        let (backend, next) = (self.backend, self.number + 1);
+        let (backend, next) = (self.base.backend, self.number + 1);
         add_changes(backend, next, keys, allow)?;
         let (mut nodes, mut accounts) = (BTreeSet::new(), vec![]);
         for (address, slots) in &*keys {

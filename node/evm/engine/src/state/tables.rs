@@ -5,7 +5,7 @@
 //! - `KvState`: current and historical state, blocks, receipts and indexes, including those of the JSON-RPC
 //!   server
 //! - `KvTree`: trie nodes
-//! - `KvUndo`: the accounts and slots that each block changed
+//! - `KvUndo`: the accounts and slots that each block changed, and [trie checkpoints](super::checkpoints)
 //! - `KvMeta`: the engine's progress, such as its last executed block (`Head`)
 
 use alloy_consensus::Header;

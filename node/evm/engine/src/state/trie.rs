@@ -171,6 +171,15 @@ impl Trie {
     ///
     /// Returns an error if a node cannot be read or is corrupt.
     pub fn prove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<Vec<Bytes>, StoreError> {
+        self.lookup(nodes, key).map(|(proof, _)| proof)
+    }
+
+    /// Like `prove`, but also returns the proved value.
+    pub(crate) fn lookup(
+        &mut self,
+        nodes: &dyn Nodes,
+        key: B256,
+    ) -> Result<(Vec<Bytes>, Option<Vec<u8>>), StoreError> {
         let (mut proof, key) = (vec![], Nibbles::unpack(key));
         let (mut link, mut path) = (&mut self.root, Nibbles::default());
         loop {
@@ -182,21 +191,24 @@ impl Trie {
                 proof.push(Bytes::from(encoded));
             }
             link = match node {
-                Node::Empty | Node::Leaf { .. } => return Ok(proof),
+                Node::Leaf { rest, value } if path.join(rest) == key => {
+                    return Ok((proof, Some(value.clone())));
+                }
+                Node::Empty | Node::Leaf { .. } => return Ok((proof, None)),
                 Node::Extension { rest, child } => {
                     let next = path.join(rest);
                     if !key.starts_with(&next) {
-                        return Ok(proof);
+                        return Ok((proof, None));
                     }
                     path = next;
                     child
                 }
                 Node::Branch(children) => {
-                    let Some(nibble) = key.get(path.len()) else { return Ok(proof) };
+                    let Some(nibble) = key.get(path.len()) else { return Ok((proof, None)) };
                     path = below(&path, nibble);
                     match &mut children[usize::from(nibble)] {
                         Some(child) => child,
-                        None => return Ok(proof),
+                        None => return Ok((proof, None)),
                     }
                 }
             };

@@ -2,16 +2,16 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::{Bound, ControlFlow};
 
 use alloy_primitives::{Address, B256, U256};
 use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
-use baton_storage::{Backend, Family, StoreError, View};
+use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
 
-use super::{Allow, charge, slot_key};
+use super::base::Base;
+use super::{Allow, changed, charge, slot_key};
 use crate::state::trie::{Nodes, Trie};
-use crate::state::{StoredNodes, slot_leaf, tables};
+use crate::state::{StoredNodes, slot_leaf};
 
 /// Memory per encoded node in a collection, excluding the encoding.
 const NODE_BYTES: usize = 128;
@@ -19,46 +19,26 @@ const NODE_BYTES: usize = 128;
 /// Number of keys after which decoded nodes are dropped. A decoded branch takes about 2 KiB.
 const STEP_KEYS: usize = 256;
 
-/// Reads one key from a view of the store.
-pub(super) fn get(view: &dyn View, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-    let mut found = None;
-    view.each(family, (Bound::Included(key), Bound::Included(key)), &mut |_, value| {
-        found = Some(Bytes::copy_from_slice(value));
-        ControlFlow::Break(())
-    })?;
-    Ok(found)
-}
-
-/// The nodes of one trie in a view of the store.
-struct FrozenNodes<'a>(&'a dyn View, Option<Address>);
-
-impl Nodes for FrozenNodes<'_> {
-    fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
-        get(self.0, Family::KvTree, &tables::node_key(self.1, path))
-    }
-}
-
 /// The sources of an overlay's nodes, in the order in which they are tried.
 struct Layers<'a> {
     reverted: BTreeMap<Nibbles, Bytes>,
-    stored: StoredNodes<'a>,
-    /// A view is slow for single keys, so it serves only the nodes that newer blocks have replaced.
-    frozen: Option<FrozenNodes<'a>>,
+    base: Base<'a>,
+    /// The account of a storage trie.
+    owner: Option<Address>,
     /// The nodes that have been loaded, while a witness is recorded.
     loaded: Option<RefCell<Vec<Bytes>>>,
 }
 
 impl Nodes for Layers<'_> {
     fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
-        self.reverted.get(path).map_or_else(|| self.stored.node(path), |node| Ok(Some(node.clone())))
+        let stored = StoredNodes { backend: self.base.backend, owner: self.owner };
+        self.reverted.get(path).map_or_else(|| stored.node(path), |node| Ok(Some(node.clone())))
     }
 
     fn verified_node(&self, path: &Nibbles, hash: B256) -> Result<Bytes, StoreError> {
         let node = match self.reverted.get(path) {
             Some(node) => node.clone(),
-            None => self.stored.verified_node(path, hash).or_else(|error| {
-                self.frozen.as_ref().map_or(Err(error), |frozen| frozen.verified_node(path, hash))
-            })?,
+            None => self.base.node(self.owner, path, hash)?,
         };
         if let Some(loaded) = &self.loaded {
             loaded.borrow_mut().push(node.clone());
@@ -76,17 +56,13 @@ pub struct Overlay<'a> {
 
 impl<'a> Overlay<'a> {
     /// Opens the stored trie with this root.
-    pub(super) fn new(stored: StoredNodes<'a>, view: Option<&'a dyn View>, root: B256) -> Self {
-        let frozen = view.map(|view| FrozenNodes(view, stored.owner));
-        Self {
-            trie: Trie::new(root),
-            nodes: Layers { reverted: BTreeMap::new(), stored, frozen, loaded: None },
-        }
+    pub(super) fn new(base: Base<'a>, owner: Option<Address>, root: B256) -> Self {
+        Self { trie: Trie::new(root), nodes: Layers { reverted: BTreeMap::new(), base, owner, loaded: None } }
     }
 
     /// Creates an empty storage trie.
     pub fn empty(backend: &'a dyn Backend, owner: Address) -> Self {
-        Self::new(StoredNodes { backend, owner: Some(owner) }, None, EMPTY_ROOT_HASH)
+        Self::new(Base { backend, view: None, checkpoint: None }, Some(owner), EMPTY_ROOT_HASH)
     }
 
     /// Calls `restore` for each item, in the order of their trie keys. Afterwards no node is decoded.
@@ -130,6 +106,17 @@ impl<'a> Overlay<'a> {
     /// Returns the nodes on the path to `key`. An empty trie has none.
     pub fn prove(&mut self, key: B256) -> Result<Vec<Bytes>, StoreError> {
         if self.root() == EMPTY_ROOT_HASH { Ok(vec![]) } else { self.trie.prove(&self.nodes, key) }
+    }
+
+    /// Like `prove`, but fails unless the nodes prove `leaf`. Values are read from the undo log, which pruning or a
+    /// rollback can change during a request (P12).
+    pub(super) fn prove_leaf(&mut self, key: B256, leaf: Option<Vec<u8>>) -> Result<Vec<Bytes>, StoreError> {
+        let (nodes, proved) = if self.root() == EMPTY_ROOT_HASH {
+            (vec![], None)
+        } else {
+            self.trie.lookup(&self.nodes, key)?
+        };
+        if proved == leaf { Ok(nodes) } else { Err(changed("a value")) }
     }
 
     /// Returns up to `most` leaves whose keys are at least `from`.
