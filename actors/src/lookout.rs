@@ -267,6 +267,7 @@ impl Lookout {
             waits_for_da: self.setup.waits_for_da,
             waited,
         };
+        let removal = self.survey.as_ref().and_then(|survey| survey.removal.clone());
         let is_applying = facts.end > facts.tip && self.reader.is_sole_voter();
         let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
             Ok(None) => (TipDoubted::default(), false),
@@ -276,6 +277,8 @@ impl Lookout {
                 false,
             ),
             Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
+            // The chain has continued without a removed node, so nothing needs a restore.
+            Err(_) if removal.is_some() => (TipDoubted::new(removal.unwrap_or_default(), true), true),
             // An election is about to commit another block, which would make the code void.
             Err(_) if is_applying && waited < PATIENCE => {
                 (TipDoubted::new(Doubt::Looking.to_string(), true), true)

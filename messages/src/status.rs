@@ -8,6 +8,7 @@ use crate::follow::FollowView;
 use crate::history::HistoryView;
 use crate::raft::RaftView;
 use crate::reads::ReadsView;
+use crate::reason::Kind;
 use crate::sequencer::QueueView;
 use crate::signer::SignerView;
 use crate::supervisor::SupervisorView;
@@ -52,4 +53,15 @@ pub struct NodeStatus {
     pub history: Option<HistoryView>,
     /// The progress of the archive. `None` if this node writes none.
     pub archive: Option<crate::archive::ArchiveView>,
+}
+
+impl NodeStatus {
+    /// Describes this node's removal from its cluster, if it was removed: the members deny its vote, and it waits
+    /// for a membership.
+    #[must_use]
+    pub fn removal(&self) -> Option<&str> {
+        let is_denied =
+            Kind::all_of(&self.supervisor.as_ref()?.eligibility.reasons).any(|kind| kind == Kind::Vote);
+        self.cluster.as_ref()?.waits_for.as_deref().filter(|_| is_denied)
+    }
 }

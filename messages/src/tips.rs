@@ -82,6 +82,8 @@ pub struct TipSurvey {
     pub is_record_unread: bool,
     /// Whether the vote record names a log entry that this node lacks.
     pub is_record_ahead: bool,
+    /// A description of this node's removal from the cluster, if it was removed.
+    pub removal: Option<String>,
 }
 
 /// A peer gossiped a second header for a height. Sent by the peer-to-peer actor to the lookout.

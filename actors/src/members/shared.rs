@@ -88,6 +88,8 @@ struct State {
     last_leader: Option<LeaderHint>,
     /// The reason why this node has no membership yet.
     waiting: Option<String>,
+    /// The name of a member that denies this node's membership.
+    removed_by: Option<String>,
     /// The term and the designated successor of the last hand-off.
     handed_over: Option<(Term, MemberId)>,
     /// The Raft snapshot that is arriving in parts.
@@ -222,6 +224,18 @@ impl ClusterState {
 
     pub(crate) fn waiting(&self) -> Option<String> {
         self.state().waiting.clone()
+    }
+
+    pub(crate) fn set_removed_by(&self, member: Option<&str>) {
+        self.state().removed_by = member.map(str::to_owned);
+    }
+
+    /// Describes this node's removal from the cluster, if another member has reported it.
+    pub(crate) fn removal(&self) -> Option<String> {
+        let by = self.state().removed_by.clone()?;
+        Some(format!(
+            "this node was removed from the cluster, according to {by}: stop it, or add it again with `baton cluster add`"
+        ))
     }
 
     /// Records contact with a leader.
@@ -451,8 +465,11 @@ impl ClusterState {
     pub(crate) fn cluster_view(&self) -> ClusterView {
         let cluster = self.store.cluster();
         let command_version = self.reader().command_version();
-        let waits_for = self.waiting();
-        let Some(view) = self.view() else {
+        // The membership of a removed node is outdated, and its members would all look silent.
+        let removal = self.removal();
+        let view = self.view().filter(|_| removal.is_none());
+        let waits_for = removal.or_else(|| self.waiting());
+        let Some(view) = view else {
             let leader = self.state().last_leader.clone();
             return ClusterView { cluster, command_version, waits_for, leader, ..ClusterView::default() };
         };

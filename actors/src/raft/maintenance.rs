@@ -320,6 +320,7 @@ impl Raft {
     fn notify_denial(&mut self, leads: bool) {
         let led_by = self.shared.last_leader_contact();
         let removed_by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
+        self.shared.set_removed_by(removed_by.filter(|_| !leads));
         // A member may also reject this node because its disk has lost acknowledged entries. Treat that like
         // a rejection as a non-member, until this node has caught up.
         let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;

@@ -155,7 +155,11 @@ impl Remote {
             let request =
                 body.map_or_else(|| self.client.get(&target), |body| self.client.post(&target).json(body));
             refusals.push(match exchange(url, request.timeout(within)).await {
-                Ok(Ok(bytes)) => return Ok(bytes),
+                // The roster's route has its refusals in the body.
+                Ok(Ok(bytes)) => match serde_json::from_slice::<Result<(), Refusal>>(&bytes) {
+                    Ok(Err(refusal)) if refusal.kind == Kind::NotLeader => refusal,
+                    _ => return Ok(bytes),
+                },
                 Ok(Err(refusal)) => refusal,
                 Err(failure) => failure.into_refusal(false),
             });
@@ -183,9 +187,14 @@ impl Remote {
         };
         let (deadline, mut open) = (Instant::now() + REPEAT_FOR, None);
         loop {
-            let mut refusals = vec![];
+            let (mut refusals, mut leaderless) = (vec![], None);
             for url in &self.urls {
                 let refusal = match self.execute(url, command, &request).await {
+                    // A member that is cut off reports an outage that the cluster may not have.
+                    Ok(Ok(Answer::Status(status))) if status.leader.is_none() => {
+                        leaderless.get_or_insert(status);
+                        continue;
+                    }
                     Ok(Ok(answer)) => return Ok(answer),
                     Ok(Err(refusal)) => refusal,
                     // Another member may have a valid certificate.
@@ -206,6 +215,9 @@ impl Remote {
                     }
                     _ => return Ok(Answer::Refused(refusal)),
                 }
+            }
+            if let Some(status) = leaderless {
+                return Ok(Answer::Status(status));
             }
             if open.is_none() || Instant::now() >= deadline {
                 return Ok(Answer::Refused(open.unwrap_or_else(|| combine(&refusals))));

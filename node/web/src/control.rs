@@ -26,6 +26,7 @@ use axum::middleware::{self, Next};
 use axum::response::Response;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::control::{AccessRole, ClientCertificate, Options, Principal};
+use baton_messages::status::GetNodeStatus;
 use baton_messages::sync::Mutex;
 pub use baton_ports::journal::DENIAL_CAUSE;
 use baton_ports::journal::Now;
@@ -49,6 +50,9 @@ use crate::rpc::{self, Limits};
 
 /// The path of the method that runs any command.
 pub const EXECUTE_PATH: &str = "/baton.admin.v1.AdminService/Execute";
+
+/// The path of the method that stops the node.
+const STOP_PATH: &str = "/baton.admin.v1.AdminService/Stop";
 
 /// Maximum size of a request in bytes, for roles that may import transactions.
 const MAX_ADMIN_REQUEST_BYTES: usize = 16 << 20;
@@ -186,6 +190,11 @@ async fn admit(State(api): State<Arc<Api>>, mut request: Request, next: Next) ->
         let principal = api.identify(certificate, address.unwrap_or_default()).await?;
         let slots = if principal.role() == AccessRole::Viewer { &api.viewers } else { &api.operators };
         let _slot = slots.try_acquire().map_err(|_| busy())?;
+        // `Api::run` decides these, once it knows the command.
+        let may_be_stop = [EXECUTE_PATH, STOP_PATH].contains(&request.uri().path());
+        if !may_be_stop {
+            api.check_membership().await?;
+        }
         request.extensions_mut().insert(principal);
         let response = tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await;
         response.map_err(|_| refused(Refusal::new(Kind::Unconfirmed, "the request timed out")))
@@ -255,6 +264,16 @@ impl Api {
         )))
     }
 
+    /// Refuses on a removed node, which learns of no further revocation. Clients then try their next URL.
+    async fn check_membership(&self) -> Result<(), ConnectError> {
+        let AdminService { node, links, patience, .. } = &*self.service;
+        // A member whose actors hang must stay reachable.
+        let status = links.node_status.send(GetNodeStatus).timeout(patience.look).await.unwrap_or_default();
+        status
+            .removal()
+            .map_or(Ok(()), |why| Err(refused(Refusal::new(Kind::NotLeader, format!("{node}: {why}")))))
+    }
+
     fn take_token(&self, fingerprint: &str) -> Result<(), Duration> {
         self.limiter.lock().unwrap_or_else(PoisonError::into_inner).take(fingerprint, Instant::now())
     }
@@ -266,6 +285,10 @@ impl Api {
         command: Command,
         options: Options,
     ) -> Result<Answer, ConnectError> {
+        // A stop is the last step of a removal, and cannot affect the cluster.
+        if !matches!(command, Command::Stop { .. }) {
+            self.check_membership().await?;
+        }
         // Refused commands count too, because they are audited.
         let is_limited = command.is_mutating() || authorise(principal, &command, &options).is_err();
         if let Principal::Remote { fingerprint, .. } = principal

@@ -7,6 +7,7 @@ use baton_actors::raft::membership::Refusal;
 use baton_messages::cluster::{MemberChange, Pause, Resume};
 use baton_messages::command::PAUSE_VERSION;
 use baton_messages::sequencer::{GetQueueView, Receipt, SubmitError, SubmitTxs};
+use baton_messages::status::NodeStatus;
 use baton_messages::types::Tx;
 use baton_storage::StoreError;
 use baton_storage::memory::{Effect, EffectOutcome, Keep};
@@ -87,9 +88,11 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
         cluster.pass(Duration::from_secs(1));
         refuses_posts(&mut cluster, out, "restarted=1");
         assert_eq!(waiting(&mut cluster, out), 0);
+        assert!(cluster.view(out).members.is_empty(), "its membership is outdated");
         // An operator adds the node again.
         cluster.change_at_leader(&MemberChange::Add { name: name(out), address: address(out) });
         cluster.pass(HEARTBEAT * 10);
+        assert_eq!(cluster.view(out).waits_for, None);
         cluster.submit(out, "added=1");
         cluster.until("its transaction to be in the chain", |cluster| {
             let reader = cluster.reader(out);
@@ -225,4 +228,27 @@ fn a_member_holding_txs_is_removed_if_forced_or_dead() {
             cluster.come_to_rest();
         });
     }
+}
+
+#[test]
+fn a_removed_member_advises_no_restore() {
+    cluster_run(71, |seed| {
+        let mut cluster = Cluster::start(4, seed);
+        cluster.reach_everywhere(5);
+        let out = (cluster.wait_for_leader() + 1) % 4;
+        cluster.change_at_leader(&MemberChange::Remove(name(out)));
+        cluster.kill(out);
+        cluster.pass(Duration::from_secs(1));
+        cluster.machine(out).confirm_tips(true, "");
+        cluster.restart(out);
+        cluster.pass(Duration::from_secs(5));
+        let supervisor = cluster.ask(out, |node| async move { node.supervisor().await });
+        let status = NodeStatus { supervisor, cluster: Some(cluster.view(out)), ..NodeStatus::default() };
+        assert!(status.removal().is_some_and(|it| it.contains("was removed")), "{status:?}");
+        let reasons = status.supervisor.unwrap().eligibility.reasons.join("; ");
+        assert!(
+            reasons.contains("takeover: this node was removed") && !reasons.contains("restore"),
+            "{reasons}"
+        );
+    });
 }

@@ -43,6 +43,7 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     let has_record = membership.nodes().any(|(_, member)| member.is_record());
     survey.is_record_unread = has_record && !record.is_usable() && record.trouble().is_none();
     survey.is_record_ahead = record.refusal(last).is_some();
+    survey.removal = shared.removal();
     Some(survey)
 }
 

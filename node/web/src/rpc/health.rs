@@ -94,6 +94,13 @@ impl Condition {
 /// not producing.
 #[must_use]
 fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Vec<Unready> {
+    // A removed node has no leader and no quorum, but the cluster has no outage.
+    if let Some(removal) = status.removal() {
+        return vec![Unready::Ineligible(format!(
+            "{}: {removal}",
+            baton_messages::reason::Kind::Vote.name()
+        ))];
+    }
     let mut reasons = Vec::new();
     if let Some(trouble) = &status.store_trouble {
         reasons.push(Unready::Storage(trouble.clone()));

@@ -44,3 +44,35 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
     site.set_access("admin alice // was bob\n");
     expect(status("admin", 0).await, 64, "invalid");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removed_member_sends_clients_on_and_only_stops() {
+    let mut site = Site::local(3, &[]).await;
+    (0..3).for_each(|number| site.members.start(number, &[]));
+    let (site, members) = (&site, &site.members);
+    let all = async |name, words: &[&str]| site.remote(name, &[2, 0, 1], words).await;
+    members.until("blocks", || async { site.height(2).await > 2 }).await;
+    let remove = async || {
+        all("admin", &["handoff", "--to", "n0"]).await;
+        members.command(0, &["cluster", "remove", "n2", "--force"]).await.1.contains("is removed")
+    };
+    members.until("the removal", || async { remove().await }).await;
+    let local = async || members.command(2, &["cluster", "status"]).await.1;
+    let ready = async || members.answer(2, "/health/ready").await.map(|it| it.1).unwrap_or_default();
+    members.until("its notice", || async { ready().await.contains("was removed") }).await;
+    for text in [local().await, ready().await] {
+        assert!(text.contains("was removed") && !text.contains("quorum"), "{text}");
+    }
+
+    expect(all("admin", &["cluster", "roster", "revoke", "operator"]).await, 0, "revoke operator");
+    members
+        .until("the status", || async { all("viewer", &["cluster", "status"]).await.1.contains("producing") })
+        .await;
+    members
+        .until("a refusal", || async { all("operator", &["cluster", "status"]).await.0 == Some(64) })
+        .await;
+    for words in [&["cluster", "roster"][..], &["log-level", "debug"], &["net-info"]] {
+        expect(site.remote("operator", &[2], words).await, 75, "was removed");
+    }
+    expect(site.remote("admin", &[2], &["stop"]).await, 0, "stopping");
+}
