@@ -150,11 +150,35 @@ impl From<StoreError> for EngineError {
     }
 }
 
-/// Error message while the backend is closed for reopening.
-const REOPENING: &str = "the store is being reopened after a failure";
-const REOPENED: &str = "the store was reopened before this write: retry";
-/// Error message after a clean shutdown.
-const CLOSED: &str = "the store is closed";
+/// A state in which a healthy device serves no call. [`StoreError`] cannot grow, so it carries these in `Io`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Downtime {
+    /// The store was shut down.
+    Closed,
+    /// The backend is being reopened.
+    Reopening,
+    /// The batch is of an earlier generation.
+    Reopened,
+}
+
+impl Downtime {
+    const fn encode(self) -> &'static str {
+        match self {
+            Self::Closed => "the store is closed",
+            Self::Reopening => "the store is being reopened after a failure",
+            Self::Reopened => "the store was reopened before this write: retry",
+        }
+    }
+
+    fn of(error: &StoreError) -> Option<Self> {
+        let StoreError::Io(encoded) = error else { return None };
+        [Self::Closed, Self::Reopening, Self::Reopened].into_iter().find(|it| it.encode() == encoded.as_str())
+    }
+
+    fn error(self) -> StoreError {
+        StoreError::Io(self.encode().to_owned())
+    }
+}
 
 impl StoreError {
     /// Creates the error for a chain that has activated a command version newer than this binary supports.
@@ -181,28 +205,28 @@ impl StoreError {
 
     /// Creates the error for calls made while the backend is being reopened.
     pub(crate) fn reopening() -> Self {
-        Self::Io(REOPENING.into())
+        Downtime::Reopening.error()
     }
 
     /// Creates the error for calls made after a clean shutdown.
     pub(crate) fn closed() -> Self {
-        Self::Io(CLOSED.into())
+        Downtime::Closed.error()
     }
 
     /// Returns `true` if the store was closed on purpose, which is not a device failure.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        matches!(self, Self::Io(text) if text == CLOSED)
+        Downtime::of(self) == Some(Downtime::Closed)
     }
 
     /// Creates the error for a batch from an earlier generation.
     pub(crate) fn reopened() -> Self {
-        Self::Io(REOPENED.into())
+        Downtime::Reopened.error()
     }
 
     /// Returns `true` if a reopen caused the error. The device may be healthy.
     pub(crate) fn is_reopening(&self) -> bool {
-        matches!(self, Self::Io(text) if text == REOPENING || text == REOPENED)
+        matches!(Downtime::of(self), Some(Downtime::Reopening | Downtime::Reopened))
     }
 }
 

@@ -111,11 +111,15 @@ enum Unreadable {
     Newer(u32),
 }
 
+fn is_unwritten(slot: &[u8]) -> bool {
+    slot.len() == SLOT_BYTES && slot.iter().all(|byte| *byte == 0)
+}
+
 fn decode(slot: &[u8]) -> Result<Record, Unreadable> {
     if slot.len() != SLOT_BYTES {
         return Err(Unreadable::Damaged("it is truncated"));
     }
-    if slot.iter().all(|byte| *byte == 0) {
+    if is_unwritten(slot) {
         return Err(Unreadable::Damaged("it is empty"));
     }
     if slot[..SUM_AT] != MAGIC {
@@ -208,7 +212,7 @@ pub fn judge(slots: &Slots) -> Verdict {
             Verdict::Rules { record: Box::new(newer), torn: None }
         }
         [Ok(record), Err(Unreadable::Damaged(reason))] | [Err(Unreadable::Damaged(reason)), Ok(record)] => {
-            let torn = (record.sequence > 0 || reason != "it is empty").then_some(reason);
+            let torn = (record.sequence > 0 || !is_unwritten(&bytes[1 - record.slot()])).then_some(reason);
             Verdict::Rules { record: Box::new(record), torn }
         }
         [Err(first), Err(second)] => {

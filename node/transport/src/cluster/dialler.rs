@@ -63,6 +63,8 @@ struct Ended {
     refusal: Option<Refusal>,
     /// Whether the peer sent any frame other than `Refused` after the handshake.
     received_frame: bool,
+    /// Whether this node closed a working connection.
+    on_purpose: bool,
 }
 
 impl<N: Net> Dialler<N> {
@@ -101,8 +103,7 @@ impl<N: Net> Dialler<N> {
                             CallError::Unreachable(format!("{}: {}", describe(&self.member), ended.reason))
                         }
                     };
-                    let on_purpose = [IDLE, CLOSING].contains(&ended.reason.as_str());
-                    self.shared.contacts.ended(&self.member.name, &ended.reason, on_purpose);
+                    self.shared.contacts.ended(&self.member.name, &ended.reason, ended.on_purpose);
                     self.pending.fail(&down);
                     match ended.received_frame && ended.refusal.is_none() {
                         true => backoff.succeeded(),
@@ -213,7 +214,7 @@ impl<N: Net> Dialler<N> {
         let mut cluster = gate.cluster_since(announced_cluster);
         let mut tick = tokio::time::interval((self.limits.silence / 4).max(Duration::from_millis(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut received_frame = false;
+        let (mut received_frame, mut on_purpose) = (false, false);
         let mut called = Instant::now();
         if let Ok(room) = out.try_reserve() {
             self.begin(first, room);
@@ -224,6 +225,7 @@ impl<N: Net> Dialler<N> {
                 () = admission.ended.cancelled() => {
                     let refusal = admission.refusal();
                     let reason = refusal.as_ref().map_or(CLOSING, |refusal| &refusal.reason);
+                    on_purpose = refusal.is_none();
                     break (reason.to_owned(), refusal);
                 }
                 frame = reader.next() => {
@@ -272,7 +274,10 @@ impl<N: Net> Dialler<N> {
                         called = Instant::now();
                         self.begin(request, room);
                     }
-                    None => break (CLOSING.to_owned(), None),
+                    None => {
+                        on_purpose = true;
+                        break (CLOSING.to_owned(), None);
+                    }
                 },
                 Ok(()) = cluster.changed() => {
                     let known = *cluster.borrow_and_update();
@@ -286,6 +291,7 @@ impl<N: Net> Dialler<N> {
                         break (format!("no data received for {silence:?}"), None);
                     }
                     if called.elapsed() >= self.shared.limits.forget {
+                        on_purpose = true;
                         break (IDLE.to_owned(), None);
                     }
                     if silence >= self.limits.silence / 2 || liveness.idle_time() >= self.shared.limits.idle {
@@ -305,7 +311,7 @@ impl<N: Net> Dialler<N> {
                 drop(reader);
             });
         }
-        Ended { reason, refusal, received_frame }
+        Ended { reason, refusal, received_frame, on_purpose }
     }
 
     fn peer_info(&self, peer: &Caller) -> PeerInfo {

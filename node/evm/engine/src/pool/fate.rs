@@ -1,7 +1,6 @@
 //! Records why transactions left the pool without being mined.
 
 use alloy_primitives::B256;
-use baton_messages::sequencer::DroppedBy;
 use lru::LruCache;
 
 /// Number of fates that can be looked up. They are kept in memory only.
@@ -36,16 +35,6 @@ impl Fate {
     /// All results of [`cause`](Self::cause).
     pub(super) const CAUSES: [&str; 8] =
         ["replaced", "nonce_used", "expired", "evicted", "skipped", "invalid", "upstream", "operator"];
-
-    /// Restores a fate from its text, which is its form in the log.
-    pub(super) fn decode(reason: String) -> Self {
-        if DroppedBy::decode(&reason) == DroppedBy::Operator {
-            return Self::Operator(reason);
-        }
-        let replaced = reason.rsplit(' ').next().and_then(|hash| hash.parse().ok()).map(Self::Replaced);
-        let mut known = [Self::NonceUsed, Self::Expired, Self::Evicted].into_iter().chain(replaced);
-        known.find(|fate| fate.to_string() == reason).unwrap_or(Self::Invalid(reason))
-    }
 
     /// Returns the name of this kind of fate, for metrics and `baton_getTransactionStatus`.
     #[must_use]
@@ -86,29 +75,5 @@ impl Fates {
 
     pub(super) fn get(&self, hash: &B256) -> Option<&Fate> {
         self.0.peek(hash)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_leaders_fates_survive_the_log() {
-        let (invalid, operator) = ("intrinsic gas too low", "dropped by an operator: spam");
-        let replaced = format!("replaced by transaction 0x{}", "07".repeat(32));
-        let expired =
-            "transaction expired: it waited too long for an earlier nonce, funds or a lower base fee";
-        for (fate, golden) in [
-            (Fate::Replaced(B256::repeat_byte(7)), replaced.as_str()),
-            (Fate::NonceUsed, "nonce too low: another transaction with this nonce was mined"),
-            (Fate::Expired, expired),
-            (Fate::Evicted, "evicted from the full pool"),
-            (Fate::Invalid(invalid.to_owned()), invalid),
-            (Fate::Operator(operator.to_owned()), operator),
-        ] {
-            assert_eq!(fate.to_string(), golden);
-            assert_eq!(Fate::decode(golden.to_owned()), fate);
-        }
     }
 }

@@ -147,7 +147,7 @@ impl Mempool {
                 debug!(hash = %entry.tx.hash, %fate, "dropped a transaction");
                 self.metrics.dropped.get_or_create(&Cause { cause: fate.cause() }).inc();
                 if entry.stage == Stage::Stored && !matches!(fate, Fate::DroppedUpstream(_)) {
-                    dropped.entry(fate.to_string()).or_default().push(entry.tx.id);
+                    dropped.entry(fate.encode()).or_default().push(entry.tx.id);
                 }
             }
             for waiter in self.waiters.remove(&entry.tx.hash).into_iter().flatten() {
@@ -302,7 +302,7 @@ impl Mempool {
         self.expiring.extend(&hashes);
         hashes.retain(|id| !requested.contains(id));
         if !hashes.is_empty() {
-            self.drop_from_queue(DropTxs { hashes, reason: Fate::Expired.to_string() });
+            self.drop_from_queue(DropTxs { hashes, reason: Fate::Expired.encode() });
         }
     }
 

@@ -15,7 +15,7 @@ use super::entry::Stage;
 use super::index::Origin;
 use super::intake::{Finish, Intake, no_reply};
 use super::{Mempool, PendingTx};
-use crate::rules::tx::{Duplicate, Refusal};
+use crate::rules::tx::Refusal;
 
 /// Number of relayed transactions that are verified and admitted together. A whole batch at once would delay the next
 /// block: in the pool, in the log, and on every follower.
@@ -30,19 +30,16 @@ fn to_relayed(tx: &Tx, verdict: Result<(), Refusal>, queue: (usize, usize)) -> R
         Ok(()) => Receipt::Queued(tx.hash()),
         Err(Refusal::Full) => return Err(SubmitError::QueueFull { txs: queue.0, bytes: queue.1 }),
         Err(Refusal::Unavailable(reason)) => return Err(SubmitError::NotReady(reason)),
-        Err(refusal) => Receipt::Dropped(tx.hash(), refusal.to_string()),
+        Err(refusal) => Receipt::Dropped(tx.hash(), refusal.encode()),
     };
     Ok(Posted::new(vec![receipt], Height::default()))
 }
 
-/// Reverses `to_relayed`. The texts of refusals are geth's, and so never change.
+/// Reverses `to_relayed`.
 fn from_relayed(result: Result<Posted, SubmitError>) -> Result<(), Refusal> {
     match result.map(|mut posted| posted.receipts.pop()) {
         Ok(Some(Receipt::Queued(_) | Receipt::InChain(..))) => Ok(()),
-        Ok(Some(Receipt::Dropped(_, reason))) if Duplicate::decode(&reason) == Some(Duplicate::Pending) => {
-            Err(Refusal::Known)
-        }
-        Ok(Some(Receipt::Dropped(_, reason))) => Err(Refusal::Other(reason)),
+        Ok(Some(Receipt::Dropped(_, refusal))) => Err(Refusal::decode(refusal)),
         Ok(None) => Err(Refusal::Unavailable("the leader's reply has no receipt".to_owned())),
         Err(SubmitError::QueueFull { .. }) => Err(Refusal::Full),
         Err(SubmitError::NotReady(reason)) => Err(Refusal::Unavailable(reason)),
