@@ -1,5 +1,6 @@
 # Tests of the alerts: promtool test rules docs/alerts.test.yml
 rule_files: [alerts.yml]
+group_eval_order: [baton-chain, baton-members, baton-machine, baton-flow, baton-ethereum]
 tests:
   - name: only the leader's gaps count, also across a failover
     interval: 1m
@@ -177,3 +178,75 @@ tests:
               runbook: "docs/operate/monitor.md#deadlines"
               summary: "a: 2h 0m 0s left for the space of disk"
       - { eval_time: 45m, alertname: BatonDeadline }
+  - name: a member that was removed during a pause raises one ticket, and hides no halt
+    interval: 1m
+    input_series:
+      - { series: 'evnode_node_raft_applied{chain_id="c", instance="a"}', values: 10+600x20 12010x9 }
+      - { series: 'evnode_node_tip_height{chain_id="c", instance="a"}', values: 10+600x20 12010x9 }
+      - { series: 'evnode_node_raft_voters{chain_id="c", instance="a"}', values: 1x30 }
+      - { series: 'evnode_node_eligible{chain_id="c", instance="a"}', values: 1x30 }
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="b", part="vote"}', values: 1x30 }
+      - { series: 'evnode_node_raft_applied{chain_id="c", instance="b"}', values: 5x30 }
+      - { series: 'evnode_node_tip_height{chain_id="c", instance="b"}', values: 5x30 }
+      - { series: 'evnode_node_raft_voters{chain_id="c", instance="b"}', values: 3x30 }
+      - { series: 'evnode_node_ready{chain_id="c", instance="b"}', values: 0x30 }
+      - { series: 'evnode_failover_paused{chain_id="c", instance="b"}', values: 1x30 }
+      - { series: 'evnode_failover_tip_confirmed{chain_id="c", instance="b"}', values: 0x30 }
+      - { series: 'evnode_forced_inclusion_behind{chain_id="c", instance="b"}', values: 1x30 }
+      - { series: 'evnode_forced_inclusion_grace_used_percent{chain_id="c", instance="b"}', values: 90x30 }
+    promql_expr_test:
+      - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: [{ labels: '{alertname="BatonMemberRemoved"}', value: 1 }]
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: [{ labels: '{alertname="BatonMemberRemoved"}', value: 1 }, { labels: '{alertname="BatonNoBlocks"}', value: 1 }]
+  - name: a learner is no second producer
+    interval: 1m
+    input_series:
+      - { series: 'evnode_node_leader{chain_id="c", instance="a"}', values: 1x9 }
+      - { series: 'evnode_node_raft_voters{chain_id="c", instance="a"}', values: 3x9 }
+      - { series: 'evnode_node_eligible{chain_id="c", instance="a"}', values: 1x9 }
+      - { series: 'evnode_node_eligible{chain_id="c", instance="d"}', values: 1x9 }
+      - { series: 'evnode_roster_votes{chain_id="c", instance="a", member="d"}', values: 0x4 1x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="BatonNoSpareMember"}', value: 1 }]
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+  - name: a slow disk alerts while it syncs or hangs
+    interval: 1m
+    input_series:
+      - { series: 'evnode_storage_last_fsync_seconds{chain_id="c", instance="a"}', values: 0.5x11 0.001x8 }
+      - { series: 'evnode_storage_fsyncs_total{chain_id="c", instance="a"}', values: 0+9x3 27x16 }
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="a", part="storage"}', values: 0x12 1x3 0x3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{ labels: '{alertname="BatonSlowDisk"}', value: 1 }]
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="BatonSlowDisk"}', value: 1 }]
+      - expr: *firing
+        eval_time: 18m
+        exp_samples: []
+  - name: only a refusal without a failover pages
+    interval: 1m
+    input_series:
+      - { series: 'evnode_raft_refused_total{chain_id="c", instance="a"}', values: 5x2 6x14 7x14 }
+      - { series: 'evnode_failover_leadership_changes_total{chain_id="c", instance="a"}', values: 9x2 10x29 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="BatonApplyRefused"}', value: 1 }]
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []

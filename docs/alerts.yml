@@ -3,9 +3,14 @@
 groups:
   - name: baton-chain
     rules:
+      # A member that is cut off, hung or removed exports an old state, which must neither raise nor hide an alert of the chain.
+      - record: baton:outdated
+        expr: evnode_node_raft_applied < on (chain_id) group_left () max by (chain_id) (evnode_node_raft_applied offset 15s)
+      - record: baton:paused
+        expr: max by (chain_id) (evnode_failover_paused unless on (chain_id, instance) baton:outdated) == 1
       - alert: BatonNoBlocks
         # Not for lazy mode. Only the highest member counts, so a node that catches up hides nothing.
-        expr: max by (chain_id) (evnode_node_tip_height) <= max by (chain_id) (evnode_node_tip_height offset 1m) unless max by (chain_id) (evnode_failover_paused) == 1
+        expr: max by (chain_id) (evnode_node_tip_height) <= max by (chain_id) (evnode_node_tip_height offset 1m) unless baton:paused
         for: 30s
         labels: { severity: page }
         annotations:
@@ -37,7 +42,7 @@ groups:
           summary: "Leadership of chain {{ $labels.chain_id }} changes often"
           description: "The Raft time-outs are too short for network or disks, or two members have problems. Run `baton cluster timing`."
       - alert: BatonPaused
-        expr: max by (chain_id) (evnode_failover_paused) == 1
+        expr: baton:paused
         for: 10m
         labels: { severity: ticket }
         annotations:
@@ -45,7 +50,7 @@ groups:
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
       - alert: BatonInMaintenance
-        expr: max by (chain_id) (evnode_roster_maintenance) == 1
+        expr: max by (chain_id) (evnode_roster_maintenance unless on (chain_id, instance) baton:outdated) == 1
         for: 4h
         labels: { severity: ticket }
         annotations:
@@ -59,12 +64,12 @@ groups:
           summary: "{{ $labels.instance }}: the key has signed two headers of one height"
           description: "Another program has the sequencer's key, or a guard was lost. Stop every program with this key that is not a cluster member."
       - alert: BatonApplyRefused
-        expr: increase(evnode_raft_refused_total[10m]) > 0
+        expr: increase(evnode_raft_refused_total[10m]) > increase(evnode_failover_leadership_changes_total[10m])
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#the-leader-fails"
           summary: "{{ $labels.instance }}: apply refused a proposed block"
-          description: "One block of a deposed leader per failover is normal. If there are more, check the log."
+          description: "A failover explains one refusal, but there were more. Check the log."
       - alert: BatonNothingIsSigned
         expr: evnode_signer_refusing == 1
         for: 10s
@@ -83,16 +88,18 @@ groups:
           description: "baton keys status names the key and the cause. See docs/operate/signers.md."
   - name: baton-members
     rules:
+      # A learner is recognised if `instance` is its name, as in the file that a plan writes.
+      - record: baton:learner
+        expr: label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
       - alert: BatonMemberDown
-        # A learner is recognised if `instance` is its name, as in the file that a plan writes.
-        expr: up{job="baton"} == 0 unless on (instance) label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
+        expr: up{job="baton"} == 0 unless on (instance) baton:learner
         for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "{{ $labels.instance }} does not respond"
       - alert: BatonLearnerDown
-        expr: up{job="baton"} == 0 and on (instance) label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
+        expr: up{job="baton"} == 0 and on (instance) baton:learner
         for: 1m
         labels: { severity: ticket }
         annotations:
@@ -105,8 +112,15 @@ groups:
         annotations:
           runbook: "docs/operate/roster.md#self-repair"
           summary: "Chain {{ $labels.chain_id }} has no spare left to replace a voter"
+      - alert: BatonMemberRemoved
+        expr: evnode_failover_ineligible{part="vote"} == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/membership.md#take-a-live-member-out"
+          summary: "{{ $labels.instance }} still runs, but was removed or has an old disk; its status says which"
       - alert: BatonNotReady
-        expr: evnode_node_ready == 0
+        expr: evnode_node_ready == 0 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 1m
         labels: { severity: ticket }
         annotations:
@@ -136,7 +150,7 @@ groups:
           summary: "{{ $labels.instance }} has other rules or forks than the cluster"
           description: "`baton cluster status` names the setting. Give every member the same before the fork's time."
       - alert: BatonTipNotConfirmed
-        expr: evnode_failover_tip_confirmed == 0
+        expr: evnode_failover_tip_confirmed == 0 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 10m
         labels: { severity: ticket }
         annotations:
@@ -152,14 +166,16 @@ groups:
           summary: "{{ $labels.instance }} has stopped at a difference in the rules"
           description: "It only votes. See docs/operate/cluster-settings.md for the repair."
       - alert: BatonNoSpareMember
-        expr: sum by (chain_id) (evnode_node_eligible) < 2 and max by (chain_id) (evnode_node_raft_voters) > 1
+        expr: >-
+          sum by (chain_id) (evnode_node_eligible unless on (chain_id, instance) baton:outdated unless on (instance) baton:learner) < 2
+          and max by (chain_id) (evnode_node_raft_voters unless on (chain_id, instance) baton:outdated) > 1
         for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "Chain {{ $labels.chain_id }} has no second member that could produce"
       - alert: BatonMemberBehind
-        expr: max by (chain_id) (evnode_node_tip_height) - on (chain_id) group_right () evnode_node_tip_height > 100
+        expr: max by (chain_id) (evnode_node_tip_height) - on (chain_id) group_right () evnode_node_tip_height > 100 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 2m
         labels: { severity: ticket }
         annotations:
@@ -182,7 +198,7 @@ groups:
           summary: "Chain {{ $labels.chain_id }} runs on one machine and its vote record"
           description: "New blocks and transactions are on one disk. Bring the other machine back."
       - alert: BatonVoteRecordUnusable
-        expr: evnode_node_record_trouble == 1
+        expr: evnode_node_record_trouble == 1 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 2m
         labels: { severity: page }
         annotations:
@@ -230,7 +246,10 @@ groups:
           runbook: "docs/operate/failures.md#a-disk-hangs-or-fails"
           summary: "{{ $labels.instance }}: the store failed"
       - alert: BatonSlowDisk
-        expr: evnode_storage_last_fsync_seconds > 0.1
+        # The last sync says nothing about an idle disk, or about a sync that hangs.
+        expr: >-
+          evnode_storage_last_fsync_seconds > 0.1 and increase(evnode_storage_fsyncs_total[5m]) > 0
+          or max without (part) (evnode_failover_ineligible{part="storage"}) == 1
         for: 1m
         labels: { severity: ticket }
         annotations:
@@ -268,14 +287,14 @@ groups:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: the DA layer fails; see `da_trouble` in /status"
       - alert: BatonForcedInclusionBehind
-        expr: evnode_forced_inclusion_behind == 1
+        expr: evnode_forced_inclusion_behind == 1 unless on (chain_id, instance) baton:outdated
         for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "{{ $labels.instance }}: forced transactions may be due and cannot be read; production pauses"
       - alert: BatonForcedInclusionLate
-        expr: max by (chain_id) (evnode_forced_inclusion_grace_used_percent) >= 50
+        expr: max by (chain_id) (evnode_forced_inclusion_grace_used_percent unless on (chain_id, instance) baton:outdated) >= 50
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
@@ -311,7 +330,7 @@ groups:
           summary: "{{ $labels.instance }}: the transaction queue is more than 80 % full"
       - alert: BatonClockIsOff
         # Half of node.max_clock_drift.
-        expr: abs(evnode_clock_chain_offset_seconds) > 2.5 or evnode_clock_held_back_seconds > 0
+        expr: abs(evnode_clock_chain_offset_seconds) > 2.5 unless on (chain_id, instance) baton:outdated or evnode_clock_held_back_seconds > 0
         for: 1m
         labels: { severity: ticket }
         annotations:
@@ -322,7 +341,7 @@ groups:
     rules:
       - alert: BatonReadyTransactionWaits
         # On every node, because a follower may fail to forward. Raise the limit if blocks are more than 12 s apart.
-        expr: evnode_eth_pool_oldest_ready_seconds >= 60 unless on (chain_id) evnode_failover_paused == 1
+        expr: evnode_eth_pool_oldest_ready_seconds >= 60 unless on (chain_id) baton:paused unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 2m
         labels: { severity: ticket }
         annotations:

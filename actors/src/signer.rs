@@ -163,7 +163,7 @@ impl Signer {
         if checked.is_ok() {
             self.refusal = None;
         }
-        self.metrics.refusing.set(i64::from(self.refusal.is_some()));
+        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.trouble.is_some()));
         checked
     }
 
