@@ -102,6 +102,8 @@ struct Inner {
     inboxes: BTreeMap<String, (Uuid, mpsc::UnboundedSender<Arrival>)>,
     /// Links that drop all messages, as (from, to).
     cuts: BTreeSet<(String, String)>,
+    /// Additional latency of all messages from or to an address.
+    slow: BTreeMap<String, Duration>,
     /// Held links and their queued requests.
     held: BTreeMap<(String, String), Vec<InFlight>>,
     calls: BTreeMap<&'static str, u64>,
@@ -136,6 +138,7 @@ impl Net {
             max_notice_ms: 0,
             inboxes: BTreeMap::new(),
             cuts: BTreeSet::new(),
+            slow: BTreeMap::new(),
             held: BTreeMap::new(),
             calls: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -153,6 +156,11 @@ impl Net {
     /// Changes the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.lock().weather = weather;
+    }
+
+    /// Adds `more` to the regular latency of each later message from or to `address`.
+    pub fn slow_down(&self, address: &str, more: Duration) {
+        self.lock().slow.insert(address.to_owned(), more);
     }
 
     /// Delays each later notification of closed connections by a random time of up to `max_ms`.
@@ -333,7 +341,8 @@ impl Inner {
             return Some(Duration::from_millis(((1 << exponent) >> 4).max(min_ms)));
         }
         let spread = max_ms.saturating_sub(min_ms) + 1;
-        Some(Duration::from_millis(min_ms + (drawn >> 32) % spread))
+        let more: Duration = [from, to].into_iter().filter_map(|end| self.slow.get(end)).sum();
+        Some(Duration::from_millis(min_ms + (drawn >> 32) % spread) + more)
     }
 
     fn should_duplicate(&mut self, stream: Stream) -> bool {

@@ -36,6 +36,7 @@ mod rule_heights;
 mod rules;
 mod settings;
 mod shared_queue;
+mod sick;
 mod snapshots;
 mod status;
 mod succession;
