@@ -5,7 +5,7 @@ groups:
     rules:
       # A member that is cut off, hung or removed exports an old state, which must neither raise nor hide an alert of the chain.
       - record: baton:outdated
-        expr: evnode_node_raft_applied < on (chain_id) group_left () max by (chain_id) (evnode_node_raft_applied offset 15s)
+        expr: evnode_node_raft_applied < on (chain_id) group_left () max by (chain_id) (evnode_node_raft_applied offset 1m)
       - record: baton:paused
         expr: max by (chain_id) (evnode_failover_paused unless on (chain_id, instance) baton:outdated) == 1
       - alert: BatonNoBlocks
@@ -65,6 +65,7 @@ groups:
           description: "Another program has the sequencer's key, or a guard was lost. Stop every program with this key that is not a cluster member."
       - alert: BatonApplyRefused
         expr: increase(evnode_raft_refused_total[10m]) > increase(evnode_failover_leadership_changes_total[10m])
+        for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#the-leader-fails"
