@@ -5,11 +5,14 @@
 //! - [`DaError::Pruned`]: the DA node has deleted the block. [`DaReader::tail`] finds the end of that range.
 //! - [`DaError::FromTheFuture`]: it lacks the block so far. Behind a load balancer, the head may be another node's.
 //! - Any other error: the block is unreadable for now.
+//!
+//! A `Scan` reads upwards, and keeps the position, the pace and the backoff.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::da::{Blob, DaError, GetBlobs, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::types::DaHeight;
 use baton_ports::da::DaLayer;
 use futures::stream::{self, LocalBoxStream, StreamExt};
@@ -18,9 +21,16 @@ use tracing::debug;
 
 use crate::da_tail;
 
-/// Number of retries of a failed read, and the pause between them.
+/// Number of retries of a failed read, and the pause between them, with which a backoff begins too.
 const RETRIES: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Size of a large block's blobs. DA blocks can hold 128 MB (CIP-38), and filling them is cheap.
+const LARGE_BLOCK_BYTES: usize = 8 << 20;
+/// Number of heights that a scan reads one at a time after a large block, or a failure that concurrency may have caused.
+const SERIAL_BLOCKS: u64 = 64;
+
+/// Heights, each with its blobs or its gap.
+pub type Blocks<'a> = LocalBoxStream<'a, (DaHeight, Result<Vec<Blob>, DaError>)>;
 
 #[derive(Clone)]
 enum Source<'a> {
@@ -62,13 +72,10 @@ impl<'a> DaReader<'a> {
     }
 
     /// Yields the blocks in the order of `heights`, also after a gap. At most `in_flight` requests run at once.
-    pub fn blocks(
-        &self,
-        heights: impl Iterator<Item = u64> + 'a,
-        in_flight: usize,
-    ) -> LocalBoxStream<'_, (DaHeight, Result<Vec<Blob>, DaError>)> {
-        let read = move |height| async move { (height, self.block(height).await) };
-        stream::iter(heights.map(DaHeight)).map(read).buffered(in_flight).boxed_local()
+    pub fn blocks(&self, heights: impl Iterator<Item = u64> + 'a, in_flight: usize) -> Blocks<'a> {
+        let reads = heights.map(DaHeight).zip(std::iter::repeat(self.clone()));
+        let reads = reads.map(|(height, da)| async move { (height, da.block(height).await) });
+        stream::iter(reads).buffered(in_flight).boxed_local()
     }
 
     /// Reads one block.
@@ -110,10 +117,91 @@ impl<'a> DaReader<'a> {
             }
             Source::Layer(layer) => timeout(self.within, layer.get_all(height, &self.namespaces)).await.ok(),
         };
-        let mut blobs =
-            reply.ok_or_else(|| DaError::Unavailable("the DA node does not reply".to_owned()))??;
+        let mut blobs = reply.ok_or_else(silent)??;
         blobs.retain(|blob| self.namespaces.contains(&blob.namespace));
         Ok(blobs)
+    }
+}
+
+/// Requests the newest block from the DA actor.
+pub(crate) async fn head(link: &Recipient<GetDaHead>, within: Duration) -> Result<DaHead, DaError> {
+    link.send(GetDaHead).timeout(within).await.map_err(|_| silent())?
+}
+
+/// Returns the error for a request without a reply.
+pub(crate) fn silent() -> DaError {
+    DaError::Unavailable("the DA node does not reply".to_owned())
+}
+
+/// The reason why a scan stays at its height. It retries that height, unless the caller seeks past it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    /// The DA node's blocks begin at this height.
+    Pruned(DaHeight),
+    /// The DA node lacks the block so far.
+    Lagging,
+    Unreadable(DaError),
+}
+
+/// An ascending read of DA.
+pub(crate) struct Scan {
+    da: DaReader<'static>,
+    in_flight: usize,
+    next: DaHeight,
+    /// The requests from `next` on.
+    ahead: Option<Blocks<'static>>,
+    serial: Range<u64>,
+    failures: u32,
+}
+
+impl Scan {
+    pub(crate) fn new(da: DaReader<'static>, next: DaHeight, in_flight: usize) -> Self {
+        Self { da, in_flight, next, ahead: None, serial: 0..0, failures: 0 }
+    }
+
+    /// Returns the first unread height.
+    pub(crate) const fn position(&self) -> DaHeight {
+        self.next
+    }
+
+    pub(crate) fn seek(&mut self, next: DaHeight) {
+        (self.next, self.ahead) = (next, None);
+    }
+
+    /// Returns the next block, or `None` at `end` or above `head`. The limits may change after that, a gap or a seek.
+    pub(crate) async fn read(
+        &mut self,
+        end: u64,
+        head: DaHeight,
+    ) -> Option<Result<(DaHeight, Vec<Blob>), Gap>> {
+        let (next, end) = (self.next.0, end.min(head.0.saturating_add(1)));
+        let in_flight = if self.serial.contains(&next) { 1 } else { self.in_flight };
+        let mut ahead = self.ahead.take().unwrap_or_else(|| self.da.blocks(next..end, in_flight));
+        let ((height, blobs), serial_end) = (ahead.next().await?, next.saturating_add(SERIAL_BLOCKS));
+        Some(match blobs {
+            Ok(blobs) => {
+                if blobs.iter().map(|blob| blob.data.len()).sum::<usize>() > LARGE_BLOCK_BYTES {
+                    self.serial = next..serial_end;
+                }
+                self.ahead = (!self.serial.contains(&next)).then_some(ahead);
+                (self.next, self.failures) = (DaHeight(next + 1), 0);
+                Ok((height, blobs))
+            }
+            Err(DaError::Pruned(_)) => {
+                Err(self.da.tail(height, head).await.map_or_else(Gap::Unreadable, Gap::Pruned))
+            }
+            Err(DaError::FromTheFuture(_)) => Err(Gap::Lagging),
+            Err(error) => {
+                self.serial = next..serial_end.min(end);
+                Err(Gap::Unreadable(error))
+            }
+        })
+    }
+
+    /// Returns the pause after a failure. It doubles up to the DA block time, until a block is read.
+    pub(crate) fn back_off(&mut self, block_time: Duration) -> Duration {
+        self.failures = (self.failures + 1).min(16);
+        (RETRY_PAUSE * 2u32.pow(self.failures - 1)).min(block_time.max(RETRY_PAUSE))
     }
 }
 
@@ -155,6 +243,27 @@ mod tests {
             let blocks = da.blocks([99, 149, 150, 151, 152].into_iter(), 1);
             let gaps: Vec<_> = blocks.map(|(_, blobs)| blobs.err().map(|gap| gap.reason())).collect().await;
             assert_eq!(gaps, [Some("pruned"), Some("timeout"), None, None, None]);
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scan_stays_at_a_gap_and_backs_off_until_it_advances() {
+        let test = async {
+            let (node, head) = (LightNode { requests: 0 }.start().recipient(), DaHeight(1_000));
+            let da = DaReader::new(&node, &[Namespace::of("headers")], Duration::from_secs(60));
+            let (mut scan, block_time) = (Scan::new(da, DaHeight(1), 1), Duration::from_millis(300));
+            assert_eq!(scan.read(151, head).await, Some(Err(Gap::Pruned(DaHeight(100)))));
+            assert_eq!(scan.position(), DaHeight(1));
+            scan.seek(DaHeight(149));
+            for pause in [100, 200, 300, 300] {
+                assert!(matches!(scan.read(151, head).await, Some(Err(Gap::Unreadable(_)))));
+                assert_eq!(scan.back_off(block_time).as_millis(), pause);
+            }
+            scan.seek(DaHeight(150));
+            assert_eq!(scan.read(151, head).await, Some(Ok((DaHeight(150), vec![]))));
+            assert_eq!(scan.read(151, head).await, None);
+            assert_eq!(scan.back_off(block_time), RETRY_PAUSE);
         };
         tokio::task::LocalSet::new().run_until(test).await;
     }
