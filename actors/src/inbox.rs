@@ -17,27 +17,24 @@ pub mod stream;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, MessageResult, Recipient,
-    ResponseFuture, WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseFuture,
+    WrapFuture,
 };
 use baton_messages::command::ForcedPosition;
-use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{AwaitForced, Forced, NextForced};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Timestamp};
 use baton_storage::Reader;
-use bytes::Bytes;
-use futures::StreamExt;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use crate::da_pace::Pace;
-use crate::da_reader::DaReader;
-use crate::timer::Timer;
+use crate::da_reader::{self, DaReader, Gap, Scan};
 use crate::world::World;
 use stream::Stream;
 
@@ -68,8 +65,6 @@ const HEIGHTS_PER_ROUND: u64 = 32;
 const MAX_HEAD_AGE_BLOCKS: u128 = 3;
 /// Maximum time by which the local clock is assumed to be ahead of the DA layer's clock.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(120);
-/// Initial backoff after a failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The inbox's outgoing messages.
 #[derive(Clone, Debug)]
@@ -100,24 +95,12 @@ crate::metrics! {
     }
 }
 
-/// Reason why a read from DA failed.
-#[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error("no reply from the DA layer: {0}")]
-    NoReply(#[from] MailboxError),
-    #[error(transparent)]
-    Da(#[from] DaError),
-}
-
 /// The result of one round.
 #[derive(Debug)]
 enum Round {
-    /// The blobs at consecutive DA heights, and the error that ended the read early, if any.
-    Read(Vec<(DaHeight, Vec<Bytes>)>, Option<Error>),
-    /// The current DA head.
-    Head(DaHead),
-    /// The next height is pruned, and this is the DA node's oldest.
-    Pruned(DaHeight),
+    /// The blobs at consecutive DA heights, and the gap that ended the read early, if any.
+    Read(Vec<(DaHeight, Vec<Blob>)>, Option<Gap>),
+    Head(Result<DaHead, DaError>),
 }
 
 /// The newest DA block known.
@@ -156,10 +139,8 @@ pub struct Inbox {
     waiting: Vec<oneshot::Sender<()>>,
     /// The last DA error, while reads are failing.
     trouble: Option<String>,
-    failures: u32,
-    busy: bool,
-    /// Timer of the next round.
-    pause: Option<Timer>,
+    /// Dropping it ends the pause before the next round.
+    pause: Option<oneshot::Sender<()>>,
 }
 
 impl Inbox {
@@ -184,8 +165,6 @@ impl Inbox {
             clock_lead: MAX_CLOCK_LEAD,
             waiting: vec![],
             trouble: None,
-            failures: 0,
-            busy: false,
             pause: None,
             reader,
         }
@@ -205,76 +184,66 @@ impl Inbox {
         }
     }
 
-    /// Returns the next range of DA heights to read, or `None` if there is no new height or the buffer is
-    /// full.
-    fn to_read(&self) -> Option<(DaHeight, DaHeight)> {
-        let head = self.head?.height;
-        let next = self.stream.next();
+    /// Returns the DA head, if it is unread and the buffer has room.
+    fn to_read(&self) -> Option<DaHeight> {
         let has_room = self.stream.bytes() < self.config.max_bytes && self.stream.len() < self.config.max_txs;
-        let last = DaHeight(head.0.min(next.0.saturating_add(HEIGHTS_PER_ROUND - 1)));
-        (has_room && next <= head).then_some((next, last))
+        Some(self.head?.height).filter(|head| has_room && self.stream.next() <= *head)
     }
 
-    fn begin_round(&mut self, ctx: &mut Context<Self>) {
-        if self.busy {
-            return;
-        }
-        if let Some(pause) = self.pause.take() {
-            pause.cancel(ctx);
-        }
+    fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
         self.follow_log();
-        self.busy = true;
-        let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> = match self.to_read() {
-            Some((from, to)) => {
-                // After a failure, read one height at a time. If the concurrent reads caused the failure,
-                // repeating them could fail forever.
-                let at_once = if self.failures > 0 { 1 } else { IN_FLIGHT };
-                Box::pin(read(self.links.clone(), self.config.clone(), (from, to), at_once))
+        scan.seek(self.stream.next());
+        let (head, link, config) = (self.to_read(), self.links.head.clone(), self.config.clone());
+        let round = async move {
+            match head {
+                Some(head) => (read(&mut scan, head, config.max_bytes).await, scan),
+                None => (Round::Head(da_reader::head(&link, config.reply_within).await), scan),
             }
-            None => Box::pin(fetch_head(self.links.clone(), self.config.reply_within)),
         };
-        ctx.spawn(round.into_actor(self).map(|round, this, ctx| this.end_round(round, ctx)));
+        ctx.spawn(round.into_actor(self).map(|(round, scan), this, ctx| this.end_round(round, scan, ctx)));
     }
 
-    fn end_round(&mut self, round: Result<Round, Error>, ctx: &mut Context<Self>) {
-        self.busy = false;
+    fn end_round(&mut self, round: Round, mut scan: Scan, ctx: &mut Context<Self>) {
         let error = match round {
-            Ok(Round::Read(read, error)) => {
-                for (height, blobs) in read {
-                    // The stream may have been reset to another position during the read.
-                    if height == self.stream.next() {
-                        self.buffer_blobs(height, blobs);
-                    }
-                }
-                error
+            Round::Read(read, gap) => {
+                read.into_iter().for_each(|(height, blobs)| self.buffer_blobs(height, blobs));
+                gap.and_then(|gap| self.handle_gap(gap))
             }
-            Ok(Round::Head(head)) => {
-                self.follow_head(head);
-                None
-            }
-            Ok(Round::Pruned(tail)) => self.skip_pruned(tail),
-            Err(error) => Some(error),
+            Round::Head(head) => head.map(|head| self.follow_head(head)).err(),
         };
-        match error {
-            None => {
-                self.clear_failures();
-                let pause = if self.to_read().is_some() { Duration::ZERO } else { self.config.da_block_time };
-                self.pause_for(pause, ctx);
-            }
-            // The DA node that replied does not have this height yet. The DA address may serve several nodes,
-            // and a node that is further ahead reported the head.
-            Some(Error::Da(DaError::FromTheFuture(_))) => {
-                let last = DaHeight(self.stream.next().0.saturating_sub(1));
-                self.head = self.head.map(|head| Head { height: last, ..head });
-                self.pause_for(self.config.da_block_time, ctx);
-            }
-            Some(error) => self.end_in_failure(&error, ctx),
+        self.metrics.failures.inc_by(u64::from(error.is_some()));
+        let next = self.stream.next().0;
+        match (std::mem::replace(&mut self.trouble, error.map(|error| error.to_string())), &self.trouble) {
+            (None, Some(error)) => warn!(%error, next, "cannot read forced transactions: retrying"),
+            (Some(_), None) => info!("forced transactions are readable again"),
+            _ => {}
         }
+        let pause = match self.to_read() {
+            _ if self.trouble.is_some() => scan.back_off(self.config.da_block_time),
+            Some(_) => Duration::ZERO,
+            None => self.config.da_block_time,
+        };
+        let (wake, woken) = oneshot::channel();
+        self.pause = Some(wake);
+        let paused = tokio::time::timeout(pause, woken).into_actor(self);
+        ctx.spawn(paused.map(|_, this, ctx| this.begin_round(scan, ctx)));
         self.update_metrics();
         if self.behind().is_none() {
             for waiting in self.waiting.drain(..) {
                 // The caller may have timed out.
                 let _ = waiting.send(());
+            }
+        }
+    }
+
+    /// Returns the error if the gap is a failure.
+    fn handle_gap(&mut self, gap: Gap) -> Option<DaError> {
+        match gap {
+            Gap::Pruned(tail) => self.skip_pruned(tail),
+            Gap::Unreadable(error) => Some(error),
+            Gap::Lagging => {
+                self.head.as_mut()?.height = DaHeight(self.stream.next().0.saturating_sub(1));
+                None
             }
         }
     }
@@ -315,8 +284,12 @@ impl Inbox {
         DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
     }
 
-    fn buffer_blobs(&mut self, height: DaHeight, blobs: Vec<Bytes>) {
-        let (count, skipped) = (blobs.len(), self.stream.push(blobs));
+    fn buffer_blobs(&mut self, height: DaHeight, blobs: Vec<Blob>) {
+        // The stream may have been reset to another position during the read.
+        if height != self.stream.next() {
+            return;
+        }
+        let (count, skipped) = (blobs.len(), self.stream.push(blobs.into_iter().map(|blob| blob.data)));
         if count > 0 {
             info!(da_height = height.0, blobs = count, "read forced transactions");
             self.owed.add(self.epochs.at(height).end);
@@ -329,34 +302,6 @@ impl Inbox {
             );
             self.metrics.skipped.inc_by(skipped);
         }
-    }
-
-    fn end_in_failure(&mut self, error: &Error, ctx: &mut Context<Self>) {
-        self.failures += 1;
-        self.metrics.failures.inc();
-        let pause = FIRST_PAUSE * 2u32.pow(self.failures.min(16) - 1);
-        let pause = pause.min(self.config.da_block_time.max(FIRST_PAUSE));
-        if self.trouble.replace(error.to_string()).is_none() {
-            warn!(%error, next = self.stream.next().0, "cannot read forced transactions: retrying");
-        } else {
-            debug!(%error, failures = self.failures, ?pause, "cannot read forced transactions yet: retrying");
-        }
-        self.pause_for(pause, ctx);
-    }
-
-    fn clear_failures(&mut self) {
-        self.failures = 0;
-        if self.trouble.take().is_some() {
-            info!("forced transactions are readable again");
-        }
-    }
-
-    fn pause_for(&mut self, pause: Duration, ctx: &mut Context<Self>) {
-        let timer = Timer::start(ctx, pause, |this: &mut Self, ctx| {
-            this.pause = None;
-            this.begin_round(ctx);
-        });
-        self.pause = Some(timer);
     }
 
     /// Returns a description of the problem if this node has not read an epoch that may be due. Uses the
@@ -398,21 +343,22 @@ impl Actor for Inbox {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         info!(from = self.stream.next().0, namespace = %self.config.namespace, "reading forced transactions");
-        self.begin_round(ctx);
+        let da = DaReader::new(&self.links.get, &[self.config.namespace], self.config.reply_within);
+        self.begin_round(Scan::new(da.without_retries(), self.stream.next(), IN_FLIGHT), ctx);
     }
 }
 
 impl Handler<NextForced> for Inbox {
     type Result = MessageResult<NextForced>;
 
-    fn handle(&mut self, message: NextForced, ctx: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: NextForced, _: &mut Context<Self>) -> Self::Result {
         self.follow_log();
         let head = self.head.map_or(DaHeight(0), |head| head.height);
         let forced = Forced { behind: self.behind(), ..self.stream.show(head, message.max_bytes) };
         self.shown = forced.end;
         // Consumed transactions may have freed buffer space.
         if self.trouble.is_none() && self.to_read().is_some() {
-            self.begin_round(ctx);
+            self.pause.take();
         }
         self.update_metrics();
         MessageResult(forced)
@@ -439,34 +385,15 @@ impl Handler<AwaitForced> for Inbox {
     }
 }
 
-async fn fetch_head(links: Links, within: Duration) -> Result<Round, Error> {
-    Ok(Round::Head(links.head.send(GetDaHead).timeout(within).await??))
-}
-
-/// Reads a range of DA heights in order, and stops early at the first error or at the byte limit.
-async fn read(
-    links: Links,
-    config: Config,
-    (from, to): (DaHeight, DaHeight),
-    at_once: usize,
-) -> Result<Round, Error> {
-    let da = DaReader::new(&links.get, &[config.namespace], config.reply_within).without_retries();
-    let mut answers = da.blocks(from.0..=to.0, at_once);
-    let (mut read, mut bytes) = (vec![], 0);
-    while let Some((height, blobs)) = answers.next().await {
-        let blobs: Vec<Bytes> = match blobs {
-            Ok(blobs) => blobs.into_iter().map(|blob| blob.data).collect(),
-            Err(DaError::Pruned(_)) if read.is_empty() => {
-                let head = links.head.send(GetDaHead).timeout(config.reply_within).await??.height;
-                return Ok(Round::Pruned(da.tail(from, head).await?));
-            }
-            Err(error) => return Ok(Round::Read(read, Some(error.into()))),
-        };
-        bytes += blobs.iter().map(Bytes::len).sum::<usize>();
+/// Reads the next DA heights, and stops early at a gap or at the byte limit.
+async fn read(scan: &mut Scan, head: DaHeight, max_bytes: usize) -> Round {
+    let (end, mut read, mut bytes) = (scan.position().0.saturating_add(HEIGHTS_PER_ROUND), vec![], 0);
+    while bytes < max_bytes
+        && let Some(block) = scan.read(end, head).await
+    {
+        let Ok((height, blobs)) = block else { return Round::Read(read, block.err()) };
+        bytes += blobs.iter().map(|blob| blob.data.len()).sum::<usize>();
         read.push((height, blobs));
-        if bytes >= config.max_bytes {
-            break;
-        }
     }
-    Ok(Round::Read(read, None))
+    Round::Read(read, None)
 }

@@ -9,7 +9,7 @@ use baton_messages::da::DaError;
 use baton_messages::types::DaHeight;
 use tracing::warn;
 
-use super::{Error, Inbox};
+use super::Inbox;
 use crate::da_tail;
 
 /// Number of epochs before its last DA block at which an old chain begins to force. A full node that switches the
@@ -25,7 +25,7 @@ impl Inbox {
     }
 
     /// Continues at or above `tail`, or returns the reason why the inbox waits for the pruned blocks.
-    pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<Error> {
+    pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<DaError> {
         let (logged, next) = (self.reader.forced(), self.stream.next());
         let head = self.head.map_or(tail, |head| head.height);
         let block_time = self.pace.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
@@ -39,7 +39,7 @@ impl Inbox {
         } else if da_tail::has_expired(tail, head, block_time) {
             tail
         } else {
-            return Some(Error::Da(DaError::Pruned(format!("{next}, its oldest is {tail}"))));
+            return Some(DaError::Pruned(format!("{next}, its oldest is {tail}")));
         };
         let da_height = da_tail::first_whole_epoch(self.epochs, from);
         warn!(
