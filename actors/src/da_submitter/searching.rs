@@ -8,12 +8,11 @@ use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::da::DaError;
 use baton_messages::types::{DaHeight, Height};
 use bytes::Bytes;
-use futures::StreamExt;
 use tracing::{debug, warn};
 
 use super::lane::LossCheck;
 use super::posting::{Error, Failed, Item, Posted, Posting};
-use crate::da_reader::DaReader;
+use crate::da_reader::{DaReader, Gap, Scan};
 
 /// Number of DA blocks fetched concurrently in a search. The lane posts nothing until the search ends.
 const IN_FLIGHT: usize = 16;
@@ -40,41 +39,31 @@ impl Posting {
         let wanted: BTreeSet<&Bytes> = items.iter().filter_map(|(_, blob)| blob.as_ref()).collect();
         let mut on_da: BTreeMap<Bytes, DaHeight> = BTreeMap::new();
         let from = self.search_from(began)?.max(searched);
-        let last = head.0.min(from.0.saturating_add(MAX_SEARCH_BLOCKS));
-        if last < head.0 {
-            debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
-        }
-        let da = self.da();
-        let mut answers = da.blocks(from.0..=last, IN_FLIGHT);
-        let mut to = DaHeight(from.0.saturating_sub(1)).max(searched);
-        while let Some((da_height, blobs)) = answers.next().await {
-            let blobs = match blobs {
-                Ok(blobs) => blobs,
-                Err(error @ DaError::Pruned(_)) => {
-                    let tail = da.tail(da_height, head).await.map_err(Error::Da)?;
-                    debug!(%da_height, %tail, %error, "skipping pruned DA blocks: their blobs may be posted twice");
-                    answers =
-                        da.blocks(tail.0..=head.0.min(tail.0.saturating_add(MAX_SEARCH_BLOCKS)), IN_FLIGHT);
-                    to = DaHeight(tail.0 - 1);
-                    continue;
+        debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
+        let (mut scan, mut start) = (Scan::new(self.da(), from, IN_FLIGHT), from);
+        while let Some(block) = scan.read(start.0.saturating_add(MAX_SEARCH_BLOCKS), head).await {
+            match block {
+                Ok((da_height, blobs)) => {
+                    for blob in blobs.into_iter().filter(|blob| wanted.contains(&blob.data)) {
+                        on_da.entry(blob.data).or_insert(da_height);
+                    }
+                }
+                Err(Gap::Pruned(tail)) => {
+                    debug!(%tail, "skipping pruned DA blocks: their blobs may be posted twice");
+                    scan.seek(tail);
+                    start = tail;
                 }
                 // A later search covers the remaining heights.
-                Err(DaError::FromTheFuture(_)) => break,
+                Err(Gap::Lagging) => break,
                 // One unreadable block must not stop all submissions. Full nodes ignore duplicates.
-                Err(error @ DaError::Other(_)) => {
-                    warn!(height = %da_height, %error, "cannot read a DA block: its blobs may be posted twice");
-                    to = da_height;
-                    continue;
+                Err(Gap::Unreadable(error @ DaError::Other(_))) => {
+                    warn!(height = %scan.position(), %error, "cannot read a DA block: its blobs may be posted twice");
+                    scan.seek(DaHeight(scan.position().0 + 1));
                 }
-                Err(error) => return Err(Error::Da(error).into()),
-            };
-            to = da_height;
-            for blob in blobs {
-                if wanted.contains(&blob.data) {
-                    on_da.entry(blob.data).or_insert(da_height);
-                }
+                Err(Gap::Unreadable(error)) => return Err(Error::Da(error).into()),
             }
         }
+        let to = DaHeight(scan.position().0 - 1).max(searched);
         // Checking the first blob is enough: a lane has one submission in flight, and submissions are atomic.
         let first = items.iter().find_map(|(_, blob)| blob.as_ref());
         let missing = first.is_some_and(|first| !on_da.contains_key(first));
