@@ -18,6 +18,8 @@ pub mod da;
 pub mod da_backlog;
 mod da_clock;
 pub mod da_cost;
+#[doc(hidden)]
+pub mod da_network;
 pub mod da_pace;
 #[doc(hidden)]
 pub mod da_reader;

@@ -218,8 +218,8 @@ pub struct DaStateChanged {
     pub trouble: Option<String>,
     /// The last height whose header and data are on DA.
     pub included: Height,
-    /// The most transaction bytes that a block can have and still fit into a blob. `None` until DA has
-    /// refused a blob as too large.
+    /// The limit on the transaction bytes of new blocks while DA refuses a blob as too large. `None` lifts the
+    /// limit, once DA has accepted that blob.
     pub max_block_bytes: Option<usize>,
 }
 

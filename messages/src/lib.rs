@@ -14,6 +14,8 @@ pub mod command;
 mod commitment;
 pub mod control;
 pub mod da;
+#[doc(hidden)]
+pub mod da_network;
 pub mod engine;
 pub mod epoch;
 pub mod executor;

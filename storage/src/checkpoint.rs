@@ -204,6 +204,9 @@ impl Store {
         if let Some(roster) = reader.roster() {
             batch.put(Family::Meta, meta::RESTORED_ROSTER, encode(&roster));
         }
+        if let Some(id) = reader.logged_da_network() {
+            batch.put(Family::Meta, meta::DA_NETWORK, encode(&id));
+        }
         self.accepted()?.replace_queue(&mut batch);
         if reader.follow().is_none() {
             let (tip, da) = (reader.tip(), reader.da_progress());

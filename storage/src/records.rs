@@ -102,6 +102,9 @@ pub(crate) mod meta {
     pub(crate) const RESTORE_POINT: &[u8] = b"restore_point";
     /// The roster of a restored backup. Older versions ignore this key.
     pub(crate) const RESTORED_ROSTER: &[u8] = b"restored_roster";
+    /// The ids of the chain's DA network, and of the one that `baton da move` allows. Older versions ignore these keys.
+    pub(crate) const DA_NETWORK: &[u8] = b"da_network";
+    pub(crate) const DA_DESTINATION: &[u8] = b"da_destination";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

@@ -7,11 +7,13 @@
 mod balance;
 
 use std::fmt;
+use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace, blob_commitment};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 pub use baton_ports::http::is_local;
 use baton_ports::http::{self, Proxy};
@@ -107,6 +109,7 @@ pub struct Celestia {
     max_answer: usize,
     last_id: AtomicU64,
     has_mempool: AtomicBool,
+    network: Mutex<Option<String>>,
     /// The subscription to new DA blocks. Opened by the first call to `announced`.
     announcements: tokio::sync::Mutex<Option<(Namespace, Subscription)>>,
 }
@@ -158,6 +161,7 @@ impl Celestia {
             max_answer: config.max_answer,
             last_id: AtomicU64::new(0),
             has_mempool: AtomicBool::new(false),
+            network: Mutex::default(),
             announcements: tokio::sync::Mutex::default(),
         })
     }
@@ -442,7 +446,14 @@ impl DaLayer for Celestia {
     async fn head(&self) -> Result<DaHead, DaError> {
         let header: HeaderJson = self.call("header.NetworkHead", &[(); 0], Repeat::Freely).await?;
         self.has_mempool.store(header.has_commit(), Ordering::Relaxed);
+        // A server without an id gets the empty one, so that it cannot pass for a network that has one.
+        *self.network.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(header.network().unwrap_or_default().to_owned());
         Ok(header.head())
+    }
+
+    fn network(&self) -> Option<String> {
+        self.network.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn has_mempool(&self) -> bool {

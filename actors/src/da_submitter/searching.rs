@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use baton_messages::chain::{DaHeaderEnvelope, Header, SignedData, SignedHeader};
+use baton_messages::chain::{Header, SignedData};
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::da::DaError;
 use baton_messages::types::{DaHeight, Height};
@@ -175,13 +175,7 @@ impl Posting {
 /// version do not matter.
 fn holds(lane: Lane, header: &Header, blob: &[u8]) -> bool {
     match lane {
-        Lane::Header => {
-            let envelope = DaHeaderEnvelope::decode(blob).map(|envelope| envelope.signed);
-            let signed = envelope.or_else(|_| SignedHeader::decode(blob));
-            signed.is_ok_and(|signed| {
-                signed.header.height == header.height && signed.header.hash() == header.hash()
-            })
-        }
+        Lane::Header => crate::da_network::is_header(blob, header),
         Lane::Data => SignedData::decode(blob)
             .is_ok_and(|signed| signed.data.commitment().0[..] == header.data_hash[..]),
     }

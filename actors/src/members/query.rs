@@ -22,6 +22,8 @@ pub(crate) enum Query {
     Tip(TipReport),
     /// Requests the receiver's `DaEvidence`.
     Evidence,
+    /// Requests the id of the receiver's DA network, if the chain may use it.
+    DaNetwork,
 }
 
 /// Anything that a member can send.

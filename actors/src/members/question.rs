@@ -91,6 +91,7 @@ questions! {
 
     // DA and peers.
     da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(it) => it;
+    da_network() -> Option<String> = Bulk(Query::DaNetwork), Answer::App(it) => codec::decode(&it).unwrap_or(None);
     da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
     peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
 
@@ -120,6 +121,13 @@ mod tests {
         (shown.log_end, shown.is_highest) = (Height(7), true);
         assert_eq!(evidence().request[..], [1, 26, 2]);
         assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
+    }
+
+    #[test]
+    fn the_encoding_of_a_da_network_is_stable() {
+        assert_eq!(da_network().request[..], [1, 26, 3]);
+        let reply = Answer::App(Bytes::from_static(&[1, 1, 1, b'a']));
+        assert_eq!((da_network().reply)(reply), Some(Some("a".to_owned())));
     }
 
     #[test]

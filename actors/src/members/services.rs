@@ -7,6 +7,7 @@ pub(crate) mod blocks;
 pub(crate) mod clocks;
 pub(crate) mod compare_settings;
 pub(crate) mod da_heads;
+pub(crate) mod da_networks;
 pub(crate) mod forwarding;
 pub(crate) mod hints;
 pub(crate) mod history;
@@ -70,6 +71,7 @@ pub(crate) struct Registered {
 /// The bounds on the work in flight. Work beyond them is denied or dropped.
 #[derive(Default)]
 pub(crate) struct Load {
+    da_network: da_networks::Poll,
     da_queries: Slots<1>,
     da_reports: Slots<32>,
     disk_reads: Slots<2>,

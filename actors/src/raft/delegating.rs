@@ -8,6 +8,7 @@ use baton_messages::cluster::{
     Resume, SurveyKeys,
 };
 use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
+use baton_messages::da_network::DaNetworkSeen;
 use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
@@ -19,7 +20,7 @@ use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
 use baton_messages::tips::{CheckResume, GetDaEvidence, MemberTip, SurveyTips};
 
-use super::requests::{control, pausing, relaying, reposting};
+use super::requests::{control, da_network, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
@@ -55,6 +56,7 @@ macro_rules! delegate {
 delegate! { async:
     // Requests that end in a log entry.
     ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
+    DaNetworkSeen => |services, it| da_network::review(&services, it);
     PlanChange => |shared, it| change::plan(&shared, &it.0);
     RepairMembers => |shared, it| change::repair(&shared, it);
     Pause => |shared, it| pausing::send(&shared, Some(it.reason));

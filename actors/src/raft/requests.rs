@@ -1,6 +1,7 @@
 //! The requests of local actors that write to the log or read its commit index, one kind per module.
 
 pub(super) mod control;
+pub(super) mod da_network;
 pub(super) mod pausing;
 pub(super) mod read_index;
 pub(super) mod relaying;

@@ -20,8 +20,8 @@ use super::{roster, settings_record};
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::query::{Inquiry, Query};
 use crate::members::services::{
-    Services, app_calls, blocks, clocks, da_heads, forwarding, hints, history, keys, reporting, snapshots,
-    timing, tips,
+    Services, app_calls, blocks, clocks, da_heads, da_networks, forwarding, hints, history, keys, reporting,
+    snapshots, timing, tips,
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
@@ -118,6 +118,7 @@ async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Res
         Query::Tip(report) => {
             wire::encode(&tips::compare(services, &caller.name, caller_status, report).await?)
         }
+        Query::DaNetwork => wire::encode(&da_networks::answer(services).await),
         Query::Evidence => wire::encode(&tips::evidence(services).await?),
     }))
 }

@@ -1,6 +1,12 @@
-//! `baton da repost` posts blocks to DA again, and `baton da move` moves a chain to other DA namespaces.
+//! `baton da repost` posts blocks to DA again, and `baton da move` moves a chain to other namespaces or another network.
 
-use baton_storage::Namespaces;
+use baton_actors::da::DaLayer;
+use baton_actors::da::celestia::{self, Celestia};
+use baton_actors::da_network;
+use baton_core::this_thread;
+use baton_messages::da::{DaError, Namespace};
+use baton_messages::da_network::{DaNetworkSeen, Standing};
+use baton_storage::{Namespaces, Reader, Store};
 use clap::Subcommand;
 use futures::executor::block_on;
 
@@ -25,7 +31,7 @@ pub enum DaCommand {
         #[command(flatten)]
         node: RunningNodeArgs,
     },
-    /// Continue a stopped node's chain in the namespaces of its settings.
+    /// Continue a stopped node's chain in the namespaces and on the DA network of its settings.
     Move {
         /// Confirm the operation.
         #[arg(long)]
@@ -66,29 +72,67 @@ pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(),
 /// Returns an error if `--yes` is missing, or if the store cannot be opened or written.
 pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(args)?;
-    let to = configured(&place.settings);
     let store = place.open_store(&place.genesis()?)?;
-    let before = store.namespaces()?;
-    if before.as_ref() == Some(&to) {
-        store.close();
+    let moved = move_store(yes, &place, &store);
+    store.close();
+    moved
+}
+
+fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitError> {
+    let (before, to) = (store.namespaces()?, configured(&place.settings));
+    let seen = look(place, &store.reader(), &before.as_ref().unwrap_or(&to).header).unwrap_or_else(|error| {
+        note(&format!(
+            "warning: the chain stays on its DA network, because that of da.address is unknown: {error}"
+        ));
+        None
+    });
+    let network =
+        seen.as_ref().filter(|seen| matches!(seen.standing, Standing::Foreign | Standing::Destination));
+    if before.as_ref() == Some(&to) && network.is_none() {
         return print("the chain is already in these namespaces\n");
     }
+    let on = network.map(|seen| format!(" on the DA network {:?}", seen.id)).unwrap_or_default();
+    let target = format!("{}{on}", describe_namespaces(&to));
     if !yes {
-        store.close();
         note(&format!(
-            "The chain will continue in {}. Change the settings and run this command on every member and every full node. The \
-             sequencer will post all blocks there again, from the first one, and pay for them.",
-            describe_namespaces(&to)
+            "The chain will continue in {target}. Change the settings and run this command on every member and every full node. The \
+             sequencer will post all blocks there again, from the first one, and pay for them."
         ));
         return Err(ExitError::usage("nothing was changed: run the command again with --yes"));
     }
     let is_member = place.settings.value(table::NODE_AGGREGATOR);
-    let former = before.filter(|before| is_member && before.header != to.header);
-    let planned = former.map_or(Ok(()), |former| signpost::plan(&place.files, &store, &former.header));
-    let moved = planned.and_then(|()| Ok(block_on(store.use_namespaces(&to))?));
-    store.close();
-    moved?;
-    print(&format!("the chain continues in {}\n", describe_namespaces(&to)))
+    if let Some(former) = before.filter(|before| is_member && before.header != to.header) {
+        signpost::plan(&place.files, store, &former.header)?;
+    }
+    // The proof is in the former namespace, where the node will not look.
+    if let Some(seen) = seen.as_ref().filter(|seen| seen.standing == Standing::Holds) {
+        block_on(store.keep_da_network(&seen.id))?;
+    }
+    block_on(store.use_namespaces(&to))?;
+    if let Some(seen) = network {
+        block_on(store.allow_da_move(&seen.id))?;
+    }
+    print(&format!("the chain continues in {target}\n"))
+}
+
+/// Judges the network of `da.address`, and warns if its heights are too low for the chain.
+fn look(place: &StoppedNode, reader: &Reader, headers: &str) -> Result<Option<DaNetworkSeen>, ExitError> {
+    let max_answer = celestia::Config::at("").max_answer;
+    let config = celestia::Config { max_answer, ..super::force::config(&place.settings)? };
+    let da = Celestia::new(config).map_err(ExitError::config)?;
+    let looked: Result<_, DaError> = this_thread()?.block_on(async {
+        Ok((da.head().await?.height, da_network::judge(&da, reader, Namespace::of(headers)).await?))
+    });
+    let (head, seen) = looked.map_err(ExitError::retry_later)?;
+    for (readers, from) in [
+        ("full nodes read", reader.genesis().da_start_height),
+        ("forced inclusion continues", reader.forced().da_height),
+    ] {
+        if head.0.saturating_add(1) < from.0 {
+            note(&format!("warning: {readers} from DA height {from}, but this DA node is at {head}"));
+        }
+    }
+    Ok(seen)
 }
 
 fn describe_namespaces(namespaces: &Namespaces) -> String {

@@ -57,7 +57,7 @@ fn setting(settings: &Settings, key: TypedKey<String>) -> Result<String, ExitErr
     }
 }
 
-fn config(settings: &Settings) -> Result<celestia::Config, ExitError> {
+pub(super) fn config(settings: &Settings) -> Result<celestia::Config, ExitError> {
     let options = submit_options(settings);
     let options = if options.trim().is_empty() { "{}" } else { options.trim() };
     let submit_options = serde_json::from_str(options).map_err(|error| {

@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_network;
+use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
 use baton_runtime::import::read_guard;
@@ -361,6 +363,9 @@ async fn scan_da(
     let known = reader.da_progress().da_height.0;
     if newest < known {
         return Ok(Shown::nothing(Gap::Behind { head: DaHeight(newest), known: DaHeight(known) }));
+    }
+    if let Err(error) = da_network::check(&da, reader, Namespace::of(&config.da.namespace)).await {
+        return Ok(Shown::nothing(Gap::NoHead(error.to_string())));
     }
     let from = known.saturating_sub(DA_OVERLAP_BLOCKS).max(genesis.da_start_height.0).max(1);
     let count = newest.saturating_sub(from);

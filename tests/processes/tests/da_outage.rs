@@ -133,9 +133,7 @@ async fn an_unreliable_da_layer_gets_every_block_once_without_gaps() {
 }
 
 /// A development DA server loses its data, as after `docker compose restart`.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_da_server_that_forgets_everything_gets_the_chain_again() {
-    let mut site = Site::new(&FLAGS).await;
+async fn forgets_everything(mut site: Site) {
     let node = site.started().await;
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &["--da.block_time", "300ms"]).await;
     full.start();
@@ -160,6 +158,45 @@ async fn a_da_server_that_forgets_everything_gets_the_chain_again() {
     let goal = site.height().await + 20;
     full.until("later blocks", || async { full.status().await["tip"]["height"].as_u64() > Some(goal) }).await;
     full.terminate().await;
+    assert_eq!(node.terminate().await, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_da_server_that_forgets_everything_gets_the_chain_again() {
+    forgets_everything(Site::new(&FLAGS).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_development_server_with_a_new_id_gets_the_chain_again() {
+    forgets_everything(Site::new(&FLAGS).await.with_lenient_da().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_keep_their_da_network_until_the_chain_is_moved() {
+    const REFUSAL: &str = "but the chain is on";
+    let site = Site::new(&FLAGS).await;
+    let node = site.started().await;
+    let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &["--da.block_time", "300ms"]).await;
+    full.start();
+    for _ in 0..2 {
+        let goal = site.height().await + LIMIT;
+        full.until("blocks", || async { full.status().await["tip"]["height"].as_u64() > Some(goal) }).await;
+    }
+
+    // The two modes of the server have different ids.
+    let site = site.with_lenient_da().await;
+    site.until("the refusal", || async {
+        site.status().await.is_some_and(|it| it.to_string().contains(REFUSAL))
+    })
+    .await;
+    full.until("the refusal", || async { full.unready().await.contains(REFUSAL) }).await;
+    full.terminate().await;
+    assert_eq!(node.terminate().await, Some(0));
+
+    assert_ne!(site.command("da move", &[]).await, Some(0), "it needs --yes");
+    assert_eq!(site.command("da move", &["--yes"]).await, Some(0), "{}", site.tail());
+    let node = site.started().await;
+    site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
 }
 

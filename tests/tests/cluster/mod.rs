@@ -9,6 +9,7 @@ mod chaos;
 mod clocks;
 mod corner_cases;
 mod da;
+mod da_network;
 mod da_nodes;
 mod damage;
 mod failover;

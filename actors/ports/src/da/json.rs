@@ -116,6 +116,8 @@ pub struct HeaderJson {
     height: Option<u64>,
     #[serde(default, alias = "Time")]
     time: Option<jiff::Timestamp>,
+    #[serde(default, alias = "ChainID")]
+    chain_id: Option<String>,
 }
 
 #[serde_as]
@@ -126,6 +128,8 @@ struct InnerHeaderJson {
     height: Option<u64>,
     #[serde(default, alias = "Time")]
     time: Option<jiff::Timestamp>,
+    #[serde(default, alias = "ChainID")]
+    chain_id: Option<String>,
 }
 
 #[serde_as]
@@ -137,6 +141,13 @@ struct CommitJson {
 }
 
 impl HeaderJson {
+    /// Returns the id of the DA network, if the header has one.
+    #[must_use]
+    pub fn network(&self) -> Option<&str> {
+        let inner = self.header.as_ref().and_then(|inner| inner.chain_id.as_deref());
+        [inner, self.chain_id.as_deref()].into_iter().flatten().find(|id| !id.is_empty())
+    }
+
     /// Returns whether validators have committed the block, as on Celestia. Development servers send no commit.
     #[must_use]
     pub fn has_commit(&self) -> bool {

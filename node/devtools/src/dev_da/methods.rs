@@ -203,7 +203,7 @@ fn header(store: &Store, now: u64, height: u64) -> Result<String, RpcError> {
         "header": { "chain_id": "", "height": 0, "time": NO_TIME },
         "commit": { "height": 0 },
         "dah": { "row_roots": null, "column_roots": null },
-        "chain_id": "local-da",
+        "chain_id": store.network,
         "time": time.to_string(),
     });
     if height != 0 {

@@ -22,6 +22,8 @@ use super::frame::{self, StoredBlob};
 const MAGIC: &[u8; 8] = b"batonDA1";
 /// The name of the block file in the home directory.
 const FILE: &str = "da-blocks";
+/// The name of the file with the network's id.
+const ID_FILE: &str = "da-network";
 /// Number of blocks by which a subscriber may lag before it loses events. ev-node's DA server `local-da` has
 /// the same limit.
 const EVENTS: usize = 64;
@@ -43,6 +45,8 @@ struct FramePosition {
 
 /// The block file and an index of its frames.
 pub struct Store {
+    /// The chain id in headers. Each new block file gets its own, so that nodes can tell servers apart.
+    pub network: String,
     file: File,
     path: PathBuf,
     /// The offset of the next frame. The lock is held throughout an append, so notifications are sent in
@@ -86,12 +90,13 @@ impl Store {
         if file.try_lock().is_err() {
             return Err(DevDaError::InUse { path });
         }
+        let network = network_id(home, file.metadata().map_err(at)?.len() == 0).map_err(at)?;
         let (places, end) = read_places(&file, &path)?;
         if let Some(home) = home {
             File::open(home).and_then(|directory| directory.sync_all()).map_err(at)?;
         }
         let places = RwLock::new(places);
-        Ok(Self { file, path, end: Mutex::new(end), places, blocks: broadcast::Sender::new(EVENTS) })
+        Ok(Self { network, file, path, end: Mutex::new(end), places, blocks: broadcast::Sender::new(EVENTS) })
     }
 
     /// Returns the height of the latest block, or zero if there is none.
@@ -160,6 +165,17 @@ impl Store {
         // Lock poisoning is harmless, because the offset is updated only after all fallible steps.
         self.end.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the stored id, or durably creates one for a new block file.
+fn network_id(home: Option<&Path>, is_new: bool) -> io::Result<String> {
+    let id = format!("local-da-{:08x}", uuid::Uuid::new_v4().as_fields().0);
+    let Some(path) = home.map(|home| home.join(ID_FILE)) else { return Ok(id) };
+    if is_new {
+        std::fs::write(&path, id).and_then(|()| File::open(&path)?.sync_all())?;
+    }
+    // Block files of earlier versions keep their id.
+    if path.exists() { std::fs::read_to_string(path) } else { Ok("local-da".to_owned()) }
 }
 
 /// Scans the file and truncates an incomplete last frame. Returns the frame positions and the end offset.

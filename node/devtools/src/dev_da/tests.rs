@@ -134,7 +134,8 @@ async fn headers_look_like_those_of_local_da() {
     assert_eq!(head["header"], json!({"chain_id": "", "height": 0, "time": "0001-01-01T00:00:00Z"}));
     assert_eq!(head["commit"], json!({"height": 0}));
     assert_eq!(head["dah"], json!({"row_roots": null, "column_roots": null}));
-    assert_eq!(head["chain_id"], "local-da");
+    assert!(head["chain_id"].as_str().unwrap().starts_with("local-da-"), "{head}");
+    assert_eq!(head["chain_id"], start["result"]["chain_id"]);
     head["time"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap();
     assert_eq!(call(at, "header.LocalHead", Value::Null).await["result"], head);
     assert_eq!(call(at, "header.GetByHeight", json!([1])).await["result"], head);

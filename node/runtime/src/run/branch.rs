@@ -163,6 +163,10 @@ impl<L: DaLayer> DaLayer for Branch<L> {
         self.layer.head().await
     }
 
+    fn network(&self) -> Option<String> {
+        self.layer.network()
+    }
+
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
         self.layer.header(height).await
     }

@@ -13,7 +13,9 @@
 use std::path::{Path, PathBuf};
 
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_network;
 use baton_actors::signer::files::{self, Overwrite};
+use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_runtime::import::check_guard;
@@ -184,7 +186,10 @@ async fn scan_da(
         return Ok(vec![Seen::Nobody("da.address is not set".to_owned())]);
     }
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
-    Ok(facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, proposers).await)
+    let mut seen = facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, proposers).await;
+    let checked = da_network::check(&da, reader, Namespace::of(&config.da.namespace)).await;
+    seen.extend(checked.err().map(|error| Seen::Silent(error.to_string())));
+    Ok(seen)
 }
 
 /// Handles a store that an earlier run of this command has already converted. Checks that the earlier run

@@ -6,6 +6,7 @@ use actix::{Addr, AsyncContext, Recipient};
 use baton_actors::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::checker::Checker;
 use baton_actors::da::Da;
+use baton_actors::da_network::Gate;
 use baton_actors::da_retriever::{self, DaRetriever};
 use baton_actors::engine;
 use baton_actors::history::{self, History};
@@ -92,7 +93,9 @@ impl Following {
         };
         let archive = archive.map(|read| source(&read, read.purpose));
         let peers = archive.as_ref().map(PeerPorts::of).or(peers);
-        let da = self.parts.da.take().map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
+        let headers = self.settings.retriever.header_namespace;
+        let da = self.parts.da.take().map(|layer| Gate::around(layer, builder.store.clone(), headers, None));
+        let da = da.map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
         let retriever_ctx = da.is_some().then(context::<DaRetriever>);
         let hint = retriever_ctx.as_ref().map(|ctx| port(&ctx.address()));
         let actors = Actors { observer, syncer, peer_sync, p2p, archive, peers, heads, da, hint };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
+use baton_actors::da_network::Gate;
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
@@ -189,7 +190,11 @@ impl Wiring {
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
         let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
-            Some(layer) => DaPorts::of(da_actor.insert(start_da(layer, &self.settings.da, &self.metrics.da))),
+            Some(layer) => {
+                let headers = self.settings.da_submitter.header_namespace;
+                let layer = Gate::around(layer, builder.store.clone(), headers, Some(port(&raft)));
+                DaPorts::of(da_actor.insert(start_da(layer, &self.settings.da, &self.metrics.da)))
+            }
             None => DaPorts::of(&Absent.start()),
         });
         let links = timekeeper::Links::new(port(&raft), reads_da.then(|| da.head.clone()), clock_health);

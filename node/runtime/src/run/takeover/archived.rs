@@ -3,8 +3,9 @@
 use baton_actors::archive::{Error, Head};
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
+use baton_actors::da_network;
 use baton_messages::command::{Command, Lane, Submitted};
-use baton_messages::da::DaError;
+use baton_messages::da::{DaError, Namespace};
 use baton_messages::types::DaHeight;
 use baton_storage::{RestorePoint, Store};
 
@@ -42,7 +43,10 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
     // The cursor alone does not tell, because `da.start_height` moves it past the pruned blocks.
     let unread = record.cursor.min(progress.da_height.max(reader.genesis().da_start_height));
-    if matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_))) {
+    if matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_)))
+        && da.head().await.is_ok()
+        && da_network::check(&da, &reader, Namespace::of(&config.da.namespace)).await.is_ok()
+    {
         let lanes = [(Lane::Header, progress.headers), (Lane::Data, progress.data)].into_iter();
         let ranges = lanes.filter(|(_, done)| *done < to).map(|(lane, done)| {
             Command::Submitted(Submitted {

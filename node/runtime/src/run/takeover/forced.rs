@@ -6,8 +6,8 @@
 use baton_actors::da::DaLayer;
 use baton_actors::da::celestia::Celestia;
 use baton_actors::da_reader::DaReader;
-use baton_actors::da_tail;
 use baton_actors::inbox::stream::Stream;
+use baton_actors::{da_network, da_tail};
 use baton_messages::command::ForcedPosition;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::engine::{FilterStatus, FilterTxs};
@@ -45,6 +45,7 @@ pub async fn forced_position(
     let (da, within) =
         (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
     let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
+    da_network::check(da, &reader, Namespace::of(&config.da.namespace)).await.map_err(unreadable)?;
     let known = reader.da_progress().da_height;
     if head < known {
         return Err(unreadable(format!("the DA node is at block {head}, but the chain has reached {known}")));

@@ -1,0 +1,271 @@
+//! Keeps a node on the DA network that holds its chain (ADR 66).
+//!
+//! Every request to DA passes the [`Gate`], which makes a DA node on another network look unavailable. Posting,
+//! finality, forced inclusion and the lookout therefore need no check of their own.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use actix::Recipient;
+use async_trait::async_trait;
+use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
+use baton_messages::command::Lane;
+use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
+use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::{DaLayer, Proof};
+use baton_storage::{Reader, Store, StoreError};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use crate::da_reader::DaReader;
+
+/// The start of a development server's id. Such a server gets a new id when it loses its blocks.
+const DEVELOPMENT: &str = "local-da";
+/// Time without a reply after which another DA node may have taken the address.
+const MAX_SILENCE: Duration = Duration::from_secs(1);
+/// Time for which a submission waits for the first record, and the interval between checks for it.
+const RECORD_WITHIN: Duration = Duration::from_secs(2);
+const RECORD_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const REPLY_WITHIN: Duration = Duration::from_secs(60);
+
+/// Judges the network of the layer's last head, if it has an id. `headers` is the namespace of headers.
+///
+/// # Errors
+///
+/// Returns an error if the store or the DA node fails.
+pub async fn judge(
+    layer: &dyn DaLayer,
+    reader: &Reader,
+    headers: Namespace,
+) -> Result<Option<DaNetworkSeen>, DaError> {
+    let Some(id) = layer.network() else { return Ok(None) };
+    if id.len() > MAX_NETWORK_ID_BYTES {
+        return Err(DaError::NotSent(format!("its network's id has more than {MAX_NETWORK_ID_BYTES} bytes")));
+    }
+    let recorded = reader.da_network().map_err(unreadable)?;
+    let holds = match &recorded {
+        Some(recorded) => Some(*recorded == id),
+        None => has_final_header(layer, reader, headers).await.map_err(unsent)?,
+    };
+    let standing = match holds {
+        Some(true) => Standing::Holds,
+        None => Standing::Unknown,
+        Some(false) if recorded.iter().chain([&id]).all(|id| id.starts_with(DEVELOPMENT)) => {
+            Standing::Destination
+        }
+        Some(false) if reader.da_destination().map_err(unreadable)?.as_ref() == Some(&id) => {
+            Standing::Destination
+        }
+        Some(false) => Standing::Foreign,
+    };
+    Ok(Some(DaNetworkSeen { id, standing }))
+}
+
+/// Checks the network of the layer's last head, for a command that reads DA without a [`Gate`].
+///
+/// # Errors
+///
+/// Returns an error if the DA node fails, or if the chain is on another network.
+pub async fn check(layer: &dyn DaLayer, reader: &Reader, headers: Namespace) -> Result<(), DaError> {
+    judge(layer, reader, headers).await?.map_or(Ok(()), |seen| accept(&seen, reader))
+}
+
+fn accept(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> Result<(), DaError> {
+    let remedy = match standing {
+        Standing::Holds | Standing::Unknown => return Ok(()),
+        Standing::Destination => "the chain moves there once the leader and most voters use that network",
+        Standing::Foreign => "correct da.address, or run `baton da move` on every node to move the chain",
+    };
+    let chain = match reader.da_network().map_err(unreadable)? {
+        Some(recorded) => format!("the chain is on {recorded:?}"),
+        None => "lacks the chain's last final header".to_owned(),
+    };
+    Err(DaError::NotSent(format!("the DA node is on the network {id:?}, but {chain}: {remedy}")))
+}
+
+/// Returns whether the last final header is at its recorded DA height, or `None` if that cannot be known.
+async fn has_final_header(
+    layer: &dyn DaLayer,
+    reader: &Reader,
+    headers: Namespace,
+) -> Result<Option<bool>, DaError> {
+    let height = reader.da_progress().included;
+    let is_lost = reader.da_notes(Lane::Header).lost.iter().any(|(from, to)| (*from..=*to).contains(&height));
+    let place =
+        reader.da_height(Lane::Header, height).map_err(unreadable)?.filter(|place| place.0 > 0 && !is_lost);
+    let Some((place, header)) = place.zip(reader.header(height).map_err(unreadable)?) else {
+        return Ok(None);
+    };
+    match DaReader::direct(layer, &[headers], REPLY_WITHIN).without_retries().block(place).await {
+        Ok(blobs) => Ok(Some(blobs.iter().any(|blob| is_header(&blob.data, &header)))),
+        Err(DaError::FromTheFuture(_)) => Ok(Some(false)),
+        Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns whether a blob is this header, with or without an envelope.
+pub(crate) fn is_header(blob: &[u8], header: &Header) -> bool {
+    let signed = DaHeaderEnvelope::decode(blob).map(|envelope| envelope.signed);
+    let signed = signed.or_else(|_| SignedHeader::decode(blob));
+    signed.is_ok_and(|signed| signed.header.height == header.height && signed.header.hash() == header.hash())
+}
+
+fn unreadable(error: StoreError) -> DaError {
+    DaError::NotSent(format!("cannot check its network: {error}"))
+}
+
+/// Keeps a failed check from looking like a gap, or like a submission with an unknown outcome.
+fn unsent(error: DaError) -> DaError {
+    match error {
+        DaError::Unavailable(text) | DaError::NotSent(text) => DaError::NotSent(text),
+        DaError::Other(text) => DaError::Rejected(text),
+        error => DaError::NotSent(error.to_string()),
+    }
+}
+
+/// A DA layer that serves only while it is on the chain's network.
+pub struct Gate {
+    layer: Rc<dyn DaLayer>,
+    store: Store,
+    headers: Namespace,
+    /// `None` on a full node, which decides alone.
+    raft: Option<Recipient<DaNetworkSeen>>,
+    replied_at: Cell<Option<Instant>>,
+    is_refusing: Cell<bool>,
+}
+
+impl Gate {
+    /// Wraps a layer. `headers` is the namespace of headers.
+    #[must_use]
+    pub fn around(
+        layer: Rc<dyn DaLayer>,
+        store: Store,
+        headers: Namespace,
+        raft: Option<Recipient<DaNetworkSeen>>,
+    ) -> Rc<dyn DaLayer> {
+        Rc::new(Self {
+            layer,
+            store,
+            headers,
+            raft,
+            replied_at: Cell::default(),
+            is_refusing: Cell::default(),
+        })
+    }
+
+    /// Fails on another network. Returns whether this member still waits for the first record.
+    async fn review(&self, notifies: bool) -> Result<bool, DaError> {
+        let reader = self.store.reader();
+        let Some(mut seen) = judge(&*self.layer, &reader, self.headers).await? else { return Ok(false) };
+        if self.raft.is_none() && seen.standing == Standing::Destination {
+            seen.standing = Standing::Holds;
+        }
+        if let Some(id) =
+            reader.logged_da_network().or_else(|| (seen.standing == Standing::Holds).then(|| seen.id.clone()))
+        {
+            self.store.keep_da_network(&id).await.map_err(unreadable)?;
+        }
+        let (accepted, waits) =
+            (accept(&seen, &reader), self.raft.is_some() && seen.standing == Standing::Unknown);
+        if let (false, Err(error)) = (self.is_refusing.replace(accepted.is_err()), &accepted) {
+            warn!("{error}");
+        }
+        if let Some(raft) = self.raft.as_ref().filter(|_| notifies || waits) {
+            raft.do_send(seen);
+        }
+        accepted.map(|()| waits)
+    }
+
+    /// Like `review`, but first renews the id if the DA node has been silent for this long.
+    async fn admit(&self, silence: Duration) -> Result<bool, DaError> {
+        let is_stale =
+            self.replied_at.get().is_none_or(|at| at.elapsed() >= silence && self.layer.network().is_some());
+        if is_stale {
+            self.layer.head().await.map_err(unsent)?;
+            self.replied_at.set(Some(Instant::now()));
+        }
+        self.review(is_stale).await
+    }
+
+    /// Sends an admitted request. Its reply is void if the network has changed meanwhile.
+    async fn pass<T>(&self, request: impl Future<Output = Result<T, DaError>>) -> Result<T, DaError> {
+        let (before, reply) = (self.layer.network(), request.await);
+        if self.layer.network() != before {
+            return Err(DaError::Unavailable("its network changed during the request".to_owned()));
+        }
+        reply.inspect(|_| self.replied_at.set(Some(Instant::now())))
+    }
+
+    async fn read<T>(&self, request: impl Future<Output = Result<T, DaError>>) -> Result<T, DaError> {
+        self.admit(MAX_SILENCE).await?;
+        self.pass(request).await
+    }
+}
+
+#[async_trait(?Send)]
+impl DaLayer for Gate {
+    async fn head(&self) -> Result<DaHead, DaError> {
+        let head = self.layer.head().await?;
+        self.replied_at.set(Some(Instant::now()));
+        self.review(true).await.map(|_| head)
+    }
+
+    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        let began = Instant::now();
+        while self.admit(Duration::ZERO).await? {
+            if began.elapsed() >= RECORD_WITHIN {
+                return Err(DaError::NotSent(
+                    "the voters have not agreed on its network: compare their da.address".to_owned(),
+                ));
+            }
+            sleep(RECORD_POLL_INTERVAL).await;
+        }
+        self.pass(self.layer.submit(blobs)).await
+    }
+
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        // Headers cannot wait for the record, because the first election may depend on them. Forced transactions do,
+        // until the DA actor's timeout.
+        while self.admit(MAX_SILENCE).await? && namespaces.iter().any(|it| *it != self.headers) {
+            sleep(RECORD_POLL_INTERVAL * 5).await;
+        }
+        self.pass(self.layer.get_all(height, namespaces)).await
+    }
+
+    async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
+        self.read(self.layer.get(at, namespace, blob)).await
+    }
+
+    async fn proof(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
+        self.read(self.layer.proof(at, namespace, blob)).await
+    }
+
+    async fn included(
+        &self,
+        at: DaHeight,
+        namespace: Namespace,
+        proof: &Proof,
+        blob: Hash,
+    ) -> Result<bool, DaError> {
+        self.read(self.layer.included(at, namespace, proof, blob)).await
+    }
+
+    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
+        self.read(self.layer.header(height)).await
+    }
+
+    async fn announced(&self, namespace: Namespace) -> Result<DaHead, DaError> {
+        self.read(self.layer.announced(namespace)).await
+    }
+
+    fn has_mempool(&self) -> bool {
+        self.layer.has_mempool()
+    }
+
+    fn network(&self) -> Option<String> {
+        self.layer.network()
+    }
+}

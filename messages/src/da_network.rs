@@ -1,0 +1,35 @@
+//! The record of the DA network that holds the chain (ADR 66).
+
+use actix::Message;
+
+use crate::types::Hash;
+
+/// The idempotency key whose value is the network's id. To the log it is a key like any other, so every release
+/// applies it, and the leader writes it again when newer keys displace it.
+pub const DA_NETWORK_KEY: Hash = Hash(*b"baton: the DA network of a chain");
+
+/// Maximum length of a network's id, in bytes.
+pub const MAX_NETWORK_ID_BYTES: usize = 128;
+
+/// The relation between a DA node's network and the chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// The network is the recorded one or, without a record, has the last final header.
+    Holds,
+    /// Nothing shows where the chain is: it is new, or the DA node cannot serve that header's block.
+    Unknown,
+    /// The chain is elsewhere, and may move here.
+    Destination,
+    /// The chain is elsewhere.
+    Foreign,
+}
+
+/// This member's DA node has named its network.
+///
+/// Sent to Raft after every head. The leader records the network if it may; a repeat is the retry.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct DaNetworkSeen {
+    pub id: String,
+    pub standing: Standing,
+}

@@ -1,0 +1,252 @@
+//! A member uses only the DA network that holds the chain.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use baton_actors::da::{DaLayer, Proof};
+use baton_messages::command::Command;
+use baton_messages::control::KeyEntry;
+use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da_network::DA_NETWORK_KEY;
+use baton_messages::types::{DaHeight, Hash, Height};
+use futures::executor::block_on;
+use sim::{Cluster, ClusterPlan, FakeDa, Ledger, cluster_run};
+
+use super::highest_tip;
+
+const SECOND: Duration = Duration::from_secs(1);
+const PUBLIC: [&str; 2] = ["celestia", "mocha-4"];
+const DEVELOPMENT: [&str; 2] = ["local-da-1", "local-da-2"];
+
+/// The chain's network and a second one.
+#[derive(Default)]
+struct Networks {
+    /// `None` stands for a release that knows no ids.
+    ids: Cell<Option<[&'static str; 2]>>,
+    on_second: [Cell<bool>; 3],
+    second: Ledger,
+    /// Number of requests for forced transactions on the second network.
+    forced_reads: Cell<u64>,
+}
+
+struct DaNode {
+    networks: Rc<Networks>,
+    index: usize,
+    layers: [Rc<dyn DaLayer>; 2],
+    id: Cell<Option<&'static str>>,
+}
+
+impl DaNode {
+    fn side(&self) -> usize {
+        usize::from(self.networks.on_second[self.index].get())
+    }
+}
+
+#[async_trait(?Send)]
+impl DaLayer for DaNode {
+    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        // The simulation checks finality against the first network.
+        let first = self.layers[0].submit(blobs);
+        if self.side() == 0 { first.await } else { first.await.and(self.layers[1].submit(blobs).await) }
+    }
+
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        let is_forced = self.side() == 1 && namespaces.contains(&Namespace::of("forced"));
+        self.networks.forced_reads.set(self.networks.forced_reads.get() + u64::from(is_forced));
+        self.layers[self.side()].get_all(height, namespaces).await
+    }
+
+    async fn head(&self) -> Result<DaHead, DaError> {
+        let side = self.side();
+        self.layers[side].head().await.inspect(|_| self.id.set(self.networks.ids.get().map(|ids| ids[side])))
+    }
+
+    fn network(&self) -> Option<String> {
+        self.id.get().map(str::to_owned)
+    }
+
+    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
+        self.layers[self.side()].header(height).await
+    }
+
+    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
+        panic!("members read whole blocks")
+    }
+
+    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
+        panic!("members need no proofs")
+    }
+
+    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
+        panic!("members need no proofs")
+    }
+}
+
+fn start(count: usize, ids: Option<[&'static str; 2]>, plan: ClusterPlan) -> (Cluster, Rc<Networks>) {
+    let networks = Rc::new(Networks { ids: Cell::new(ids), ..Networks::default() });
+    (0..300).for_each(|_| networks.second.make_block());
+    let shared = networks.clone();
+    let adjust = move |index, wiring: &mut sim::prelude::Wiring| {
+        let second: Rc<dyn DaLayer> =
+            Rc::new(FakeDa::new(shared.second.clone(), Default::default(), SECOND / 100));
+        let layers = [wiring.parts.da.take().expect("it is no witness"), second];
+        wiring.parts.da =
+            Some(Rc::new(DaNode { networks: shared.clone(), index, layers, id: Cell::default() }));
+    };
+    (Cluster::start_with(count, 1, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan }), networks)
+}
+
+fn forcing() -> ClusterPlan {
+    ClusterPlan { forced_epoch: Some(20), ..ClusterPlan::default() }
+}
+
+/// Waits until every running member has a new final block, and this network in its log.
+fn finalize_on(cluster: &mut Cluster, id: &str) {
+    let tip = highest_tip(cluster);
+    cluster.reach_everywhere(tip.0 + 1);
+    cluster.until(&format!("finality on {id}"), |cluster| {
+        let mut readers = cluster.up().map(|index| cluster.reader(index));
+        readers.all(|it| it.da_progress().included > tip && it.logged_da_network().as_deref() == Some(id))
+    });
+}
+
+fn assert_unused(networks: &Networks) {
+    assert_eq!((networks.second.blobs(), networks.forced_reads.get()), (0, 0), "blobs and forced reads");
+}
+
+fn await_whole_chain(cluster: &mut Cluster, networks: &Networks) {
+    let tip = highest_tip(cluster).0;
+    cluster
+        .until("all headers", |_| (1..=tip).all(|height| networks.second.header(Height(height)).is_some()));
+}
+
+#[test]
+fn a_leader_on_another_network_hands_over() {
+    for ids in [PUBLIC, DEVELOPMENT] {
+        cluster_run(1, move |_| {
+            let (mut cluster, networks) = start(3, Some(ids), forcing());
+            finalize_on(&mut cluster, ids[0]);
+            let odd = cluster.wait_for_leader();
+            cluster.cut_da(odd, true);
+            cluster.pass(SECOND * 2);
+            networks.on_second[odd].set(true);
+            cluster.cut_da(odd, false);
+            finalize_on(&mut cluster, ids[0]);
+            assert_ne!(cluster.leader(), Some(odd));
+            assert_unused(&networks);
+        });
+    }
+}
+
+#[test]
+fn the_voters_overrule_the_network_of_any_first_leader() {
+    for odd in 0..3 {
+        cluster_run(1, move |_| {
+            let (mut cluster, networks) = start(3, Some(PUBLIC), forcing());
+            networks.on_second[odd].set(true);
+            finalize_on(&mut cluster, PUBLIC[0]);
+            assert_unused(&networks);
+        });
+    }
+}
+
+#[test]
+fn a_new_chain_finalizes_with_one_da_node() {
+    cluster_run(1, |_| {
+        let (mut cluster, _) = start(3, Some(PUBLIC), ClusterPlan::default());
+        (1..3).for_each(|index| cluster.cut_da(index, true));
+        finalize_on(&mut cluster, PUBLIC[0]);
+    });
+}
+
+#[test]
+fn an_older_chain_records_the_network_with_its_header() {
+    cluster_run(1, |_| {
+        let (mut cluster, networks) = start(3, None, forcing());
+        cluster.reach_everywhere(15);
+        let right = (cluster.wait_for_leader() + 1) % 3;
+        (0..3).for_each(|index| cluster.kill(index));
+        networks.ids.set(Some(PUBLIC));
+        for index in 0..3 {
+            networks.on_second[index].set(index != right);
+            cluster.restart(index);
+        }
+        finalize_on(&mut cluster, PUBLIC[0]);
+        assert_unused(&networks);
+    });
+}
+
+#[test]
+fn another_network_confirms_no_tip() {
+    cluster_run(1, |_| {
+        let (mut cluster, networks) = start(1, Some(PUBLIC), ClusterPlan::default());
+        cluster.machine(0).confirm_tips(true, "");
+        finalize_on(&mut cluster, PUBLIC[0]);
+        let end = highest_tip(&cluster).next();
+        cluster.kill(0);
+        networks.on_second[0].set(true);
+        cluster.restart(0);
+        cluster.pass(SECOND * 15);
+        assert!(highest_tip(&cluster) <= end, "{}", cluster.describe());
+        networks.on_second[0].set(false);
+        finalize_on(&mut cluster, PUBLIC[0]);
+    });
+}
+
+#[test]
+fn the_record_outlasts_displacement_and_reaches_a_newcomer() {
+    cluster_run(1, |_| {
+        let plan = ClusterPlan { snapshot_after: 20, keep_entries: 5, ..ClusterPlan::default() };
+        let (mut cluster, networks) = start(2, Some(PUBLIC), plan);
+        finalize_on(&mut cluster, PUBLIC[0]);
+        let leader = cluster.wait_for_leader();
+        cluster.record(leader, Command::Key(KeyEntry::Release(DA_NETWORK_KEY))).unwrap();
+        cluster.reach(40);
+        networks.on_second[2].set(true);
+        cluster.join();
+        finalize_on(&mut cluster, PUBLIC[0]);
+    });
+}
+
+#[test]
+fn the_chain_moves_once_most_voters_are_moved() {
+    cluster_run(1, |_| {
+        let (mut cluster, networks) = start(3, Some(PUBLIC), ClusterPlan::default());
+        finalize_on(&mut cluster, PUBLIC[0]);
+        for index in 0..3 {
+            cluster.kill(index);
+            block_on(cluster.machine(index).open().allow_da_move(PUBLIC[1])).unwrap();
+            networks.on_second[index].set(true);
+            cluster.restart(index);
+            cluster.pass(SECOND * 3);
+            if index == 0 {
+                assert_unused(&networks);
+            }
+        }
+        finalize_on(&mut cluster, PUBLIC[1]);
+        await_whole_chain(&mut cluster, &networks);
+        assert_eq!(cluster.reader(cluster.leader().unwrap()).da_destination(), Ok(None));
+    });
+}
+
+#[test]
+fn only_a_development_server_is_replaced_without_a_move() {
+    for ids in [PUBLIC, DEVELOPMENT] {
+        cluster_run(1, move |_| {
+            let (mut cluster, networks) = start(3, Some(ids), ClusterPlan::default());
+            finalize_on(&mut cluster, ids[0]);
+            cluster.machine(0).ledger.set_away(true);
+            cluster.pass(SECOND * 2);
+            networks.on_second.iter().for_each(|it| it.set(true));
+            cluster.machine(0).ledger.set_away(false);
+            if ids == PUBLIC {
+                cluster.pass(SECOND * 15);
+                return assert_unused(&networks);
+            }
+            finalize_on(&mut cluster, ids[1]);
+            await_whole_chain(&mut cluster, &networks);
+        });
+    }
+}
