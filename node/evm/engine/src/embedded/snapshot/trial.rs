@@ -20,7 +20,7 @@ impl Evm {
         next: &Block,
     ) -> Result<B256, StoreError> {
         let wrong = |what: &str| damaged("a snapshot", &what);
-        let LoadedState { head, block: last, mut state } =
+        let LoadedState { head, block: last, mut state, .. } =
             LoadedState::load(staged)?.ok_or_else(|| wrong("it has no position"))?;
         // The record of a first rotation is outside the state root too.
         let named = self.proposer_after(staged, head.number)?;
