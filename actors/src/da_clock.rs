@@ -13,9 +13,6 @@ use baton_messages::types::Timestamp;
 const MAX_ADVANCES: usize = 8;
 /// Uncertainty of the moment of an advance, because heads are polled.
 const POLL_ERROR: Duration = Duration::from_millis(1_500);
-/// The shortest measurement for [`DaClock::keeps_pace`], and the error that it tolerates.
-const MIN_PACE_SPAN: Duration = Duration::from_secs(4);
-const PACE_ERROR: Duration = Duration::from_millis(600);
 
 /// The heads that one inquiry has observed. Durations are monotonic times.
 #[derive(Debug, Default)]
@@ -43,17 +40,6 @@ impl DaClock {
         self.advances.push_back((head.time, at));
     }
 
-    /// Returns whether all recent advances together had the real rate.
-    ///
-    /// This is stricter than [`Self::time`], which two advances satisfy: a wrong time heals, but a fork does not.
-    pub(crate) fn keeps_pace(&self) -> bool {
-        let ends = self.advances.front().zip(self.advances.get(MAX_ADVANCES - 1));
-        ends.is_some_and(|((first, began), (last, ended))| {
-            let (shown, passed) = (last.distance(*first), ended.saturating_sub(*began));
-            passed >= MIN_PACE_SPAN && shown.abs_diff(passed) <= passed / 16 + PACE_ERROR
-        })
-    }
-
     /// Returns the time of the newest head. It is zero on a layer without times.
     pub(crate) fn head_time(&self) -> Option<Timestamp> {
         self.head.map(|head| head.time)
@@ -70,20 +56,6 @@ mod tests {
     use baton_messages::types::DaHeight;
 
     use super::*;
-
-    #[test]
-    fn a_node_that_catches_up_never_keeps_pace() {
-        for percent in [0, 50, 100, 125, 150, 200, 300, 10_000] {
-            let mut clock = DaClock::default();
-            let has_kept_pace = (0..600).any(|second| {
-                let height = second * percent / 260;
-                let head = DaHead { height: DaHeight(height), time: Timestamp(height * 2_600_000_000) };
-                clock.observe(head, Duration::from_secs(second));
-                clock.keeps_pace()
-            });
-            assert_eq!(has_kept_pace, percent == 100, "at {percent} % of the real rate");
-        }
-    }
 
     #[test]
     fn only_heads_at_the_real_rate_show_the_time() {

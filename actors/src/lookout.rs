@@ -5,6 +5,7 @@
 //! issues no grant. Afterwards all members keep comparing their chains, and the leader keeps reading DA (`forks.rs`).
 
 mod forks;
+mod freshness;
 mod inquiry;
 mod resuming;
 mod sources;
@@ -28,12 +29,13 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use crate::archive::Archive;
 use crate::log_throttle::LogThrottle;
 use crate::world::World;
 use inquiry::Inquiry;
 #[doc(hidden)]
 pub use sources::Sources;
-use sources::{Cursor, Search, log_end};
+use sources::{Reach, Search, log_end};
 use verdict::{Doubt, Facts, Finding, PATIENCE};
 
 /// Time without a leader after which a confirmation ends, because the chain may have continued elsewhere.
@@ -85,7 +87,7 @@ pub struct Links {
     pub sources: Option<Sources>,
     /// Whether the configuration names peers.
     pub expects_peers: bool,
-    pub archive: Option<Recipient<GetArchiveView>>,
+    pub archive: Option<(Archive, Recipient<GetArchiveView>)>,
 }
 
 /// The lookout actor.
@@ -100,6 +102,9 @@ pub struct Lookout {
     confirmed_at: Option<Instant>,
     /// The last time at which this node had a leader, or led.
     led_at: Option<Instant>,
+    /// The last time at which the chain was not paused, or the start.
+    unpaused_at: Instant,
+    resume_check: Option<resuming::Check>,
     survey: Option<TipSurvey>,
     inquiry: Inquiry,
     told: Option<TipDoubted>,
@@ -125,6 +130,8 @@ impl Lookout {
             doubted_since: Instant::now(),
             confirmed_at: None,
             led_at: None,
+            unpaused_at: Instant::now(),
+            resume_check: None,
             survey: None,
             inquiry: Inquiry::default(),
             told: None,
@@ -185,6 +192,12 @@ impl Lookout {
             if survey.as_ref().is_some_and(|survey| survey.leads || survey.follows) {
                 this.led_at = Some(Instant::now());
             }
+            if this.reader.pause().is_none() {
+                (this.unpaused_at, this.resume_check) = (Instant::now(), None);
+            }
+            let has_voters = survey.as_ref().is_some_and(|survey| !survey.lacks_voters);
+            this.inquiry.voters_since =
+                has_voters.then(|| this.inquiry.voters_since.unwrap_or_else(Instant::now));
             this.survey = survey;
             this.inquiry.shared = shared;
             this.suspect(None, ctx);
@@ -199,36 +212,59 @@ impl Lookout {
         let watches =
             self.survey.as_ref().is_some_and(|survey| survey.leads) || self.reader.pause().is_some();
         if self.confirmed_at.is_some() && !watches {
-            self.inquiry.cursor = None;
+            self.inquiry.suspend();
             ctx.run_later(MAX_PAUSE, Self::poll_da);
             return;
         }
-        let first = || Cursor { next: sources.first_unsearched(), gap: None };
-        let from = self.inquiry.cursor.get_or_insert_with(first).clone();
+        let from = self.inquiry.cursor.get_or_insert_with(|| sources.first_cursor()).clone();
         let watch_every = sources.da_block_time.clamp(MAX_PAUSE, CONFIRMED_FOR / 4);
         // A member without DA needs to know whether DA has anything above its own log.
         let members = self.survey.iter().flat_map(|survey| &survey.members);
         let ends = members.filter_map(|member| Some(member.evidence.as_ref()?.log_end));
         let logged = ends.fold(log_end(&self.store), Height::max);
-        let search =
-            sources.clone().search_da(from.clone(), logged, self.world.now(), self.confirmed_at.is_none());
-        ctx.spawn(search.into_actor(self).map(move |mut search, this, ctx| {
-            // An unconfirmed node reads that block again, because its chain and its key may change.
-            search.cursor.next.0 += u64::from(search.header.is_some() && this.confirmed_at.is_some());
-            this.suspect(search.header.clone(), ctx);
-            let (next, is_clear) = (search.cursor.next, search.finding == Finding::Clear);
-            let has_more =
-                search.cursor != from && (search.finding == Finding::Pending || search.header.is_some());
-            if this.inquiry.cursor == Some(from) {
-                this.inquiry.note_da(search, &this.world, log_end(&this.store));
-                if is_clear && this.inquiry.header.is_none() {
-                    ctx.spawn(sources.save_progress(next).into_actor(this));
-                }
-                this.review();
+        let pause = move |this: &Self| if this.confirmed_at.is_some() { watch_every } else { this.pause() };
+        // Either time changes when a new inquiry begins, which must not use an older head.
+        let (inquiry, next, reading) = ((self.doubted_since, self.confirmed_at), from.next, sources.clone());
+        let search = sources.clone().da_head().into_actor(self).then(move |head, this, _| {
+            if inquiry == (this.doubted_since, this.confirmed_at) {
+                this.inquiry.note_head(head.as_ref().ok().copied());
             }
-            let pause = if this.confirmed_at.is_some() { watch_every } else { this.pause() };
-            ctx.run_later(if has_more { MIN_PAUSE } else { pause }, Self::poll_da);
+            reading
+                .search_da(head, from, logged, this.world.now(), this.confirmed_at.is_none())
+                .into_actor(this)
+        });
+        ctx.spawn(search.map(move |search, this, ctx| {
+            this.suspect(search.header.clone(), ctx);
+            let has_more =
+                search.cursor.next != next && matches!(search.reach, Reach::Part | Reach::Conflict);
+            if inquiry == (this.doubted_since, this.confirmed_at) {
+                this.end_search(search, sources, ctx);
+            }
+            ctx.run_later(if has_more { MIN_PAUSE } else { pause(this) }, Self::poll_da);
         }));
+    }
+
+    fn end_search(&mut self, mut search: Search, sources: Sources, ctx: &mut Context<Self>) {
+        let (since, is_confirmed) = (self.doubted_since, self.confirmed_at.is_some());
+        // A confirmed node has raised the alert, and reads on.
+        search.cursor.found.take_if(|_| is_confirmed);
+        if search.finding == Finding::Clear && self.inquiry.header.is_none() {
+            ctx.spawn(sources.clone().save_progress(search.cursor.next).into_actor(self));
+        }
+        self.inquiry.header.take_if(|_| !is_confirmed && search.finding == Finding::Clear);
+        let asked = if is_confirmed { sources.usual_head_age() } else { since.elapsed() };
+        if self.inquiry.note_da(search, &self.world, log_end(&self.store), asked) && !is_confirmed {
+            info!("the DA node is behind, or the clock is wrong: posting a marker");
+            let posted = sources.post_marker(self.world.wall()).into_actor(self);
+            ctx.spawn(posted.map(move |posted, this, _| match posted {
+                Ok(height) if (this.doubted_since, this.confirmed_at) == (since, None) => {
+                    this.inquiry.freshness.marker.get_or_insert(height);
+                }
+                Ok(_) => {}
+                Err(error) => warn!(%error, "cannot post a marker: check the DA node and the clock"),
+            }));
+        }
+        self.review();
     }
 
     fn poll_peers(&mut self, ctx: &mut Context<Self>) {
@@ -261,7 +297,8 @@ impl Lookout {
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
             shared: &self.inquiry.shared.finding,
-            is_above_gap: self.inquiry.is_above_gap(),
+            is_searching: self.inquiry.is_searching(),
+            with_voters: self.inquiry.voters_since.map(|since| since.elapsed()),
             is_trying: is_recent(self.led_at) && self.told == Some(TipDoubted::default()),
             diverged_at: forks::diverged_at(&self.reader),
             waits_for_da: self.setup.waits_for_da,
@@ -359,6 +396,7 @@ impl Handler<GetDaEvidence> for Lookout {
         let mut evidence = DaEvidence::default();
         match self.confirmed_at {
             _ if self.links.sources.is_none() => {}
+            Some(_) if self.reader.pause().is_some() => evidence = self.inquiry.evidence(true),
             Some(_) => evidence.is_highest = true,
             None => evidence = self.inquiry.evidence(self.doubted_since.elapsed() < PATIENCE),
         }

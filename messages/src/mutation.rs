@@ -162,6 +162,24 @@ mutations! {
         "The settings record follows a rule whose first block is already committed.";
     NoSecondOpinion: "no second opinion on the time", "A19", "actors/src/timekeeper/inquiry.rs",
         "A node never compares its clock with the other members or the DA layer.";
+    SkipAbovePruned: "skip above a pruned range", "P13", "actors/src/lookout/sources.rs",
+        "After a pruned height, the lookout reads only the newest DA blocks.";
+    GapStays: "a gap is never retried", "P7", "actors/src/lookout/sources.rs",
+        "The lookout does not notice that a DA node has fetched a missing block.";
+    DeafToEvidence: "deaf to the members' evidence", "P13", "actors/src/lookout/sources.rs",
+        "A member ignores the headers that the DA nodes of other members have shown.";
+    AdvancingIsCurrent: "an advancing DA node is current", "P13", "actors/src/lookout/freshness.rs",
+        "A DA node counts as current once its head has advanced twice.";
+    RecentIsCurrent: "a recent DA head is current", "P13", "actors/src/lookout/freshness.rs",
+        "A DA head from shortly before the start confirms a tip.";
+    BlindAbstains: "a member without DA abstains", "P7", "actors/src/lookout/verdict.rs",
+        "A member without DA is no candidate, although another DA node shows nothing beyond its log.";
+    TryWhileSearching: "produce during the search", "P13", "actors/src/lookout/verdict.rs",
+        "With `try`, a member produces before it has read up to its DA node's head.";
+    OutlivedProduces: "an outlived disk produces", "P13", "actors/src/lookout/verdict.rs",
+        "A member produces although another one refuses its disk as restored.";
+    ResumeUnchecked: "resume unchecked", "P13", "actors/src/lookout/resuming.rs",
+        "A paused copy resumes although the chain has continued elsewhere.";
     RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
         "A write of the vote record replaces whatever another member has written since the read.";
     RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",

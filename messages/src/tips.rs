@@ -1,6 +1,7 @@
 //! Messages that confirm a member's tip, and that expose forks (ADR 55).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -30,7 +31,7 @@ pub struct MemberTip {
     pub name: String,
     pub is_voter: bool,
     pub report: TipReport,
-    /// Present in a survey in which no member vouches, unless the member has an earlier version.
+    /// Present during a pause and while no member vouches, unless the member has an earlier version.
     pub evidence: Option<DaEvidence>,
 }
 
@@ -44,7 +45,7 @@ pub struct DaEvidence {
     pub header: Option<SignedHeader>,
     /// Whether the member has found nothing above `header`, or above its tip if there is no header.
     pub is_highest: bool,
-    /// Whether the member's first result is still to come.
+    /// Whether the member has yet to read up to its DA node's head.
     pub is_pending: bool,
 }
 
@@ -56,7 +57,10 @@ pub struct GetDaEvidence;
 /// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's lookout.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), String>")]
-pub struct CheckResume;
+pub struct CheckResume {
+    /// Time after which the reply is a refusal. The check continues, and the next request gets its result.
+    pub within: Duration,
+}
 
 /// Exchange reports with the other members. Sent by the lookout to Raft, which replies `None` while it is stopped.
 #[derive(Clone, Copy, Debug, Default, Message)]
@@ -78,6 +82,8 @@ pub struct TipSurvey {
     pub follows: bool,
     /// Whether the members that could elect this node have yet to reply.
     pub lacks_voters: bool,
+    /// Whether a member refuses this node, because it has met a later run of its store.
+    pub is_outlived: bool,
     /// Whether the cluster has a vote record that this node has yet to read.
     pub is_record_unread: bool,
     /// Whether the vote record names a log entry that this node lacks.

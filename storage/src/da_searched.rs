@@ -30,3 +30,22 @@ impl Store {
         self.inner.jobs.run(Kind::Other, batch, false).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::memory::{Disk, options};
+
+    #[test]
+    fn the_key_and_the_encoding_are_stable() {
+        let store = Store::create_in_memory(&Disk::new(), options("searched"), Uuid::nil()).unwrap();
+        block_on(store.save_da_searched(Hash([7; 32]), DaHeight(300))).unwrap();
+        let bytes = store.inner.backend.get(Family::Meta, b"da_searched").unwrap().unwrap();
+        assert_eq!(bytes[..], [&[1][..], &[7; 32], &[0xfb, 0x2c, 1]].concat()[..]);
+        assert_eq!(store.da_searched(Hash([7; 32])), Some(DaHeight(300)));
+        assert_eq!(store.da_searched(Hash([8; 32])), None);
+    }
+}

@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use baton_messages::tips::{DaEvidence, HeaderSeen};
-use baton_messages::types::{Height, Timestamp};
+use baton_messages::types::Height;
+use tokio::time::Instant;
 
-use super::sources::{Cursor, Search};
-use super::verdict::Finding;
-use crate::da_clock::DaClock;
+use super::freshness::{Freshness, MAX_HEAD_AGE};
+use super::sources::{Cursor, Head, Reach, Search};
+use super::verdict::{Finding, PATIENCE};
 use crate::world::World;
-
-/// Age above which a DA head counts only while it advances.
-const MAX_HEAD_AGE: Duration = Duration::from_secs(60);
 
 /// What the sources have shown since the tip became unconfirmed, or confirmed.
 #[derive(Debug, Default)]
@@ -20,53 +18,75 @@ pub(super) struct Inquiry {
     pub(super) peers: Finding,
     /// The last examination of the other members' evidence.
     pub(super) shared: Search,
+    /// The time since which enough voters for an election reply.
+    pub(super) voters_since: Option<Instant>,
     pub(super) cursor: Option<Cursor>,
     /// The last header on DA that the chain lacked.
     pub(super) header: Option<HeaderSeen>,
+    pub(super) freshness: Freshness,
+    /// The DA node's reply to the last request for its head.
+    head: Option<Head>,
+    /// The last progress of a search that has neither reached the head nor kept failing.
+    progress_at: Option<Instant>,
     /// Whether a current DA node showed nothing beyond the finding.
     is_highest: bool,
-    da_clock: DaClock,
 }
 
 impl Inquiry {
-    /// Adds a search on DA. `end` is the height of the last block in the log.
-    pub(super) fn note_da(&mut self, search: Search, world: &World, end: Height) {
-        search.head.into_iter().for_each(|head| self.da_clock.observe(head, world.elapsed()));
-        let time = search.head.unwrap_or_default().time;
-        // A DA node that has lost its network repeats an old head, without an error. The timekeeper may have
-        // taken its time from that same node, so the wall clock must agree.
-        let is_current = time == Timestamp(0)
-            || world.now().max(world.wall()) <= time.plus(MAX_HEAD_AGE)
-            || self.da_clock.keeps_pace();
+    /// Records the head up to which the next search reads.
+    pub(super) fn note_head(&mut self, head: Option<Head>) {
+        if std::mem::replace(&mut self.head, head).is_none() && head.is_some() {
+            self.progress_at = Some(Instant::now());
+        }
+    }
+
+    /// Adds a search on DA, and returns whether to post a marker. `end` is the height of the last block in the log,
+    /// and the head must have been made within `asked`.
+    pub(super) fn note_da(&mut self, search: Search, world: &World, end: Height, asked: Duration) -> bool {
+        let Head { block, is_network } = self.head.unwrap_or_default();
+        // The timekeeper may have taken its time from this same DA node, so the wall clock must agree.
+        let now = world.now().max(world.wall());
+        // A development server has no network to lag behind, and may make a block only for a submission.
+        let is_current = self.freshness.is_current(block, now, is_network.then_some(asked));
         let finding = match search.finding {
-            Finding::Clear | Finding::Pruned if !is_current => {
-                Finding::Unknown(format!("the DA node's newest block is of {time}"))
-            }
+            Finding::Clear | Finding::Pruned if !is_current => match now.distance(block.time) <= MAX_HEAD_AGE
+            {
+                true => Finding::Early,
+                false => Finding::Unknown(format!("the DA node's newest block is of {}", block.time)),
+            },
             finding => finding,
         };
-        self.cursor = Some(search.cursor);
-        self.is_highest = search.is_highest && is_current && finding != Finding::Pending;
+        self.progress_at = match search.reach {
+            Reach::Part => Some(Instant::now()),
+            Reach::Failure => self.progress_at.filter(|at| at.elapsed() < PATIENCE),
+            Reach::Head | Reach::Conflict => None,
+        };
+        let has_read_all = search.reach == Reach::Head && search.cursor.gaps.is_empty();
+        (self.cursor, self.is_highest) = (Some(search.cursor), has_read_all && is_current);
         // Neither an outage nor a gap refutes what DA has shown.
         if search.header.is_some() || finding == Finding::Clear || !self.da.refutes(end) {
             self.da = finding;
         }
         self.header = search.header.or(self.header.take());
+        has_read_all && !is_current && self.freshness.is_marker_due(block.height)
     }
 
-    /// Returns whether the search has skipped blocks, and is reading the later ones.
-    pub(super) fn is_above_gap(&self) -> bool {
-        self.da == Finding::Pending && self.cursor.as_ref().is_some_and(|cursor| cursor.gap.is_some())
+    /// Returns whether the DA node has unread blocks, and serves them.
+    pub(super) const fn is_searching(&self) -> bool {
+        self.progress_at.is_some()
     }
 
     /// Returns the finding on DA for other members. They wait for it as long as this node does.
     pub(super) fn evidence(&self, is_patient: bool) -> DaEvidence {
         let mut evidence = DaEvidence::default();
-        if matches!(self.da, Finding::Signed(_) | Finding::Conflict(_)) {
-            evidence.header = self.header.as_ref().map(|seen| (*seen.signed).clone());
-        }
+        evidence.header = self.header.as_ref().map(|seen| (*seen.signed).clone());
         evidence.is_highest = self.is_highest;
-        evidence.is_pending = self.is_above_gap()
-            || (is_patient && !self.is_highest && matches!(self.da, Finding::Pending | Finding::Signed(_)));
+        evidence.is_pending = self.is_searching() || (is_patient && self.da == Finding::Pending);
         evidence
+    }
+
+    /// Forgets the state of the DA node, which is not read for now.
+    pub(super) fn suspend(&mut self) {
+        *self = Self { header: self.header.take(), ..Self::default() };
     }
 }

@@ -5,13 +5,16 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::chain::{DaHeaderEnvelope, SignedHeader};
 use baton_messages::command::Lane;
-use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
 use baton_messages::engine::GetNextProposer;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::p2p::{FetchHead, FetchHeaders, GetNetInfo};
 use baton_messages::tips::{HeaderSeen, MemberTip};
-use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_messages::types::{DaHeight, Grant, Hash, Height, Timestamp};
 use baton_storage::Store;
 use futures::StreamExt;
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
 
 use super::verdict::{Finding, PATIENCE};
 use crate::da_reader::DaReader;
@@ -21,7 +24,14 @@ const STEP: u64 = 256;
 const IN_FLIGHT: usize = 8;
 /// Number of unread DA blocks that justify one more connection, if no start waits for the search.
 const BLOCKS_PER_CONNECTION: usize = 32;
-const REPLY_WITHIN: Duration = Duration::from_secs(70);
+pub(super) const REPLY_WITHIN: Duration = Duration::from_secs(70);
+/// Time for which a refused request for the head is repeated, and the pause between attempts.
+const HEAD_RETRIES_FOR: Duration = Duration::from_millis(300);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Number of gaps that are retried. The later ones are read again once one of these has closed.
+const MAX_GAPS: usize = 4;
+/// The namespace of markers, which no node reads.
+const MARKERS: &str = "baton-marker";
 
 /// The places outside the cluster that may know later blocks.
 #[doc(hidden)]
@@ -30,6 +40,8 @@ pub struct Sources {
     pub store: Store,
     pub head: Recipient<GetDaHead>,
     pub blobs: Recipient<GetBlobs>,
+    pub submit: Recipient<SubmitBlobs>,
+    pub mempool: Option<Recipient<HasMempool>>,
     /// The namespace of headers.
     pub namespace: Namespace,
     pub da_block_time: Duration,
@@ -38,13 +50,43 @@ pub struct Sources {
     pub next_proposer: Option<Recipient<GetNextProposer>>,
 }
 
+/// The newest block of a DA node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Head {
+    pub(super) block: DaHead,
+    /// Whether the DA node follows a network that makes blocks by itself.
+    pub(super) is_network: bool,
+}
+
 /// The progress of the searches on DA.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cursor {
-    /// The first DA height that is unread, or that has a finding.
+    /// The first unread DA height.
     pub(super) next: DaHeight,
-    /// The first height that was skipped, and the reason. Each search retries it, and continues there on success.
-    pub(super) gap: Option<(DaHeight, DaError)>,
+    /// The first heights that were skipped, and the reasons. Each search retries them, and continues there on success.
+    pub(super) gaps: Vec<(DaHeight, DaError)>,
+    /// The first DA height with a finding, and the gravest header since. Once the chain has that header, the search
+    /// returns to that height, because the key that counts may have changed.
+    pub(super) found: Option<(DaHeight, SignedHeader)>,
+}
+
+impl Cursor {
+    fn rewind(&mut self, to: DaHeight) {
+        self.next = self.next.min(to);
+        self.gaps.retain(|(height, _)| *height < to);
+    }
+}
+
+/// The point at which a search on DA has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// More blocks are left.
+    #[default]
+    Part,
+    Head,
+    /// No later block can show anything graver.
+    Conflict,
+    Failure,
 }
 
 /// The result of one search.
@@ -54,9 +96,7 @@ pub(super) struct Search {
     /// The header behind the finding.
     pub(super) header: Option<HeaderSeen>,
     pub(super) cursor: Cursor,
-    pub(super) head: Option<DaHead>,
-    /// Whether the blocks behind the header were read too.
-    pub(super) is_highest: bool,
+    pub(super) reach: Reach,
 }
 
 impl Search {
@@ -91,8 +131,18 @@ impl Sources {
     }
 
     /// Returns the first DA height that may have an unknown header.
-    pub(super) fn first_unsearched(&self) -> DaHeight {
+    fn first_unsearched(&self) -> DaHeight {
         self.last_posted().max(self.store.da_searched(self.search_id()).unwrap_or_default())
+    }
+
+    /// Returns the age that the head of a current DA node can have.
+    pub(super) fn usual_head_age(&self) -> Duration {
+        self.da_block_time.saturating_mul(3).saturating_add(PATIENCE)
+    }
+
+    /// Returns the cursor of a new search.
+    pub(super) fn first_cursor(&self) -> Cursor {
+        Cursor { next: self.first_unsearched(), ..Cursor::default() }
     }
 
     /// Saves that DA has no unknown header below `next`, if that spares a restart a whole search.
@@ -103,37 +153,79 @@ impl Sources {
         }
     }
 
-    /// Reads some DA blocks, and stops at a header above `logged`. The finding is `Pending` if more are left.
+    /// Requests the DA node's head. A rate limit must not look like an outage, so a refusal is retried.
+    pub(super) async fn da_head(self) -> Result<Head, String> {
+        let began = Instant::now();
+        let block = loop {
+            match self.head.send(GetDaHead).timeout(REPLY_WITHIN).await.map_err(|error| error.to_string())? {
+                Err(_) if began.elapsed() < HEAD_RETRIES_FOR => sleep(RETRY_PAUSE).await,
+                head => break head.map_err(|error| error.to_string())?,
+            }
+        };
+        let is_network = match &self.mempool {
+            Some(da) => da.send(HasMempool).timeout(REPLY_WITHIN).await.map_err(|error| error.to_string())?,
+            None => false,
+        };
+        Ok(Head { block, is_network })
+    }
+
+    /// Posts a blob that was never posted before, and returns its DA height.
+    pub(super) async fn post_marker(self, now: Timestamp) -> Result<DaHeight, String> {
+        let unique =
+            Hash::of(&[&self.store.identity().storage.as_bytes()[..], &now.0.to_le_bytes()].concat());
+        let blobs = vec![Blob { namespace: Namespace::of(MARKERS), data: unique.to_bytes() }];
+        // No grant of this node has a later term, and no future grant an earlier one.
+        let grant = Grant { term: self.store.reader().applied().map(|(_, term)| term).unwrap_or_default() };
+        let posted = self.submit.send(SubmitBlobs { grant, blobs }).timeout(REPLY_WITHIN).await;
+        posted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+
+    /// Reads some DA blocks, and stops at a header above `logged`.
     pub(super) async fn search_da(
         self,
+        head: Result<Head, String>,
         cursor: Cursor,
         logged: Height,
         now: Timestamp,
         is_urgent: bool,
     ) -> Search {
         let mut search = Search { cursor, ..Search::default() };
-        if let Err(reason) = self.read_da(&mut search, logged, now, is_urgent).await
-            && search.header.is_none()
-        {
-            search.finding = Finding::Unknown(reason);
+        let reach = async { self.read_da(&mut search, head?.block, logged, now, is_urgent).await }.await;
+        if search.header.is_none() {
+            let gaps = &search.cursor.gaps;
+            search.finding = match (&reach, gaps.iter().find(|(_, gap)| !matches!(gap, DaError::Pruned(_)))) {
+                (Err(reason), _) => Finding::Unknown(reason.clone()),
+                (Ok(Reach::Head), Some((height, error))) => {
+                    Finding::Unknown(format!("DA block {height} is unreadable: {error}"))
+                }
+                (Ok(Reach::Head), None) if gaps.is_empty() => Finding::Clear,
+                (Ok(Reach::Head), None) => Finding::Pruned,
+                (Ok(_), _) => Finding::Pending,
+            };
         }
+        search.reach = reach.unwrap_or(Reach::Failure);
         search
     }
 
     async fn read_da(
         &self,
         search: &mut Search,
+        head: DaHead,
         logged: Height,
         now: Timestamp,
         is_urgent: bool,
-    ) -> Result<(), String> {
-        let head = self.head.send(GetDaHead).timeout(REPLY_WITHIN).await;
-        let head = head.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    ) -> Result<Reach, String> {
         let (newest, known) = (head.height.0, self.last_posted().0);
-        search.head = Some(head);
         // A genesis may name the first DA block before that exists.
         if newest.max(1) < known && self.store.reader().tip().height > Height(0) {
             return Err(format!("the DA node is at block {newest}, but the chain has reached block {known}"));
+        }
+        if let Some((first, signed)) = search.cursor.found.clone() {
+            search.add(self.examine(&signed).await?, HeaderSeen::new(signed, "DA".to_owned()));
+            if search.header.is_none() || first > head.height {
+                (search.finding, search.header, search.cursor.found) = (Finding::Pending, None, None);
+                search.cursor.rewind(first);
+            }
         }
         let (da, cursor) = (DaReader::new(&self.blobs, &[self.namespace], REPLY_WITHIN), &mut search.cursor);
         if cursor.next.0 == 0 {
@@ -141,57 +233,56 @@ impl Sources {
             let age = now.max(head.time).distance(self.store.reader().genesis().start_time);
             cursor.next.0 = newest.saturating_sub(STEP + age.as_secs()).max(1);
         }
-        if let Some((skipped, _)) = cursor.gap
-            && da.clone().without_retries().block(skipped).await.is_ok()
+        let once = da.clone().without_retries();
+        let retried = join_all(cursor.gaps.iter().map(|(height, _)| once.block(*height))).await;
+        if let Some(closed) = retried.iter().position(Result::is_ok).filter(|_| !planted(Mutation::GapStays))
         {
-            *cursor = Cursor { next: skipped, gap: None };
+            cursor.rewind(cursor.gaps[closed].0);
         }
         // A layer that was reset counts from the beginning again.
-        cursor.next.0 = cursor.next.0.min(newest.saturating_add(1));
+        cursor.rewind(DaHeight(newest.saturating_add(1)));
         let (from, heights) = (cursor.next, cursor.next.0..=newest.min(cursor.next.0.saturating_add(STEP)));
         let in_flight =
             if is_urgent { IN_FLIGHT } else { (heights.clone().count() / BLOCKS_PER_CONNECTION).max(1) };
         let mut blocks = da.blocks(heights, in_flight);
-        while let Some((height, blobs)) = blocks.next().await {
+        while !search.finding.refutes(logged)
+            && let Some((height, blobs)) = blocks.next().await
+        {
             let blobs = match blobs {
                 Ok(blobs) => blobs,
-                Err(_) if search.header.is_some() => return Ok(()),
                 // The later blocks can still show that the chain has continued.
                 Err(error) => {
-                    let is_stuck = search.cursor.gap.is_some() && height == from;
-                    search.cursor.next = match error {
+                    let cursor = &mut search.cursor;
+                    let is_failing =
+                        !cursor.gaps.is_empty() && height == from && !matches!(error, DaError::Pruned(_));
+                    cursor.next = match error {
+                        DaError::Pruned(_) if planted(Mutation::SkipAbovePruned) => {
+                            DaHeight(newest.saturating_sub(STEP).max(height.0 + 1))
+                        }
                         DaError::Pruned(_) => {
                             da.tail(height, head.height).await.map_err(|error| error.to_string())?
                         }
                         DaError::FromTheFuture(_) => return Err(error.to_string()),
                         _ => DaHeight(height.0 + 1),
                     };
-                    let is_failing = is_stuck && !matches!(error, DaError::Pruned(_));
-                    search.cursor.gap.get_or_insert((height, error.clone()));
-                    return if is_failing { Err(error.to_string()) } else { Ok(()) };
+                    cursor.gaps.push((height, error.clone()));
+                    cursor.gaps.truncate(MAX_GAPS);
+                    return if is_failing { Err(error.to_string()) } else { Ok(Reach::Part) };
                 }
             };
             for envelope in blobs.iter().filter_map(|blob| DaHeaderEnvelope::decode(&blob.data).ok()) {
                 let finding = self.examine(&envelope.signed).await?;
                 search.add(finding, HeaderSeen::new(envelope.signed, format!("DA block {height}")));
             }
-            match search.finding {
-                Finding::Pending => search.cursor.next.0 = height.0 + 1,
-                Finding::Signed(signed) if signed <= logged => {}
-                _ => return Ok(()),
-            }
+            let first = search.cursor.found.as_ref().map_or(height, |(first, _)| height.min(*first));
+            search.cursor.found = search.header.as_ref().map(|seen| (first, (*seen.signed).clone()));
+            search.cursor.next.0 = height.0 + 1;
         }
-        search.is_highest = search.cursor.gap.is_none();
-        if search.cursor.next.0 > newest {
-            search.finding = match &search.cursor.gap {
-                None => Finding::Clear,
-                Some((_, DaError::Pruned(_))) => Finding::Pruned,
-                Some((height, error)) => {
-                    Finding::Unknown(format!("DA block {height} is unreadable: {error}"))
-                }
-            };
-        }
-        Ok(())
+        Ok(match search.finding {
+            Finding::Conflict(_) => Reach::Conflict,
+            _ if search.cursor.next.0 > newest => Reach::Head,
+            _ => Reach::Part,
+        })
     }
 
     /// Examines what the DA nodes of other members have shown. The finding is `Clear` if one of them shows nothing
@@ -199,7 +290,9 @@ impl Sources {
     pub(super) async fn search_members(&self, members: &[MemberTip], known: Option<HeaderSeen>) -> Search {
         let (mut search, end) = (Search::default(), log_end(&self.store));
         let shown = || members.iter().filter_map(|member| member.evidence.as_ref());
-        let headers = shown().filter_map(|evidence| evidence.header.clone());
+        let headers = shown()
+            .filter_map(|evidence| evidence.header.clone())
+            .filter(|_| !planted(Mutation::DeafToEvidence));
         for seen in headers.map(|signed| HeaderSeen::new(signed, "a member".to_owned())).chain(known.clone())
         {
             let Ok(finding) = self.examine(&seen.signed).await else {

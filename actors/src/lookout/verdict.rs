@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::tips::TipSurvey;
 use baton_messages::types::Height;
 
@@ -17,6 +18,8 @@ pub(super) enum Finding {
     Clear,
     /// Like `Clear`, but the DA node has deleted some of the blocks in question.
     Pruned,
+    /// Like `Clear`, but the DA node's head is from shortly before the question.
+    Early,
     /// The source cannot be used, for this reason.
     Unknown(String),
     /// The key has signed this height above the tip.
@@ -43,8 +46,10 @@ pub(super) struct Facts<'a> {
     pub(super) peers: &'a Finding,
     /// The finding of the other members' DA nodes.
     pub(super) shared: &'a Finding,
-    /// Whether the search on DA has skipped blocks, and is reading the later ones.
-    pub(super) is_above_gap: bool,
+    /// Whether the DA node has unread blocks, and serves them.
+    pub(super) is_searching: bool,
+    /// The time since which enough voters for an election reply.
+    pub(super) with_voters: Option<Duration>,
     /// Whether the node already serves a leader without a confirmation. Only evidence stops it then.
     pub(super) is_trying: bool,
     /// The height at which another member's chain differed, before this node stopped.
@@ -59,6 +64,8 @@ pub(super) struct Facts<'a> {
 pub(super) enum Doubt {
     #[error("confirming the last block with DA, peers and members")]
     Looking,
+    #[error("waiting for the next DA block, to confirm the last block")]
+    Early,
     #[error("catching up with {0}")]
     Lagging(String),
     /// DA has a block that is in the log, but only an election shows that it is committed.
@@ -69,6 +76,8 @@ pub(super) enum Doubt {
     Electing,
     #[error("the vote record is ahead of this node: start the other machine, or restore the chain")]
     Record,
+    #[error("a member has met a later run of this store: the disk was copied or restored")]
+    Outlived,
     #[error(
         "{0} has block {1}, which this node lacks: start or join a member that has it; if none is left, restore the chain"
     )]
@@ -80,9 +89,13 @@ pub(super) enum Doubt {
 }
 
 impl Doubt {
+    pub(super) fn pruned() -> Self {
+        Self::Blind("the DA node has deleted the blocks to check".to_owned())
+    }
+
     /// Returns whether the doubt ends without an operator.
     pub(super) const fn is_passing(&self) -> bool {
-        matches!(self, Self::Looking | Self::Lagging(_) | Self::Applying | Self::Electing)
+        matches!(self, Self::Looking | Self::Early | Self::Lagging(_) | Self::Applying | Self::Electing)
     }
 }
 
@@ -116,26 +129,39 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     if let Some(doubt) = refutation(&[("DA", da), ("a peer", peers), ("another member's DA", shared)], end) {
         return Err(doubt);
     }
+    if survey.is_some_and(|survey| survey.is_outlived) && !planted(Mutation::OutlivedProduces) {
+        return Err(Doubt::Outlived);
+    }
+    // A member that has read up to a current head outranks one that is still reading.
+    let is_searching =
+        facts.is_searching && *shared != Finding::Clear && !planted(Mutation::TryWhileSearching);
     let is_patient = facts.waited < PATIENCE;
     let is_open =
         *peers == Finding::Pending || survey.is_none_or(|survey| survey.is_record_unread && is_patient);
     let unconfirmed = |doubt| match waits_for_da {
-        true if *shared == Finding::Clear && !is_open => Err(Doubt::Electing),
+        true if *shared == Finding::Clear && !is_open && !planted(Mutation::BlindAbstains) => {
+            Err(Doubt::Electing)
+        }
         true => Err(doubt),
         false if facts.is_trying => Ok(None),
-        false if facts.is_above_gap || *shared == Finding::Pending => Err(Doubt::Looking),
-        false if survey.is_none_or(|survey| survey.lacks_voters) => Err(Doubt::Electing),
+        false if is_searching || *shared == Finding::Pending => Err(Doubt::Looking),
+        false if facts.with_voters.is_none() => Err(Doubt::Electing),
         false => Ok(None),
     };
     match da {
         _ if is_open && is_patient => Err(Doubt::Looking),
         _ if is_open => unconfirmed(Doubt::Looking),
         Finding::Signed(height) if *height > tip => Err(Doubt::Applying),
-        Finding::Pruned => {
-            unconfirmed(Doubt::Blind("the DA node has deleted the blocks to check".to_owned()))
-                .map(|_| Some("DA"))
-        }
-        Finding::Clear => Ok(Some("DA")),
+        Finding::Pruned => unconfirmed(Doubt::pruned()).map(|_| Some("DA")),
+        // A confirmed member outranks all evidence, so the voters report theirs first.
+        Finding::Clear => match facts.with_voters {
+            Some(time) if *shared != Finding::Pending || time >= PATIENCE => Ok(Some("DA")),
+            // The voters of a new cluster are unknown until its first election.
+            _ if facts.is_trying || end == Height(0) => Ok(None),
+            Some(_) => Err(Doubt::Looking),
+            None => Err(Doubt::Electing),
+        },
+        Finding::Early => unconfirmed(Doubt::Early),
         Finding::Unknown(reason) => unconfirmed(Doubt::Blind(reason.clone())),
         _ if is_patient => Err(Doubt::Looking),
         _ => unconfirmed(Doubt::Looking),
@@ -160,7 +186,8 @@ mod tests {
             da,
             peers: &Clear,
             shared: &BLIND,
-            is_above_gap: false,
+            is_searching: false,
+            with_voters: Some(Duration::ZERO),
             is_trying: false,
             diverged_at: None,
             waits_for_da: true,
@@ -182,6 +209,7 @@ mod tests {
             (Clear, true, Ok(Some("DA"))),
             (Pruned, false, Ok(Some("DA"))),
             (Pending, false, Ok(None)),
+            (Finding::Early, false, Ok(None)),
             (Unknown(String::new()), false, Ok(None)),
             (Signed(Height(5)), false, Ok(None)),
             (Signed(Height(6)), false, Err(Doubt::Applying)),
@@ -197,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_blind_member_judges_by_the_evidence_of_the_others() {
-        let (mut survey, behind) = (beside(5, false), Doubt::Behind("another member's DA", Height(7)));
+        let (survey, behind) = (beside(5, false), Doubt::Behind("another member's DA", Height(7)));
         for (shared, waiting, trying) in [
             (Signed(Height(7)), behind.clone(), Err(behind)),
             (Pending, Doubt::Blind(String::new()), Err(Doubt::Looking)),
@@ -207,10 +235,18 @@ mod tests {
             assert_eq!(judge(blind), Err(waiting));
             assert_eq!(judge(Facts { waits_for_da: false, ..blind }), trying);
         }
-        survey.lacks_voters = true;
-        let alone = Facts { waits_for_da: false, ..facts(&survey, &BLIND) };
+        let alone = Facts { waits_for_da: false, with_voters: None, ..facts(&survey, &BLIND) };
         assert_eq!(judge(alone), Err(Doubt::Electing));
         assert_eq!(judge(Facts { is_trying: true, ..alone }), Ok(None));
+    }
+
+    #[test]
+    fn a_clear_da_node_waits_for_the_voters_but_not_for_ever() {
+        let survey = beside(5, false);
+        let clear = Facts { shared: &Pending, ..facts(&survey, &Clear) };
+        assert_eq!(judge(Facts { with_voters: None, ..clear }), Err(Doubt::Electing));
+        assert_eq!(judge(clear), Err(Doubt::Looking));
+        assert_eq!(judge(Facts { with_voters: Some(PATIENCE), ..clear }), Ok(Some("DA")));
     }
 
     #[test]

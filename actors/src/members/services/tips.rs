@@ -6,6 +6,7 @@ use std::time::Duration;
 use baton_messages::tips::{DaEvidence, GetDaEvidence, MemberTip, TipReport, TipSurvey};
 use baton_messages::types::MemberId;
 use baton_storage::LogIdRecord;
+use futures::future::join_all;
 use openraft::{Instant, ServerState};
 
 use super::Services;
@@ -13,16 +14,19 @@ use crate::members::admit::MemberStatus;
 use crate::members::denial::Denial;
 use crate::members::question;
 use crate::members::shared::{ClusterState, View};
+use crate::members::transport::CallError;
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipSurvey> {
     let had_leader = shared.view().is_some_and(|view| leads(shared, &view) || follows(shared, &view));
-    let replies = shared.ask_all(shared.others(), &question::tip(own).within(REPLY_WITHIN)).await;
+    let (others, question) = (shared.others(), question::tip(own).within(REPLY_WITHIN));
+    let replies = join_all(others.iter().map(|member| shared.ask(member, &question))).await;
+    let is_outlived = replies.iter().any(|reply| matches!(reply, Err(CallError::Outlived(_))));
     let (members, reports): (Vec<_>, Vec<_>) =
-        replies.filter_map(|(member, report)| Some((member, report?))).unzip();
+        others.into_iter().zip(replies).filter_map(|(member, reply)| Some((member, reply.ok()??))).unzip();
     let mut evidence = BTreeMap::new();
-    if !own.vouches && !reports.iter().any(|report| report.vouches) {
+    if shared.reader().pause().is_some() || !(own.vouches || reports.iter().any(|report| report.vouches)) {
         let replies = shared.ask_all(members.clone(), &question::evidence().within(REPLY_WITHIN)).await;
         evidence.extend(replies.filter_map(|(member, shown)| Some((member.storage, shown?))));
     }
@@ -34,13 +38,16 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
         survey.members.push(tip);
     }
     let membership = view.membership_config.membership();
-    let replied = 1 + survey.members.iter().filter(|member| member.is_voter).count();
-    // The vote record and some earlier versions never reply, but a leader shows that the voters were running.
+    let has_record = membership.nodes().any(|(_, member)| member.is_record());
+    let replied = 1
+        + usize::from(has_record && shared.record.is_usable())
+        + survey.members.iter().filter(|member| member.is_voter).count();
+    // Some earlier versions never reply, but a leader shows that the voters were running.
     survey.lacks_voters = !had_leader && !(1..replied * 2).contains(&membership.voter_ids().count());
     (survey.leads, survey.follows) = (leads(shared, &view), follows(shared, &view));
     let (record, last) = (&shared.record, shared.reader().last_log());
     let last = last.map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
-    let has_record = membership.nodes().any(|(_, member)| member.is_record());
+    survey.is_outlived = is_outlived;
     survey.is_record_unread = has_record && !record.is_usable() && record.trouble().is_none();
     survey.is_record_ahead = record.refusal(last).is_some();
     survey.removal = shared.removal();

@@ -58,7 +58,8 @@ pub(crate) async fn record(
     check(reason.as_deref(), supported).map_err(refused)?;
     let resumes = reason.is_none() && shared.reader().pause().is_some();
     if let Some(lookout) = shared.check_resume.get().filter(|_| resumes) {
-        let checked = lookout.send(CheckResume).timeout(shared.times.request_timeout).await;
+        let check = CheckResume { within: shared.times.request_timeout * 3 / 4 };
+        let checked = lookout.send(check).timeout(shared.times.request_timeout).await;
         checked
             .unwrap_or_else(|error| Err(format!("cannot check the last block: {error}")))
             .map_err(ChangeError::Refused)?;

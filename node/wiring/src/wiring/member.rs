@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext, Recipient};
+use baton_actors::archive::Archive;
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::da_network::Gate;
@@ -117,6 +118,7 @@ impl Wiring {
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
+        let objects = archiver.as_ref().map(|setup| setup.archive.clone());
         let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if let Some((setup, ctx)) = lookout {
             ctx.run(self.lookout(
@@ -125,7 +127,7 @@ impl Wiring {
                 &supervisor,
                 &sequencer_ctx.address(),
                 reads_da,
-                archive.clone(),
+                objects.zip(archive.clone()),
             ));
         }
         self.start_notary(&actors);
@@ -362,12 +364,14 @@ impl Wiring {
         supervisor: &Addr<Supervisor>,
         sequencer: &Addr<Sequencer>,
         reads_da: bool,
-        archive: Option<Recipient<GetArchiveView>>,
+        archive: Option<(Archive, Recipient<GetArchiveView>)>,
     ) -> Lookout {
         let sources = lookout::Sources {
             store: self.parts.store.clone(),
             head: actors.da.head.clone(),
             blobs: actors.da.get.clone(),
+            submit: actors.da.submit.clone(),
+            mempool: actors.mempool.clone(),
             namespace: self.settings.da_submitter.header_namespace,
             da_block_time: self.settings.da_submitter.da_block_time,
             peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p), port(p2p))),
