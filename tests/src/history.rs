@@ -20,6 +20,7 @@ mod cache;
 mod clients;
 mod clocks;
 mod coverage;
+pub mod da;
 mod deeds;
 mod draw;
 mod drive;

@@ -87,7 +87,7 @@ pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Readers, Reading, Sources, Way, address, cluster_run,
     member, name,
 };
-pub use da::{FakeDa, Ledger};
+pub use da::{DaCluster, DaState, FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};
 pub use following::{FollowPlan, FollowingNode, check_follows};
 pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use baton_messages::mutation::{Mutation, plant};
 
+use crate::history::da::DaHistory;
 use crate::history::{Broken, Event, Form, History, Outcome};
 use crate::kind::Kind;
 use crate::story;
@@ -81,6 +82,9 @@ pub fn found_by_short(mutation: Mutation) -> Option<Broken> {
         Directed::Common(text) | Directed::Rare(text) => directed::timings(text)
             .iter()
             .find_map(|history| found_by(mutation, || kind(mutation).run(history).broken)),
+        Directed::DaNodes(fits) => {
+            directed::da_histories(fits).find_map(|history| found_by(mutation, || history.run().err()))
+        }
         Directed::Store(test) => found_by(mutation, test),
     }
 }
@@ -101,6 +105,11 @@ fn found_by(mutation: Mutation, test: impl Fn() -> Option<Broken>) -> Option<Bro
 #[must_use]
 pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: bool) -> Hunt {
     let mut unnoticed = vec![];
+    if matches!(directed::of(mutation), Directed::DaNodes(_)) {
+        let finds = |seed| Some((Some(seed), found_by(mutation, || DaHistory::of(seed).run().err())?));
+        let found = seeds.into_iter().find_map(finds).or_else(|| Some((None, found_by_short(mutation)?)));
+        return Hunt { mutation, found, unnoticed };
+    }
     let is_rare = !matches!(directed::of(mutation), Directed::Common(_));
     if is_rare && let Some(broken) = found_by_short(mutation) {
         return Hunt { mutation, found: Some((None, broken)), unnoticed };

@@ -430,10 +430,15 @@ impl Endpoint {
             Expected { own: &caller, certified: None, name: &name, storage },
             Expected { own: &own, certified: None, name: "", storage: Uuid::nil() },
         );
-        let admitted = admit(&theirs, &own, &seen).and_then(|()| admit(&ours, &caller, &self.seen));
+        let admitted = admit(&theirs, &own, &seen).map(|()| admit(&ours, &caller, &self.seen));
         let answer = match admitted {
-            Err(refusal) => Err(self.refused(refusal)),
-            Ok(()) => {
+            Ok(Err(refusal)) if matches!(refusal.cause, Cause::Clone | Cause::OlderBoot) => {
+                let reason = refusal.reason.clone();
+                self.refused(refusal);
+                Err(CallError::Outlived(reason))
+            }
+            Err(refusal) | Ok(Err(refusal)) => Err(self.refused(refusal)),
+            Ok(Ok(())) => {
                 let serve = locked(&self.serve).clone();
                 match serve {
                     None => Err(CallError::Unreachable("nobody serves there".to_owned())),

@@ -123,6 +123,11 @@ impl Machine {
         *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
     }
 
+    /// Changes the set-up that [`Self::confirm_tips`] has made.
+    pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut lookout::Setup)) {
+        adjust(self.lookout.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
+    }
+
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
     pub fn use_archive(&self, setup: archiver::Setup) {
         *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);

@@ -77,6 +77,8 @@ pub(super) struct Checks {
     unknown: Vec<(Height, u64)>,
     /// The checks of the full node.
     followed: FullNodeChecks,
+    /// Whether a majority runs on old disks. Raft promises nothing then, and the test has to check P13 itself.
+    pub(super) is_rewound: bool,
     /// The recorder of events and situations.
     pub(super) notes: Recorder,
 }
@@ -134,6 +136,9 @@ impl Checks {
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
         tracing::trace!(now_ms, "checking");
         self.notes.now_ms = now_ms;
+        if self.is_rewound {
+            return hosts.iter().for_each(|host| self.inclusions(host));
+        }
         for host in hosts.iter().filter(|host| host.is_up()) {
             self.track_restart(host);
             // Skip the vote and log checks for a disk that was declared lost. The cluster no longer relies on

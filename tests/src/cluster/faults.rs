@@ -257,6 +257,12 @@ impl Cluster {
         self.hosts[index].replace_disk(disk);
     }
 
+    /// Restores a stopped machine of a majority from its image, and ends the checks that rely on Raft.
+    pub(crate) fn restore_image(&mut self, index: usize, image: Machine) {
+        self.checks.is_rewound = true;
+        self.hosts[index].replace_machine(image);
+    }
+
     /// Declares a node's disk lost, so that the checks no longer rely on its contents.
     pub(crate) fn write_off(&mut self, index: usize) {
         let host = self.hosts[index].clone();

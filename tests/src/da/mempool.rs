@@ -50,6 +50,11 @@ impl Ledger {
         inner.blocks.push(block);
     }
 
+    /// Returns the number of submissions in the mempool.
+    pub(super) fn waiting(&self) -> usize {
+        self.lock().mempool.as_ref().map_or(0, |mempool| mempool.waiting.len())
+    }
+
     /// Admits a submission, and waits until it is included or expires.
     pub(super) async fn broadcast(&self, poster: Uuid, blobs: &[Blob]) -> Result<DaHeight, DaError> {
         let number = {

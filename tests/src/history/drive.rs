@@ -87,7 +87,7 @@ fn lost(text: String) -> Outcome {
 }
 
 /// Describes the run's first panic. The message of a failed check begins with the ID of its promise.
-fn broken(at: Duration) -> Broken {
+pub(super) fn broken(at: Duration) -> Broken {
     let text = panics::first().unwrap_or_else(|| "a panic without words".to_owned());
     let message = text.strip_prefix("assertion `left == right` failed: ").unwrap_or(&text);
     let promise = match message.split_once(':') {

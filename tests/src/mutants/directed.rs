@@ -5,6 +5,8 @@
 use baton_messages::mutation::Mutation as M;
 use futures::executor::block_on;
 
+use crate::da::DaState;
+use crate::history::da::{DaHistory, Plot};
 use crate::history::{Broken, History};
 use crate::stage::Stage;
 use crate::threads::broken_order;
@@ -22,6 +24,8 @@ pub(super) enum Directed {
     Common(&'static str),
     /// A history for a bug that random seeds rarely reach.
     Rare(&'static str),
+    /// A filter for the random histories with a DA node per member.
+    DaNodes(fn(&DaHistory) -> bool),
     /// A test of the store alone, for a bug that histories do not show.
     Store(fn() -> Option<Broken>),
 }
@@ -90,9 +94,43 @@ pub(super) fn of(mutation: M) -> Directed {
         M::ForcedLeftBehind => Rare(include_str!("snapshot-without-forced-position.json")),
         M::TellBeforeExecution => Rare(include_str!("tell-before-execution.json")),
         M::WindowFromTip => Rare(include_str!("window-not-rebuilt.json")),
+        M::SkipAbovePruned => Directed::DaNodes(|it| {
+            is(it, Plot::OldDisks, false, &[DaState::Pruned]) && it.before == 8 && it.after == 300
+        }),
+        M::GapStays => Directed::DaNodes(|it| is(it, Plot::PowerCut, true, &[DaState::Pruned])),
+        M::DeafToEvidence => {
+            Directed::DaNodes(|it| is(it, Plot::OldDisks, false, &[DaState::Away, DaState::Current]))
+        }
+        M::AdvancingIsCurrent => {
+            Directed::DaNodes(|it| is(it, Plot::OldDisks, true, &[DaState::Lagging]) && it.before == 300)
+        }
+        M::RecentIsCurrent => Directed::DaNodes(|it| {
+            is(it, Plot::OldDisks, true, &[DaState::Stuck]) && it.before + it.after < 200
+        }),
+        M::BlindAbstains => Directed::DaNodes(|it| {
+            is(it, Plot::PowerCut, true, &[DaState::Away, DaState::Current]) && it.has_short_log
+        }),
+        M::TryWhileSearching => {
+            Directed::DaNodes(|it| is(it, Plot::OldDisks, false, &[DaState::Slow]) && it.before == 300)
+        }
+        M::OutlivedProduces => Directed::DaNodes(|it| {
+            is(it, Plot::OldDisks, false, &[DaState::Current, DaState::Away, DaState::Stuck])
+                && it.has_intact_disk
+        }),
+        M::ResumeUnchecked => Directed::DaNodes(|it| is(it, Plot::PausedCopy, false, &[DaState::Current])),
         M::SnapshotOvertakes => Store(|| (0..ORDER_ATTEMPTS).find_map(broken_order)),
         M::HeadWithoutSync => Store(unsynced_snapshot),
     }
+}
+
+fn is(history: &DaHistory, plot: Plot, waits: bool, states: &[DaState]) -> bool {
+    (history.plot, history.waits, history.has_fast_clocks) == (plot, waits, false)
+        && history.members.iter().map(|member| &member.da).eq(states)
+}
+
+/// Returns the first random histories that pass a filter.
+pub(super) fn da_histories(fits: fn(&DaHistory) -> bool) -> impl Iterator<Item = DaHistory> {
+    (0..1_000_000).map(DaHistory::of).filter(fits).take(4)
 }
 
 /// Returns a history, followed by variants with later deeds and a slower network. A code change that shifts one run

@@ -1,150 +1,57 @@
-//! After a power cut, P13 and P7 hold whatever state each member's own DA node is in.
+//! P13 and P7 hold whatever state each member's own DA node is in.
 
-use std::cell::Cell;
-use std::rc::Rc;
-use std::time::Duration;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
-use async_trait::async_trait;
-use baton_actors::da::{DaLayer, Proof};
-use baton_messages::cluster::Pause;
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
-use sim::{Cluster, cluster_run, listed_seeds};
-use tokio::time::Instant;
-
-use super::highest_tip;
-use super::tips::forge;
-
-const SECOND: Duration = Duration::from_secs(1);
-
-/// The state of a DA node. Each fault is located at the DA head of the power cut.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum State {
-    #[default]
-    Current,
-    RateLimited,
-    Pruned,
-    LacksBlock,
-    Away,
-    Stuck,
-    /// Advances at this multiple of the real rate.
-    CatchingUp(u32),
-}
+use baton_messages::da::Namespace;
+use baton_messages::types::Hash;
+use sim::DaState::{
+    self, Away, CatchingUp, Current, Foreign, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
+};
+use sim::history::da::{DaHistory, SITUATIONS};
+use sim::{DaCluster, cluster_run, listed_seeds};
 
 /// The states that show the blocks after the power cut, and those that do not.
-const SEEING: [State; 4] = [State::Current, State::RateLimited, State::Pruned, State::LacksBlock];
-const BLIND: [State; 4] = [State::Away, State::Stuck, State::CatchingUp(2), State::CatchingUp(5)];
+const SEEING: [DaState; 5] = [Current, RateLimited, Pruned, LacksBlock, Slow];
+const BLIND: [DaState; 6] = [Away, Stuck, CatchingUp(200), CatchingUp(500), Lagging, Foreign];
 
-#[derive(Default)]
-struct Control {
-    state: Cell<State>,
-    cut_at: Cell<u64>,
-    requests: Cell<u64>,
-}
+/// Number of histories that reach every situation.
+const HISTORIES: u64 = 30;
 
-struct DaNode {
-    network: Rc<dyn DaLayer>,
-    control: Rc<Control>,
-    started: Instant,
-}
-
-impl DaNode {
-    fn admit(&self) -> Result<State, DaError> {
-        let number = self.control.requests.replace(self.control.requests.get() + 1);
-        match self.control.state.get() {
-            State::Away => Err(DaError::NotSent("connection refused".to_owned())),
-            State::RateLimited if number % 16 == 15 => Err(DaError::NotSent("429".to_owned())),
-            state => Ok(state),
+#[test]
+fn random_da_nodes_neither_fork_nor_stop_the_chain() {
+    let counts = RefCell::new(BTreeMap::from(SITUATIONS.map(|name| (name.to_owned(), 0))));
+    let outcomes = RefCell::new(vec![]);
+    listed_seeds("random_da_nodes_neither_fork_nor_stop_the_chain", HISTORIES, |seed| {
+        let reached =
+            DaHistory::of(seed).run().inspect_err(|broken| eprintln!("BATON_SEED={seed}: {}", broken.text));
+        outcomes.borrow_mut().push(reached.is_err().then_some(seed));
+        for name in reached.unwrap_or_default() {
+            *counts.borrow_mut().entry(name).or_default() += 1;
         }
-    }
-}
-
-#[async_trait(?Send)]
-impl DaLayer for DaNode {
-    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
-        if BLIND.contains(&self.admit()?) {
-            return Err(DaError::Unavailable("syncing in progress".to_owned()));
-        }
-        self.network.submit(blobs).await
-    }
-
-    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
-        let cut_at = self.control.cut_at.get();
-        match self.admit()? {
-            State::Pruned if height.0 <= cut_at + 1 => Err(DaError::Pruned(height.to_string())),
-            State::LacksBlock if height.0 == cut_at + 1 => Err(DaError::Other("no shares".to_owned())),
-            state if BLIND.contains(&state) && height > self.head().await?.height => {
-                Err(DaError::FromTheFuture(height.to_string()))
-            }
-            _ => self.network.get_all(height, namespaces).await,
-        }
-    }
-
-    async fn head(&self) -> Result<DaHead, DaError> {
-        let speed = match self.admit()? {
-            State::Stuck => 0,
-            State::CatchingUp(speed) => speed,
-            _ => return self.network.head().await,
-        };
-        let blocks = (self.started.elapsed() * speed).as_secs() / 3;
-        let height = DaHeight(self.control.cut_at.get() + blocks).min(self.network.head().await?.height);
-        Ok(DaHead { height, time: Timestamp(1).plus(Duration::from_secs(blocks * 3)) })
-    }
-
-    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
-        self.get_all(height, &[]).await?;
-        self.network.header(height).await
-    }
-
-    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
-        panic!("members read whole blocks")
-    }
-
-    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
-        panic!("members need no proofs")
-    }
-
-    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
-        panic!("members need no proofs")
-    }
-}
-
-fn start(count: usize, seed: u64, waits: bool) -> (Cluster, Vec<Rc<Control>>) {
-    let controls: Vec<Rc<Control>> = (0..count).map(|_| Rc::default()).collect();
-    let shared = controls.clone();
-    let mut cluster = Cluster::swapped(count, seed, move |index, wiring| {
-        let network = wiring.parts.da.take().expect("it is no witness");
-        wiring.parts.da =
-            Some(Rc::new(DaNode { network, control: shared[index].clone(), started: Instant::now() }));
     });
-    cluster.machine(0).confirm_tips(waits, "");
-    cluster.reach_everywhere(10);
-    (cluster, controls)
-}
-
-/// Stops all members while DA continues. Returns the highest block in any log.
-fn cut_power(cluster: &mut Cluster, controls: &[Rc<Control>]) -> Height {
-    let (end, ledger) = (highest_tip(cluster).next(), cluster.machine(0).ledger);
-    Vec::from_iter(cluster.up()).into_iter().for_each(|index| cluster.kill(index));
-    controls.iter().for_each(|control| control.cut_at.set(ledger.head().0));
-    (0..60).for_each(|_| ledger.make_block());
-    end
+    let (counts, outcomes) = (counts.into_inner(), outcomes.into_inner());
+    println!("situations in {} histories: {counts:?}", outcomes.len());
+    let failed = Vec::from_iter(outcomes.iter().flatten());
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+    assert!((outcomes.len() as u64) < HISTORIES || counts.values().all(|count| *count > 0), "{counts:?}");
 }
 
 /// Makes the disks old, by posting a later header of the key. Then no member may produce.
-fn assert_old_disks_sign_nothing(seed: u64, waits: bool, states: Vec<State>) {
+fn assert_old_disks_sign_nothing(seed: u64, waits: bool, states: Vec<DaState>) {
     cluster_run(seed, move |seed| {
-        let (mut cluster, controls) = start(states.len(), seed, waits);
-        let (end, machine) = (cut_power(&mut cluster, &controls), cluster.machine(0));
-        forge(&cluster, &machine, end.0 + 1);
-        (0..300).for_each(|_| machine.ledger.make_block());
+        let mut sim = DaCluster::start(states.len(), seed, waits);
+        let (end, mark) = (sim.cut_power(), sim.head());
+        sim.pass(300);
+        sim.continue_elsewhere(end.next());
+        sim.pass(300);
         for (index, draw) in Hash::of(&seed.to_le_bytes()).0.into_iter().enumerate().take(states.len()) {
-            controls[index].state.set(states[index]);
-            cluster.restart(index);
-            cluster.pass(SECOND * u32::from(draw % 3) * 2);
+            sim.set(index, states[index], mark);
+            sim.cluster.restart(index);
+            sim.pass(u64::from(draw % 3) * 8);
         }
-        cluster.pass(SECOND * 15);
-        assert!(highest_tip(&cluster) <= end, "P13: with {states:?}, waits: {waits}; {}", cluster.describe());
+        sim.pass(60);
+        assert!(sim.tip() <= end, "P13: with {states:?}, waits: {waits}; {}", sim.cluster.describe());
     });
 }
 
@@ -162,42 +69,81 @@ fn a_da_node_that_is_behind_confirms_no_old_disk() {
 fn one_da_node_stops_a_majority_of_old_disks() {
     listed_seeds("one_da_node_stops_a_majority_of_old_disks", 16, |seed| {
         let [order, mode, ..] = Hash::of(&seed.to_be_bytes()).0;
-        let (seeing, blind) = (SEEING[seed as usize % 4], BLIND[seed as usize / 4 % 4]);
+        let (seeing, blind) = (SEEING[seed as usize % 5], BLIND[seed as usize % 6]);
         let states = if order < 128 { vec![seeing, blind, blind] } else { vec![blind, seeing, blind] };
         assert_old_disks_sign_nothing(seed, mode < 64, states);
     });
 }
 
 #[test]
+fn a_member_that_its_da_node_deceives_heeds_the_others() {
+    cluster_run(1, |seed| {
+        let mut sim = DaCluster::start(3, seed, true);
+        let (end, mark) = (sim.cut_power(), sim.head());
+        sim.pass(100);
+        sim.continue_elsewhere(end.next());
+        // The clock is as far behind as the DA node, so each head looks new.
+        sim.set(0, Lagging, mark);
+        sim.cluster.jump_clock(0, -25_000);
+        for index in 0..2 {
+            sim.cluster.restart(index);
+            sim.pass(30);
+        }
+        assert!(sim.tip() <= end, "P13: {}", sim.cluster.describe());
+    });
+}
+
+#[test]
+fn only_a_start_with_a_wrong_clock_pays_for_a_marker() {
+    for (hours, markers) in [(0, 0), (8, 1), (-8, 1)] {
+        cluster_run(1, move |seed| {
+            let mut sim = DaCluster::start(1, seed, true);
+            sim.cut_power();
+            sim.cluster.jump_clock(0, hours * 3_600_000);
+            sim.cluster.restart(0);
+            sim.finalize();
+            let posted = sim.cluster.machine(0).ledger.places_of(Namespace::of("baton-marker"));
+            assert_eq!(
+                Vec::from_iter(posted.iter().map(|(blob, _)| blob.len())),
+                vec![32; markers],
+                "{hours} h"
+            );
+        });
+    }
+}
+
+#[test]
 fn a_majority_with_one_current_da_node_finalizes() {
-    listed_seeds("a_majority_with_one_current_da_node_finalizes", 6, |seed| {
+    listed_seeds("a_majority_with_one_current_da_node_finalizes", 8, |seed| {
         cluster_run(seed, |seed| {
-            let (mut cluster, controls) = start(3, seed, true);
-            let ahead = cluster.wait_for_leader();
+            let mut sim = DaCluster::start(3, seed, true);
+            let ahead = sim.cluster.wait_for_leader();
             let behind = (ahead + 1) % 3;
-            cluster.kill(behind);
-            cluster.pass(Duration::from_millis(100 + seed * 137 % 900));
-            let end = cut_power(&mut cluster, &controls);
-            controls[ahead].state.set([&BLIND[..], &SEEING[2..]].concat()[seed as usize % 6]);
-            [ahead, behind].into_iter().for_each(|index| cluster.restart(index));
-            cluster.reach(end.0 + 1);
-            cluster.until("finality", |cluster| cluster.reader(behind).da_progress().included > end);
+            sim.cluster.kill(behind);
+            sim.pass(1 + seed % 5);
+            sim.cut_power();
+            let mark = sim.head();
+            sim.pass(60);
+            sim.set(ahead, [&BLIND[..], &SEEING[2..4]].concat()[seed as usize % 8], mark);
+            [ahead, behind].into_iter().for_each(|index| sim.cluster.restart(index));
+            sim.finalize();
         });
     });
 }
 
 #[test]
 fn a_repaired_da_node_ends_the_wait() {
-    for state in [State::Pruned, State::LacksBlock] {
+    for state in [Pruned, LacksBlock] {
         cluster_run(1, move |seed| {
-            let (mut cluster, controls) = start(1, seed, true);
-            let end = cut_power(&mut cluster, &controls);
-            controls[0].state.set(state);
-            cluster.restart(0);
-            cluster.pass(SECOND * 10);
-            assert!(highest_tip(&cluster) <= end, "{state:?} counts as empty");
-            controls[0].state.set(State::Current);
-            cluster.reach(end.0 + 5);
+            let mut sim = DaCluster::start(1, seed, true);
+            let (end, mark) = (sim.cut_power(), sim.head());
+            sim.pass(60);
+            sim.set(0, state, mark);
+            sim.cluster.restart(0);
+            sim.pass(40);
+            assert!(sim.tip() <= end, "{state:?} counts as empty");
+            sim.set(0, Current, mark);
+            sim.finalize();
         });
     }
 }
@@ -205,16 +151,17 @@ fn a_repaired_da_node_ends_the_wait() {
 #[test]
 fn a_restart_continues_the_search_of_a_paused_leader() {
     cluster_run(1, |seed| {
-        let (mut cluster, controls) = start(1, seed, true);
-        let pause = Pause { reason: "scripted".to_owned() };
-        cluster.ask(0, async |node| node.ports().pause.send(pause).await).unwrap().unwrap().unwrap();
-        cluster.pass(SECOND * 2);
-        (0..2_000).for_each(|_| cluster.machine(0).ledger.make_block());
-        cluster.pass(SECOND * 20);
-        assert!(controls[0].requests.take() > 2_000);
-        cut_power(&mut cluster, &controls);
-        cluster.restart(0);
-        cluster.pass(SECOND * 10);
-        assert!((60..700).contains(&controls[0].requests.get()), "{} requests", controls[0].requests.get());
+        let mut sim = DaCluster::start(1, seed, true);
+        sim.pause();
+        sim.pass(8);
+        sim.make_blocks(2_000);
+        sim.pass(80);
+        assert!(sim.take_requests(0) > 2_000);
+        sim.cluster.kill(0);
+        sim.pass(60);
+        sim.cluster.restart(0);
+        sim.pass(40);
+        let requests = sim.take_requests(0);
+        assert!((60..700).contains(&requests), "{requests} requests");
     });
 }

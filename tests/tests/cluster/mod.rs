@@ -31,6 +31,7 @@ mod record;
 mod recovery;
 mod regressions;
 mod removal;
+mod resume;
 mod roster;
 mod rounds;
 mod rule_heights;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use baton_actors::p2p;
 use baton_messages::chain::{DaHeaderEnvelope, Header, P2pSignedHeader, SignedHeader};
-use baton_messages::cluster::{Pause, Resume};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::p2p::PeerId;
 use baton_messages::reads::Stage;
@@ -18,7 +17,7 @@ use super::highest_tip;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn start(count: usize, seed: u64, plan: ClusterPlan) -> Cluster {
+pub(super) fn start(count: usize, seed: u64, plan: ClusterPlan) -> Cluster {
     let mut cluster = Cluster::of(count, seed, plan);
     cluster.machine(0).confirm_tips(true, "");
     (0..count).for_each(|index| cluster.restart(index));
@@ -48,7 +47,7 @@ fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
     code.expect("a lasting refusal has a code").to_owned()
 }
 
-fn signed_by(machine: &Machine, height: u64) -> SignedHeader {
+pub(super) fn signed_by(machine: &Machine, height: u64) -> SignedHeader {
     let (signer, time) = (machine.signer(), machine.genesis.start_time);
     let (chain_id, proposer_address) = (machine.genesis.chain_id.clone(), signer.address.clone());
     let header = Header { chain_id, proposer_address, time, height: Height(height), ..Header::default() };
@@ -228,34 +227,4 @@ fn a_peer_counts_even_if_its_newest_header_has_a_later_key() {
         cluster.restart(0);
         assert_refuses(&mut cluster, 0, "a peer has block 1,");
     });
-}
-
-#[test]
-fn a_paused_copy_resumes_only_with_the_code() {
-    for (count, delay) in [(1, Duration::ZERO), (3, 5 * SECOND)] {
-        cluster_run(9, move |seed| {
-            let mut cluster = start(count, seed, ClusterPlan::default());
-            let (machine, leader) = (cluster.machine(0), cluster.wait_for_leader());
-            let pause = Pause { reason: "a drill".to_owned() };
-            cluster.ask(leader, async |node| node.ports().pause.send(pause).await).unwrap().unwrap().unwrap();
-            cluster.pass(2 * SECOND);
-            forge(&cluster, &machine, 1_000);
-            cluster.pass(delay);
-            let resume = |cluster: &mut Cluster| {
-                let reply =
-                    cluster.ask((leader + 1) % count, async |node| node.ports().resume.send(Resume).await);
-                reply.unwrap().unwrap()
-            };
-            let refusal = resume(&mut cluster).unwrap_err().to_string();
-            assert!(refusal.contains("DA has block 1000"), "{refusal}");
-            assert!(cluster.reader(leader).pause().is_some());
-            machine.confirm_tips(true, refusal.split_once("(code ").unwrap().1.split(')').next().unwrap());
-            cluster.kill(leader);
-            cluster.restart(leader);
-            cluster.pass(2 * SECOND);
-            cluster.elect(leader);
-            resume(&mut cluster).unwrap();
-            make_blocks(&mut cluster);
-        });
-    }
 }

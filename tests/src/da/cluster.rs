@@ -1,0 +1,236 @@
+//! A cluster in which each member has its own DA node, on a network that has a mempool and makes blocks by itself.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
+use baton_messages::cluster::{Pause, Resume};
+use baton_messages::da::{Blob, DaHead, Namespace};
+use baton_messages::types::{DaHeight, Height, Timestamp};
+use baton_storage::memory::Keep;
+use baton_wiring::wiring::Wiring;
+
+use super::Ledger;
+use super::node::{Control, DaNode, DaState};
+use crate::cluster::{Cluster, ClusterPlan};
+use crate::node::{Node, START};
+
+/// The block time of both the DA network and the chain.
+const BLOCK_TIME: Duration = Duration::from_millis(250);
+/// Number of DA blocks after which the mempool drops a submission.
+const TTL_BLOCKS: u64 = 6;
+/// The bound on every wait.
+const WITHIN: Duration = Duration::from_secs(60);
+
+/// The times of the DA blocks, and another network with the same heights and times.
+#[derive(Debug, Default)]
+pub(super) struct Network {
+    times: RefCell<Vec<Timestamp>>,
+    pub(super) foreign: Ledger,
+}
+
+impl Network {
+    pub(super) fn newest(&self) -> u64 {
+        self.times.borrow().len() as u64
+    }
+
+    pub(super) fn block(&self, height: u64) -> DaHead {
+        let index = usize::try_from(height.saturating_sub(1)).unwrap_or(usize::MAX);
+        DaHead { height: DaHeight(height), time: self.times.borrow().get(index).copied().unwrap_or(START) }
+    }
+}
+
+/// A cluster and its DA nodes. The network halts while time passes through the methods of `cluster`.
+#[derive(Debug)]
+pub struct DaCluster {
+    pub cluster: Cluster,
+    network: Rc<Network>,
+    nodes: Vec<Rc<Control>>,
+}
+
+impl DaCluster {
+    /// Starts `count` voters with current DA nodes, and waits for final blocks. `waits` selects `node.confirm_tip`.
+    #[must_use]
+    pub fn start(count: usize, seed: u64, waits: bool) -> Self {
+        let (network, nodes) =
+            (Rc::<Network>::default(), (0..count).map(|_| Rc::default()).collect::<Vec<Rc<Control>>>());
+        let (shared, controls) = (network.clone(), nodes.clone());
+        let adjust = move |index: usize, wiring: &mut Wiring| {
+            let own = wiring.parts.da.take().expect("it is no witness");
+            wiring.parts.da = Some(Rc::new(DaNode::new(own, shared.clone(), controls[index].clone())));
+            let submitter = &mut wiring.settings.da_submitter;
+            (submitter.da_block_time, submitter.pool_blocks) = (BLOCK_TIME, TTL_BLOCKS + 3);
+        };
+        let plan =
+            ClusterPlan { block_time: BLOCK_TIME, adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
+        let cluster = Cluster::start_with(count, seed, plan);
+        cluster.machine(0).confirm_tips(waits, "");
+        cluster.ledger().use_mempool(TTL_BLOCKS, u64::MAX);
+        network.foreign.use_mempool(TTL_BLOCKS, u64::MAX);
+        let mut this = Self { cluster, network, nodes };
+        this.finalize();
+        this
+    }
+
+    /// Returns the height of the newest DA block.
+    #[must_use]
+    pub fn head(&self) -> DaHeight {
+        DaHeight(self.network.newest())
+    }
+
+    /// Puts a member's DA node into a state, whose fault is located at `mark`.
+    pub fn set(&self, index: usize, state: DaState, mark: DaHeight) {
+        tracing::debug!(index, ?state, %mark, "the DA node changes its state");
+        let node = &self.nodes[index];
+        node.state.set(state);
+        node.mark.set(mark.0);
+        node.since.set(self.network.newest());
+    }
+
+    /// Returns the number of requests to a member's DA node since the last call.
+    pub fn take_requests(&self, index: usize) -> u64 {
+        self.nodes[index].requests.take()
+    }
+
+    /// Returns whether a member's DA node can serve a block of the chain's network.
+    pub(crate) fn serves(&self, index: usize, height: DaHeight) -> bool {
+        let node = &self.nodes[index];
+        !matches!(node.state.get(), DaState::Away | DaState::Foreign)
+            && node.gap(height, self.network.newest()).is_none()
+    }
+
+    /// Runs the members for one DA block time, in which the network makes no block.
+    pub(crate) fn run_halted(&mut self) {
+        let until = self.cluster.elapsed() + BLOCK_TIME;
+        while self.cluster.elapsed() < until {
+            self.cluster.run_until(until);
+        }
+        let ledger = self.cluster.ledger();
+        for host in self.cluster.up().map(|index| self.cluster.host(index)) {
+            let included = host.node().map_or(Height(0), |node| node.reader().da_progress().included);
+            assert!(
+                (1..=included.0).all(|height| ledger.header(Height(height)).is_some()),
+                "P7: n{} calls block {included} included, but the chain's DA network lacks a header",
+                host.index()
+            );
+        }
+    }
+
+    /// Makes a DA block, and returns whether a submission has expired. A congested block includes none.
+    pub(crate) fn seal(&self, is_congested: bool) -> bool {
+        let ledger = self.cluster.ledger();
+        let waiting = ledger.waiting();
+        ledger.seal_block(is_congested);
+        self.note_block();
+        is_congested && ledger.waiting() < waiting
+    }
+
+    fn note_block(&self) {
+        self.network.foreign.seal_block(false);
+        self.network.times.borrow_mut().push(START.plus(self.cluster.elapsed()));
+    }
+
+    /// Advances time by DA blocks, four per second.
+    pub fn pass(&mut self, blocks: u64) {
+        for _ in 0..blocks {
+            self.run_halted();
+            self.seal(false);
+        }
+    }
+
+    /// Makes DA blocks without advancing time.
+    pub fn make_blocks(&self, count: u64) {
+        for _ in 0..count {
+            self.seal(false);
+        }
+    }
+
+    fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
+        let deadline = self.cluster.elapsed() + WITHIN;
+        while !holds(self) {
+            if self.cluster.elapsed() >= deadline {
+                let state = self.cluster.describe();
+                panic!("{what} within {WITHIN:?}; {state}; {}", self.cluster.obstacles());
+            }
+            self.pass(1);
+        }
+    }
+
+    fn running(&self) -> impl Iterator<Item = Rc<Node>> {
+        self.cluster.up().filter_map(|index| self.cluster.host(index).node())
+    }
+
+    /// Returns the highest tip of any member.
+    #[must_use]
+    pub fn tip(&self) -> Height {
+        self.cluster.heights().into_iter().max().unwrap_or_default()
+    }
+
+    /// Resumes a paused chain, and waits until a new block is final.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the block, or its finality, takes a minute.
+    pub fn finalize(&mut self) {
+        let goal = Height(self.tip().0 + 2);
+        self.until("L1: no new block", |this| {
+            this.request_resume();
+            this.tip() >= goal
+        });
+        self.until("P7: no new final block", |this| {
+            this.cluster.up().any(|index| this.cluster.host(index).executions().finalized() >= goal)
+        });
+    }
+
+    /// Pauses production, and waits until the last block is on DA.
+    pub fn pause(&mut self) {
+        self.until("L1: no pause", |this| {
+            let is_paused = this.running().all(|node| node.reader().pause().is_some());
+            if let Some(leader) = this.cluster.leader().filter(|_| !is_paused) {
+                let pause = Pause { reason: "a drill".to_owned() };
+                drop(this.cluster.begin(leader, async |node| node.ports().pause.send(pause).await));
+            }
+            is_paused && this.cluster.ledger().tip() >= this.tip()
+        });
+    }
+
+    /// Sends the leader of a paused chain a resume command, and ignores the reply.
+    pub(crate) fn request_resume(&mut self) {
+        if let Some(leader) =
+            self.cluster.leader().filter(|leader| self.cluster.reader(*leader).pause().is_some())
+        {
+            drop(self.cluster.begin(leader, async |node| node.ports().resume.send(Resume).await));
+        }
+    }
+
+    /// Cuts the power of all members. Returns the highest block in the log of any that was running.
+    pub fn cut_power(&mut self) -> Height {
+        let end = self
+            .running()
+            .filter_map(|node| node.store().log().highest_block())
+            .fold(self.tip(), Height::max);
+        Vec::from_iter(self.cluster.up()).into_iter().for_each(|index| self.cluster.crash(index, Keep::None));
+        end
+    }
+
+    /// Makes a DA block with a header that the chain's key has signed elsewhere, and returns its DA height.
+    pub fn continue_elsewhere(&self, height: Height) -> DaHeight {
+        let machine = self.cluster.machine(0);
+        let (signer, chain_id) = (machine.signer(), machine.genesis.chain_id.clone());
+        let header = Header {
+            chain_id,
+            proposer_address: signer.address.clone(),
+            time: START,
+            height,
+            ..Header::default()
+        };
+        let signed =
+            SignedHeader { signature: machine.sign(&header.signature_payloads()[0]), header, signer };
+        let envelope = DaHeaderEnvelope { envelope_signature: machine.sign(&signed.encode()), signed };
+        self.note_block();
+        machine
+            .ledger
+            .append(vec![Blob { namespace: Namespace::of("headers"), data: envelope.encode().into() }])
+    }
+}

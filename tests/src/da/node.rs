@@ -1,0 +1,172 @@
+//! One member's DA node, which shows the shared network completely, partly, late or not at all.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use baton_actors::da::{DaLayer, Proof};
+use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::types::{DaHeight, Hash};
+use tokio::time::{Instant, sleep};
+
+use super::FakeDa;
+use super::cluster::Network;
+use crate::power::Power;
+
+/// Additional latency of a slow node.
+const SLOW: Duration = Duration::from_millis(200);
+/// A rate-limited node serves one request per interval, after a burst.
+const LIMIT_INTERVAL: Duration = Duration::from_millis(10);
+const LIMIT_BURST: u32 = 10;
+
+/// The state of a DA node. Most faults are located at a DA height, the *mark*.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DaState {
+    #[default]
+    Current,
+    Slow,
+    RateLimited,
+    /// Has deleted all blocks up to the one after the mark.
+    Pruned,
+    /// Cannot serve the block after the mark.
+    LacksBlock,
+    Away,
+    /// Stays at the mark.
+    Stuck,
+    /// Advances from the mark at the real rate, and passes submissions on.
+    Lagging,
+    /// Advances from the mark at this percentage of the real rate, and refuses submissions meanwhile.
+    CatchingUp(u64),
+    /// Follows another network.
+    Foreign,
+}
+
+/// The part of a DA node that outlasts its member's restarts.
+#[derive(Debug, Default)]
+pub(super) struct Control {
+    pub(super) state: Cell<DaState>,
+    pub(super) mark: Cell<u64>,
+    /// The network's head when the state began.
+    pub(super) since: Cell<u64>,
+    pub(super) requests: Cell<u64>,
+}
+
+impl Control {
+    /// Returns the node's head, given the network's.
+    fn head(&self, newest: u64) -> u64 {
+        let percent = match self.state.get() {
+            DaState::Stuck => 0,
+            DaState::Lagging => 100,
+            DaState::CatchingUp(percent) => percent,
+            _ => return newest,
+        };
+        newest.min(self.mark.get() + (newest - self.since.get()) * percent / 100)
+    }
+
+    /// Returns the reason why the node does not serve a block.
+    pub(super) fn gap(&self, height: DaHeight, newest: u64) -> Option<DaError> {
+        let after_mark = self.mark.get() + 1;
+        match self.state.get() {
+            _ if height.0 > self.head(newest) => Some(DaError::FromTheFuture(height.to_string())),
+            DaState::Pruned if height.0 <= after_mark => Some(DaError::Pruned(height.to_string())),
+            DaState::LacksBlock if height.0 == after_mark => Some(DaError::Other("no shares".to_owned())),
+            _ => None,
+        }
+    }
+}
+
+/// A member's connection to its DA node.
+pub(super) struct DaNode {
+    own: Rc<dyn DaLayer>,
+    foreign: FakeDa,
+    network: Rc<Network>,
+    control: Rc<Control>,
+    /// The time at which the rate limit allows a whole burst again.
+    rested_at: Cell<Instant>,
+    /// The id of the network that the last head came from.
+    id: Cell<Option<&'static str>>,
+}
+
+impl DaNode {
+    pub(super) fn new(own: Rc<dyn DaLayer>, network: Rc<Network>, control: Rc<Control>) -> Self {
+        let foreign = FakeDa::new(network.foreign.clone(), Power::default(), Duration::from_millis(20));
+        Self { own, foreign, network, control, rested_at: Cell::new(Instant::now()), id: Cell::default() }
+    }
+
+    /// Returns the network that serves a request.
+    async fn admit(&self) -> Result<&dyn DaLayer, DaError> {
+        self.control.requests.set(self.control.requests.get() + 1);
+        match self.control.state.get() {
+            DaState::Away => return Err(DaError::NotSent("connection refused".to_owned())),
+            DaState::Foreign => return Ok(&self.foreign),
+            DaState::Slow => sleep(SLOW).await,
+            DaState::RateLimited => {
+                let rested_at = self.rested_at.get().max(Instant::now()) + LIMIT_INTERVAL;
+                if rested_at > Instant::now() + LIMIT_INTERVAL * LIMIT_BURST {
+                    return Err(DaError::NotSent("429".to_owned()));
+                }
+                self.rested_at.set(rested_at);
+            }
+            _ => {}
+        }
+        Ok(&*self.own)
+    }
+
+    async fn admit_at(&self, height: DaHeight) -> Result<&dyn DaLayer, DaError> {
+        let layer = self.admit().await?;
+        self.control.gap(height, self.network.newest()).map_or(Ok(layer), Err)
+    }
+}
+
+#[async_trait(?Send)]
+impl DaLayer for DaNode {
+    async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        let (layer, newest) = (self.admit().await?, self.network.newest());
+        if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
+            return Err(DaError::Unavailable("syncing in progress".to_owned()));
+        }
+        layer.submit(blobs).await
+    }
+
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        self.admit_at(height).await?.get_all(height, namespaces).await
+    }
+
+    async fn get(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
+        self.admit_at(height).await?.get(height, of, blob).await
+    }
+
+    async fn proof(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
+        self.admit_at(height).await?.proof(height, of, blob).await
+    }
+
+    async fn included(
+        &self,
+        height: DaHeight,
+        of: Namespace,
+        proof: &Proof,
+        blob: Hash,
+    ) -> Result<bool, DaError> {
+        self.admit_at(height).await?.included(height, of, proof, blob).await
+    }
+
+    async fn head(&self) -> Result<DaHead, DaError> {
+        self.admit().await?.head().await?;
+        self.id.set(Some(if self.control.state.get() == DaState::Foreign { "foreign" } else { "own" }));
+        Ok(self.network.block(self.control.head(self.network.newest())))
+    }
+
+    async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
+        self.get_all(height, &[]).await.map(|_| self.network.block(height.0))
+    }
+
+    fn has_mempool(&self) -> bool {
+        self.id.get().is_some()
+    }
+
+    fn network(&self) -> Option<String> {
+        self.id.get().map(str::to_owned)
+    }
+}

@@ -1,0 +1,147 @@
+//! Histories in which each member has its own DA node, in a random state.
+//!
+//! Both oracles use only what the simulation knows:
+//!
+//! - **P13.** No height is signed again if a running member, or its DA node, could have shown it. With
+//!   `node.confirm_tip: wait`, none that is on DA is signed again.
+//! - **L1, P7.** An intact majority with one current DA node makes a block within a minute, and finalizes it within
+//!   another. A block counts as included only if the chain's own network has it.
+
+mod run;
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use super::{Broken, SeededRng, drive, panics};
+use crate::cluster_run;
+use crate::da::DaState;
+
+/// What histories count. A state of a DA node counts once a member has sent that node a request.
+pub const SITUATIONS: [&str; 19] = [
+    "Current",
+    "Slow",
+    "RateLimited",
+    "Pruned",
+    "LacksBlock",
+    "Away",
+    "Stuck",
+    "Lagging",
+    "CatchingUp",
+    "Foreign",
+    "Running",
+    "PowerCut",
+    "OldDisks",
+    "PausedCopy",
+    "Pause",
+    "Halt",
+    "Expiry",
+    "Repair",
+    "Marker",
+];
+
+/// The event that the DA nodes' faults accompany.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Plot {
+    /// No member stops.
+    Running,
+    /// All members lose power, and a majority returns.
+    PowerCut,
+    /// A majority returns from images, after which the chain had continued.
+    OldDisks,
+    /// The chain continues elsewhere during a pause.
+    PausedCopy,
+}
+
+/// A member that runs during the faults.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member {
+    pub(crate) da: DaState,
+    /// Number of DA blocks between the previous member's start and this one's.
+    pub(crate) delay: u64,
+}
+
+/// A history with a DA node per member. Durations are in DA blocks.
+#[derive(Clone, Debug)]
+pub struct DaHistory {
+    seed: u64,
+    pub(crate) plot: Plot,
+    pub(crate) voters: usize,
+    /// Whether `node.confirm_tip` is `wait`.
+    pub(crate) waits: bool,
+    /// At least a majority, beginning with the last leader.
+    pub(crate) members: Vec<Member>,
+    /// Whether the second member misses the last entries before the power cut.
+    pub(crate) has_short_log: bool,
+    /// Whether the first member keeps its disk while the others return from images.
+    pub(crate) has_intact_disk: bool,
+    is_paused: bool,
+    /// Whether all clocks are hours fast after the power cut.
+    pub(crate) has_fast_clocks: bool,
+    /// Time from the mark of the DA nodes' faults to the chain's continuation, and from there to the members' return.
+    pub(crate) before: u64,
+    pub(crate) after: u64,
+    /// The network halts when the members return, and is then congested.
+    pub(crate) halt: u64,
+    congestion: u64,
+}
+
+impl DaHistory {
+    /// Draws the history of a seed.
+    #[must_use]
+    pub fn of(seed: u64) -> Self {
+        use DaState::{
+            Away, CatchingUp, Current, Foreign, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
+        };
+        use Plot::{OldDisks, PausedCopy, PowerCut, Running};
+        let rng = &mut SeededRng::new(seed ^ 0x6461_6e6f_6465_7300);
+        let plot = rng.pick(&[
+            Running, PowerCut, PowerCut, PowerCut, OldDisks, OldDisks, OldDisks, OldDisks, PausedCopy,
+        ]);
+        let voters: usize = rng.pick(&[1, 1, 3, 3, 3, 3, 3, 5]);
+        let absent = if matches!(plot, PowerCut | OldDisks) { rng.index(voters / 2 + 1) } else { 0 };
+        let member = |_| {
+            let catching_up = CatchingUp(rng.log_uniform(50, 800));
+            let states =
+                [Current, Slow, RateLimited, Pruned, LacksBlock, Away, Stuck, Lagging, catching_up, Foreign];
+            Member { da: rng.pick(&states), delay: rng.pick(&[0, 0, 1, 16]) }
+        };
+        let members = (absent..voters).map(member).collect();
+        Self {
+            seed,
+            plot,
+            voters,
+            members,
+            waits: rng.percent(50),
+            has_short_log: rng.percent(50) && voters > 1,
+            has_intact_disk: rng.percent(30) && voters - absent > voters / 2 + 1,
+            is_paused: rng.percent(20) || plot == PausedCopy,
+            has_fast_clocks: rng.percent(15) && matches!(plot, PowerCut | OldDisks),
+            before: rng.pick(&[0, 8, 60, 300]),
+            after: rng.pick(&[2, 40, 300]),
+            halt: rng.pick(&[0, 0, 4, 20]),
+            congestion: rng.pick(&[0, 0, 4, 12]),
+        }
+    }
+
+    /// Runs the history, and returns the situations that it has reached.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first broken promise.
+    pub fn run(&self) -> Result<BTreeSet<String>, Broken> {
+        let history = self.clone();
+        cluster_run(self.seed, move |_| {
+            panics::start_capture();
+            let mut started = None;
+            let ended = catch_unwind(AssertUnwindSafe(|| started.insert(run::Run::start(&history)).go()));
+            let at = started.as_ref().map_or(Duration::ZERO, run::Run::elapsed);
+            // Destructors may panic again after a failure.
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(started)));
+            ended.map_err(|_| {
+                let broken = drive::broken(at);
+                Broken { text: format!("{}; {history:?}", broken.text), ..broken }
+            })
+        })
+    }
+}

@@ -1,0 +1,232 @@
+//! Runs a history with a DA node per member, and judges it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use baton_actors::signer::audit::Event as Audit;
+use baton_messages::da::Namespace;
+use baton_messages::types::{DaHeight, Hash, Height};
+use baton_storage::memory::Keep;
+
+use super::{DaHistory, Plot};
+use crate::da::{DaCluster, DaState};
+
+/// Number of DA blocks in which a member notices another one, or a change of its DA node.
+const NOTICE_BLOCKS: u64 = 12;
+/// Number of DA blocks for which an outdated cluster is watched.
+const WATCH_BLOCKS: u64 = 40;
+/// Number of DA blocks after which a resume needs DA.
+const LONG_PAUSE_BLOCKS: u64 = 130;
+const FAST_CLOCK_MS: i64 = 8 * 3_600_000;
+
+/// The part of the chain that an outdated cluster lacks.
+struct Lost {
+    /// The highest block in any outdated log.
+    end: Height,
+    hashes: BTreeMap<Height, Hash>,
+    /// The DA blocks with headers above `end`.
+    places: Vec<DaHeight>,
+    /// The sources that could show it, each with the tick from which the cluster must heed it.
+    sources: Vec<(u64, String)>,
+}
+
+pub(super) struct Run<'a> {
+    history: &'a DaHistory,
+    sim: DaCluster,
+    /// The machine of each of the history's members.
+    machines: Vec<usize>,
+    /// Number of DA block times since the faults began.
+    ticks: u64,
+    lost: Option<Lost>,
+    /// Whether a height was signed again that nothing could have shown. That ends the history.
+    has_forked: bool,
+    reached: BTreeSet<String>,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn start(history: &'a DaHistory) -> Self {
+        let mut sim = DaCluster::start(history.voters, history.seed, history.waits);
+        let leader = sim.cluster.wait_for_leader();
+        let machines = (0..history.members.len()).map(|place| (leader + place) % history.voters).collect();
+        let reached = BTreeSet::from([format!("{:?}", history.plot)]);
+        Self { history, sim, machines, ticks: 0, lost: None, has_forked: false, reached }
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.sim.cluster.elapsed()
+    }
+
+    pub(super) fn go(&mut self) -> BTreeSet<String> {
+        let history = self.history;
+        self.sim.cluster.submit(self.machines[0], "key=value");
+        if history.has_short_log && matches!(history.plot, Plot::PowerCut | Plot::OldDisks) {
+            self.sim.cluster.kill(self.machines[1]);
+        }
+        self.sim.pass(3);
+        if history.is_paused {
+            self.sim.pause();
+            self.reach("Pause");
+        }
+        match history.plot {
+            Plot::Running => {
+                let mark = self.sim.head();
+                self.sim.pass(history.before.min(8));
+                self.set_states(mark);
+                self.recover();
+            }
+            Plot::PowerCut => {
+                self.sim.cut_power();
+                let mark = self.sim.head();
+                self.sim.pass(history.before + history.after);
+                self.restart(mark);
+                self.recover();
+            }
+            Plot::OldDisks => self.old_disks(),
+            Plot::PausedCopy => self.paused_copy(),
+        }
+        if !self.sim.cluster.ledger().places_of(Namespace::of("baton-marker")).is_empty() {
+            self.reach("Marker");
+        }
+        std::mem::take(&mut self.reached)
+    }
+
+    fn reach(&mut self, situation: &str) {
+        self.reached.insert(situation.to_owned());
+    }
+
+    fn set_states(&self, mark: DaHeight) {
+        for (index, member) in self.machines.iter().zip(&self.history.members) {
+            self.sim.set(*index, member.da, mark);
+            self.sim.take_requests(*index);
+        }
+    }
+
+    /// Starts the members one after another.
+    fn restart(&mut self, mark: DaHeight) {
+        let history = self.history;
+        self.set_states(mark);
+        // The members that elect a leader must all be heard. A later one may come too late.
+        let needed = history.voters / 2 + 1;
+        for (place, (index, member)) in self.machines.clone().into_iter().zip(&history.members).enumerate() {
+            self.pass(if place == 0 { 0 } else { member.delay }, true);
+            self.sim.cluster.jump_clock(index, if history.has_fast_clocks { FAST_CLOCK_MS } else { 0 });
+            self.sim.cluster.restart(index);
+            self.note_source(index, if place < needed { 0 } else { NOTICE_BLOCKS });
+        }
+    }
+
+    /// Records whether a member's DA node can show the lost blocks.
+    fn note_source(&mut self, index: usize, within: u64) {
+        if let Some(lost) = &mut self.lost
+            && let Some(place) = lost.places.iter().find(|place| self.sim.serves(index, **place))
+        {
+            lost.sources
+                .push((self.ticks + within, format!("the DA node of n{index} serves DA block {place}")));
+        }
+    }
+
+    /// Advances time under the network's faults. With `resumes`, an operator keeps trying to end a pause.
+    fn pass(&mut self, blocks: u64, resumes: bool) {
+        let history = self.history;
+        for _ in 0..blocks {
+            if self.has_forked {
+                break;
+            }
+            if resumes && self.ticks.is_multiple_of(4) {
+                self.sim.request_resume();
+            }
+            self.sim.run_halted();
+            self.check_signatures();
+            if self.ticks < history.halt {
+                self.reach("Halt");
+            } else if !self.has_forked && self.sim.seal(self.ticks < history.halt + history.congestion) {
+                self.reach("Expiry");
+            }
+            self.ticks += 1;
+        }
+        for (index, member) in self.machines.iter().zip(&history.members) {
+            if self.sim.take_requests(*index) > 0 {
+                self.reached.extend(format!("{:?}", member.da).split('(').next().map(str::to_owned));
+            }
+        }
+    }
+
+    /// Returns the headers that the present machines have signed.
+    fn signed(&self) -> Vec<(Height, Hash)> {
+        let lines = (0..self.history.voters).flat_map(|index| self.sim.cluster.machine(index).audit.since(0));
+        lines
+            .filter_map(|line| match line.event {
+                Audit::Signed { height, hash, .. } => Some((height, hash)),
+                _ => None,
+            })
+            .collect()
+    }
+
+    fn check_signatures(&mut self) {
+        let Some(lost) = &self.lost else { return };
+        let is_second =
+            |(height, hash): &(Height, Hash)| lost.hashes.get(height).is_some_and(|first| first != hash);
+        let Some((height, _)) = self.signed().into_iter().find(is_second) else { return };
+        if let Some((_, source)) = lost.sources.iter().find(|(from, _)| *from <= self.ticks) {
+            panic!(
+                "P13: block {height} was signed again in tick {}, although {source}; the logs ended at {}; members {:?} {}",
+                self.ticks,
+                lost.end,
+                self.machines,
+                self.sim.cluster.describe()
+            );
+        }
+        self.has_forked = true;
+        self.reach("BlindFork");
+    }
+
+    /// Lets the network's faults pass, and requires progress with one current DA node.
+    fn recover(&mut self) {
+        let history = self.history;
+        self.pass((history.halt + history.congestion).saturating_sub(self.ticks) + NOTICE_BLOCKS, true);
+        if history.members.iter().all(|member| member.da != DaState::Current) {
+            self.sim.set(self.machines[self.machines.len() - 1], DaState::Current, DaHeight(0));
+            self.reach("Repair");
+        }
+        self.sim.finalize();
+    }
+
+    fn old_disks(&mut self) {
+        let (history, end, mark) = (self.history, self.sim.cut_power(), self.sim.head());
+        let machines = (0..history.voters).map(|index| self.sim.cluster.machine(index));
+        let images: Vec<_> =
+            machines.map(|machine| machine.twin(machine.disk.after_crash(Keep::All))).collect();
+        self.sim.pass(history.before);
+        (0..history.voters).for_each(|index| self.sim.cluster.restart(index));
+        while self.sim.cluster.ledger().tip() <= end.next() {
+            self.sim.finalize();
+        }
+        self.sim.cut_power();
+        self.sim.pass(history.after);
+        let copies = self.sim.cluster.ledger().header_copies().into_iter();
+        let places = copies.filter(|(height, _)| *height > end).map(|(_, place)| place).collect();
+        let intact = history.has_intact_disk.then_some(self.machines[0]);
+        let mut sources = Vec::from_iter(intact.map(|index| (0, format!("n{index} has it"))));
+        sources.extend(history.waits.then(|| (0, "DA has it, and the members wait for DA".to_owned())));
+        self.lost = Some(Lost { end, hashes: self.signed().into_iter().collect(), places, sources });
+        for (index, image) in images.into_iter().enumerate().filter(|(index, _)| Some(*index) != intact) {
+            self.sim.cluster.restore_image(index, image);
+        }
+        self.restart(mark);
+        self.pass(WATCH_BLOCKS, true);
+    }
+
+    fn paused_copy(&mut self) {
+        let (history, end, mark) = (self.history, self.sim.tip(), self.sim.head());
+        self.sim.make_blocks(history.before);
+        let places = vec![self.sim.continue_elsewhere(end.next())];
+        self.set_states(mark);
+        let is_long = history.waits && history.after >= LONG_PAUSE_BLOCKS;
+        let sources = Vec::from_iter(is_long.then(|| (0, "DA has it, and the pause was long".to_owned())));
+        self.lost =
+            Some(Lost { end, hashes: BTreeMap::from([(end.next(), Hash::default())]), places, sources });
+        self.machines.clone().into_iter().for_each(|index| self.note_source(index, 0));
+        self.pass(if is_long { LONG_PAUSE_BLOCKS } else { NOTICE_BLOCKS }, false);
+        self.pass(WATCH_BLOCKS / 2, true);
+    }
+}

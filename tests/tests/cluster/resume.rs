@@ -1,0 +1,151 @@
+//! A paused chain resumes only if it has not continued elsewhere (P13).
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_actors::archive::{HEAD, Head};
+use baton_actors::archiver::Retention;
+use baton_messages::chain::P2pSignedHeader;
+use baton_messages::cluster::{CommandAudited, Pause, Resume};
+use baton_messages::control::Principal;
+use baton_messages::types::Height;
+use baton_messages::wire::exchange::HeaderResponse;
+use baton_wiring::wiring::Wiring;
+use sim::{Bucket, Cluster, ClusterPlan, Machine, P2pNet, Probe, cluster_run, probe};
+
+use super::highest_tip;
+use super::tips::{forge, signed_by, start};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn pause(cluster: &mut Cluster) -> usize {
+    let (leader, pause) = (cluster.wait_for_leader(), Pause { reason: "a drill".to_owned() });
+    let reply = cluster.ask(leader, async |node| node.ports().pause.send(pause).await);
+    assert!(matches!(reply, Some(Ok(Ok(_)))), "{reply:?}");
+    cluster.pass(2 * SECOND);
+    leader
+}
+
+/// Resumes through a follower, if there is one. Returns the refusal, or an empty text.
+fn resume(cluster: &mut Cluster) -> String {
+    let via = (cluster.wait_for_leader() + 1) % cluster.len();
+    let reply = cluster.ask(via, async |node| node.ports().resume.send(Resume).await);
+    reply.expect("it runs").expect("it replies").err().map(|error| error.to_string()).unwrap_or_default()
+}
+
+#[track_caller]
+fn assert_refused(cluster: &mut Cluster, words: &str) -> String {
+    let refusal = resume(cluster);
+    assert!(refusal.contains(words), "{refusal:?}");
+    assert!(cluster.up().all(|index| cluster.reader(index).pause().is_some()));
+    refusal
+}
+
+#[test]
+fn a_paused_copy_resumes_only_with_the_audited_code() {
+    for (count, delay) in [(1, Duration::ZERO), (3, 5 * SECOND)] {
+        cluster_run(9, move |seed| {
+            let chain: Rc<RefCell<Option<Machine>>> = Rc::default();
+            let journal: Rc<RefCell<Option<Probe<CommandAudited>>>> = Rc::default();
+            let (shared, slot) = (chain.clone(), journal.clone());
+            let adjust = move |_: usize, _: &mut Wiring| {
+                let Some(machine) = shared.take() else { return };
+                let (port, records) = probe(|_: &CommandAudited| true);
+                machine.adjust_lookout(|setup| {
+                    setup.audit = Some((port, Principal::Local { uid: 7, pid: None }))
+                });
+                slot.replace(Some(records));
+            };
+            let mut cluster =
+                start(count, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() });
+            let (machine, leader) = (cluster.machine(0), pause(&mut cluster));
+            forge(&cluster, &machine, 1_000);
+            cluster.pass(delay);
+            let refusal = assert_refused(&mut cluster, "DA has block 1000");
+            let code = refusal.split_once("(code ").unwrap().1.split(')').next().unwrap();
+            machine.confirm_tips(true, code);
+            chain.replace(Some(machine));
+            cluster.kill(leader);
+            cluster.restart(leader);
+            cluster.pass(2 * SECOND);
+            cluster.elect(leader);
+            let journal = journal.take().unwrap();
+            drop(journal.take());
+            assert_eq!(resume(&mut cluster), "");
+            cluster.reach(highest_tip(&cluster).0 + 20);
+            let [record] = &journal.take()[..] else { panic!("the resume needs one record") };
+            assert!(
+                record.command.contains(code) && record.outcome.contains("DA has block 1000"),
+                "{record:?}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_slow_peer_contradicts_a_resume() {
+    cluster_run(1, |seed| {
+        let net = P2pNet::new(seed);
+        let mut cluster = start(1, seed, ClusterPlan { p2p: Some(net.clone()), ..ClusterPlan::default() });
+        pause(&mut cluster);
+        let signed = signed_by(&cluster.machine(0), highest_tip(&cluster).0 + 1);
+        net.script("full", move |_, _| {
+            let body = P2pSignedHeader { signed: signed.clone(), da_height_hint: 0 }.encode().into();
+            Some((Duration::from_millis(1_700), Ok(vec![HeaderResponse::item(body)])))
+        });
+        net.connect("full", "n0");
+        cluster.pass(3 * SECOND);
+        assert_refused(&mut cluster, "repeat the command");
+        assert_refused(&mut cluster, "a peer has block");
+    });
+}
+
+#[test]
+fn a_resume_reads_the_archive_anew() {
+    cluster_run(1, |seed| {
+        let (mut cluster, bucket) = (Cluster::start(1, seed), Bucket::default());
+        cluster.machine(0).confirm_tips(true, "");
+        cluster.machine(0).use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: 0 }));
+        cluster.reach(20);
+        pause(&mut cluster);
+        let own = bucket.lock().objects[HEAD].clone();
+        let mut head: Head = serde_json::from_slice(&own).unwrap();
+        head.last = Height(1_000);
+        bucket.lock().objects.insert(HEAD.to_owned(), serde_json::to_vec(&head).unwrap().into());
+        assert_refused(&mut cluster, "the archive has block 1000");
+        bucket.lock().objects.insert(HEAD.to_owned(), own);
+        cluster.pass(2 * SECOND);
+        bucket.lock().hangs = true;
+        assert_refused(&mut cluster, "repeat the command");
+        cluster.pass(70 * SECOND);
+        assert_eq!(resume(&mut cluster), "", "an archive that has failed contradicts nothing");
+    });
+}
+
+#[test]
+fn a_followers_da_node_contradicts_a_resume() {
+    cluster_run(1, |seed| {
+        let mut cluster = start(3, seed, ClusterPlan::default());
+        let leader = pause(&mut cluster);
+        cluster.cut_da(leader, true);
+        forge(&cluster, &cluster.machine(0), 1_000);
+        cluster.pass(2 * SECOND);
+        assert_refused(&mut cluster, "another member's DA has block 1000");
+    });
+}
+
+#[test]
+fn only_a_long_pause_needs_da() {
+    cluster_run(1, |seed| {
+        let mut cluster = start(1, seed, ClusterPlan::default());
+        cluster.cut_da(0, true);
+        pause(&mut cluster);
+        assert_eq!(resume(&mut cluster), "");
+        pause(&mut cluster);
+        cluster.pass(30 * SECOND);
+        assert_refused(&mut cluster, "not available");
+        cluster.cut_da(0, false);
+        assert_eq!(resume(&mut cluster), "");
+    });
+}
