@@ -31,6 +31,7 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, Wr
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
+use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::GetPosition;
 use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
@@ -180,6 +181,9 @@ pub struct DaSubmitter {
     patience: Patience,
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
+    da_limit: Option<Recipient<GetDaLimit>>,
+    /// Whether DA's rate limits blocks. Data then waits for no batch, which would leave that rate unused.
+    is_limited: bool,
 }
 
 impl DaSubmitter {
@@ -215,6 +219,8 @@ impl DaSubmitter {
             patience: Patience::default(),
             mempool: None,
             has_mempool: false,
+            da_limit: None,
+            is_limited: false,
         }
     }
 
@@ -230,6 +236,19 @@ impl DaSubmitter {
     #[must_use]
     pub fn with_mempool(self, mempool: Option<Recipient<HasMempool>>) -> Self {
         Self { mempool, ..self }
+    }
+
+    /// Suspends the batching of data while DA's rate limits blocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_limit(self, da_limit: Option<Recipient<GetDaLimit>>) -> Self {
+        Self { da_limit: da_limit.filter(|_| self.config.batching.strategy != Strategy::Immediate), ..self }
+    }
+
+    fn begin_limit_check(&self, ctx: &mut Context<Self>) {
+        let Some(meter) = &self.da_limit else { return };
+        let limit = meter.send(GetDaLimit).timeout(self.config.interval).into_actor(self);
+        ctx.spawn(limit.map(|limit, this, _| this.is_limited = matches!(limit, Ok(Some(_)))));
     }
 
     fn look_for_work(&mut self, ctx: &mut Context<Self>) {
@@ -259,7 +278,8 @@ impl DaSubmitter {
             return Ok(true);
         }
         let waiting = self.waiting(lane)?;
-        let Some(reason) = self.config.batching.verdict(&waiting) else { return Ok(false) };
+        let limited = (self.is_limited && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
+        let Some(reason) = self.config.batching.verdict(&waiting).or(limited) else { return Ok(false) };
         debug!(%lane, reason = reason.name(), ?waiting, "a batch is due");
         if reason != Reason::Immediate {
             self.metrics.batches.get_or_create(&BatchLabel { reason: reason.name() }).inc();
@@ -651,6 +671,7 @@ impl Actor for DaSubmitter {
         self.look_for_work(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
             this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
+            this.begin_limit_check(ctx);
             this.look_for_work(ctx);
         });
     }

@@ -14,6 +14,7 @@ mod building;
 mod clock_check;
 mod lazy;
 mod links;
+mod metering;
 mod metrics;
 mod pausing;
 mod phase;
@@ -32,6 +33,7 @@ use actix::{
 use baton_messages::chain::{Block, Signer};
 use baton_messages::clock::CheckClock;
 use baton_messages::command::ForcedPosition;
+use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::{EngineError, GetExecutionInfo};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
@@ -223,6 +225,9 @@ pub struct Executor {
     /// a block as too large.
     max_bytes: usize,
     budget: Budget,
+    da_limit: Option<Recipient<GetDaLimit>>,
+    /// The time until which blocks are built without a request to `da_limit`.
+    unlimited_until: Instant,
     patience: Patience,
     info: Option<Recipient<GetExecutionInfo>>,
     backlog: Option<Backlog>,
@@ -245,6 +250,8 @@ impl Executor {
         Self {
             max_bytes,
             budget: Budget::new(config.block_time),
+            da_limit: None,
+            unlimited_until: Instant::now(),
             config,
             links,
             metrics,
@@ -398,7 +405,13 @@ impl Executor {
         if let Some(left) = self.awaits_signature().filter(|_| self.stopping.is_empty()) {
             return self.wait(left, ctx);
         }
+        self.begin_metering(ctx);
+    }
+
+    fn begin_building(&mut self, da_limit: Option<DaLimit>, ctx: &mut Context<Self>) {
         let building = BlockBuilder {
+            da_limit,
+            has_ethereum_pool: self.check_backlog.is_some(),
             config: self.config.clone(),
             max_bytes: self.max_bytes,
             budget: self.budget.get(),

@@ -20,6 +20,8 @@ mod da_clock;
 pub mod da_cost;
 #[doc(hidden)]
 pub mod da_network;
+#[doc(hidden)]
+pub mod da_meter;
 pub mod da_pace;
 #[doc(hidden)]
 pub mod da_reader;

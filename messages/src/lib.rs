@@ -16,6 +16,7 @@ pub mod control;
 pub mod da;
 #[doc(hidden)]
 pub mod da_network;
+pub mod da_limit;
 pub mod engine;
 pub mod epoch;
 pub mod executor;

@@ -66,7 +66,7 @@ pub enum Reason {
     Size,
     /// The delay has elapsed.
     Time,
-    /// Too many heights are pending.
+    /// Too many heights are pending, or DA's rate limits blocks.
     Backlog,
     /// An operator has paused production, so no further blocks will join the batch.
     Pause,

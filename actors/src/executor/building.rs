@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix::{MailboxError, Recipient};
 use baton_messages::chain::{Block, Signer};
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
+use baton_messages::da_limit::DaLimit;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, FilterStatus, FilterTxs, GetExecutionInfo, GetNextProposer, GetPosition,
 };
@@ -32,6 +33,11 @@ pub(super) struct BlockBuilder {
     pub(super) max_bytes: usize,
     /// The time that the engine may spend on executing candidates.
     pub(super) budget: Duration,
+    /// The byte budget of the queued transactions, while DA does not keep up.
+    pub(super) da_limit: Option<DaLimit>,
+    /// Whether the engine may be given that budget. Other engines may remove a transaction that exceeds their limit, so
+    /// their choice is cut afterwards.
+    pub(super) has_ethereum_pool: bool,
     pub(super) links: Links,
     pub(super) metrics: Metrics,
     pub(super) world: World,
@@ -146,8 +152,12 @@ impl BlockBuilder {
         let reply_within = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
         let mut max_bytes = self.max_bytes.min(room).max(bytes);
-        let mut batch = self.next_queued(height, max_bytes - bytes).await?;
-        if batch.txs.is_empty() && bytes == 0 && self.max_bytes < self.config.max_bytes {
+        // While an overdraft is repaid, a pool offers the small transactions behind the large ones.
+        let repaying = self.da_limit.filter(|limit| limit.credit_bytes == 0);
+        let wanted = repaying.map_or(usize::MAX, |limit| limit.assured_bytes);
+        let mut batch = self.next_queued(height, wanted.min(max_bytes - bytes)).await?;
+        if batch.txs.is_empty() && bytes == 0 && repaying.is_none() && self.max_bytes < self.config.max_bytes
+        {
             // The size limit was lowered because DA refused a block. The next queued transaction may exceed
             // the lowered limit, and would then hold up the queue forever. So fetch that transaction under
             // the configured limit, and give it a block of its own.
@@ -161,6 +171,9 @@ impl BlockBuilder {
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
         queued.truncate(MAX_TXS.saturating_sub(forced.txs.len()));
         queued.truncate(signable::fitting(queued.iter(), room.saturating_sub(bytes)));
+        if let Some(limit) = self.da_limit.filter(|_| self.has_ethereum_pool) {
+            max_bytes = max_bytes.min(bytes.saturating_add(limit.room(queued.iter().map(Tx::encoded_len))));
+        }
         let txs = build::batch(&forced, queued);
         self.metrics.took("block_choose", began);
         if txs.is_empty() {
@@ -181,7 +194,13 @@ impl BlockBuilder {
             || (is_in_epoch && bytes > 0);
         let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { lasting };
         let Built { statuses, is_executed } = built;
-        let filtered = build::filtered(txs, &statuses, forced.txs.len());
+        let mut filtered = build::filtered(txs, &statuses, forced.txs.len());
+        if let Some(limit) = self.da_limit {
+            let (exempt, queued) = filtered.take.split_at(filtered.forced - filtered.forced_out);
+            let room = limit.room(queued.iter().map(Tx::encoded_len));
+            let count = exempt.len() + signable::fitting(queued.iter(), room);
+            filtered.take.truncate(count);
+        }
         let mut consumed = forced.txs.iter().zip(&statuses).take(filtered.forced);
         if let Some((first, _)) = consumed.find(|(_, status)| **status == FilterStatus::Remove) {
             warn!(

@@ -81,7 +81,8 @@ impl Api {
             (None, Some(0), Some(_)) => return refuse("maxFeePerGas must be non-zero"),
             (None, ..) => {}
         }
-        let tip = tip.map_or_else(|| self.suggested_tip(), Ok)?;
+        let input_bytes = request.input.input().map_or(0, |input| input.len());
+        let tip = tip.map_or_else(|| self.suggested_tip_for(input_bytes), Ok)?;
         let head = self.block_with_state(None)?.header;
         let base_fee =
             head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_min_base_fee(&head));

@@ -121,7 +121,7 @@ impl Server {
         match self.transaction_status(hash).await {
             Ok(
                 TransactionStatus::Mined { .. }
-                | TransactionStatus::Ready
+                | TransactionStatus::Ready { .. }
                 | TransactionStatus::Waiting { .. },
             ) => true,
             Ok(TransactionStatus::Dropped { .. } | TransactionStatus::Unknown) | Err(_) => false,

@@ -38,6 +38,9 @@ const LOW_TIP_PERCENTILE: f64 = 10.0;
 /// The gas that a block has time for, whatever the work.
 const SURE_GAS: u64 = 500_000;
 
+/// Upper bound of the bytes of a transaction beside its input and lists.
+const ENVELOPE_BYTES: usize = 256;
+
 /// The time for which the tip of a backlog is reused, if it comes from a member or from a large pool.
 const REUSE_FOR: Duration = Duration::from_millis(50);
 
@@ -96,9 +99,15 @@ impl Api {
         let is_reused = pool.len() >= LARGE_POOL_TXS && known.is_some_and(|(_, at)| at.elapsed() < REUSE_FOR);
         if self.members().is_none() && !is_reused {
             let gas = self.shared.newest().map_or(0, |header| header.gas_used).max(SURE_GAS);
-            *known = Some((pool.tip_to_overtake(gas), Instant::now()));
+            *known = Some((pool.tip_to_overtake(gas).max(pool.tip_for_bytes(0)), Instant::now()));
         }
         known.map_or(0, |(tip, _)| tip.min(MAX_TIP))
+    }
+
+    /// Suggests a tip for a transaction with this much input, which matters while DA limits blocks.
+    pub(super) fn suggested_tip_for(&self, input_bytes: usize) -> Result<u128, RpcError> {
+        let tip = self.shared.pool.tip_for_bytes(input_bytes + ENVELOPE_BYTES);
+        Ok(self.suggested_tip()?.max(tip.min(MAX_TIP)))
     }
 
     /// On a full node, fetches a member's suggestion. Without a reply, recent blocks alone decide.

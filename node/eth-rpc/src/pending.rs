@@ -21,17 +21,36 @@ const MAX_CHECKED_TXS: usize = 100;
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "status", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum TransactionStatus {
-    Mined { block_number: U64 },
-    Ready,
-    Waiting { reason: String },
-    Dropped { cause: String, reason: String },
+    Mined {
+        block_number: U64,
+    },
+    Ready {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
+    Waiting {
+        reason: String,
+    },
+    Dropped {
+        cause: String,
+        reason: String,
+    },
     Unknown,
 }
 
-impl From<Status> for TransactionStatus {
-    fn from(status: Status) -> Self {
-        match status {
-            Status::Ready => Self::Ready,
+/// Describes the DA layer's limit on blocks, if there is one, and the tip that a pending transaction lacks.
+fn da_limit(pool: &Pool, hash: &B256) -> Option<String> {
+    let (limit, tx) = (pool.da_limit()?, pool.get(hash)?);
+    Some(match pool.tip_for_bytes(tx.raw.0.len()) {
+        tip if tip > tx.tip => format!("{limit}; at its size, a tip of {tip} wei overtakes the backlog"),
+        _ => limit.to_string(),
+    })
+}
+
+impl TransactionStatus {
+    pub(super) fn in_pool(pool: &Pool, hash: &B256) -> Self {
+        match pool.status(hash) {
+            Status::Ready => Self::Ready { reason: da_limit(pool, hash) },
             Status::Waiting(obstacle) => Self::Waiting { reason: obstacle.to_string() },
             Status::Dropped(fate) => {
                 Self::Dropped { cause: fate.cause().to_owned(), reason: fate.to_string() }
@@ -56,10 +75,10 @@ impl Api {
 
     /// Handles `baton_getTransactionStatus`.
     pub(super) fn transaction_status(&self, hash: &B256) -> Result<TransactionStatus, RpcError> {
-        let pooled = self.shared.pool.status(hash);
+        let pooled = TransactionStatus::in_pool(&self.shared.pool, hash);
         Ok(match records::place(self.backend.as_ref(), hash)? {
             Some(place) => TransactionStatus::Mined { block_number: U64::from(place.number) },
-            None => pooled.into(),
+            None => pooled,
         })
     }
 }

@@ -76,12 +76,12 @@ impl Server {
                 }
             }
             Self::External(gateway) => {
-                let pooled = self.pool().status(&hash);
+                let pooled = TransactionStatus::in_pool(self.pool(), &hash);
                 let found: Option<Place> =
                     gateway.read(Cost::Read, "eth_getTransactionByHash", [hash]).await?;
                 Ok(match found.and_then(|found| found.block_number) {
                     Some(block_number) => TransactionStatus::Mined { block_number },
-                    None => pooled.into(),
+                    None => pooled,
                 })
             }
         }

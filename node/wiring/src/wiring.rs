@@ -37,6 +37,7 @@ use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume, SurveyKeys,
 };
 use baton_messages::control::ControlPorts;
+use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{GetNextProposer, Prune};
 use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
@@ -233,6 +234,8 @@ pub struct Extras {
     pub archiver: Option<archiver::Setup>,
     /// Forced transactions below this DA height are given up if the DA node has pruned them.
     pub da_start: DaHeight,
+    #[doc(hidden)]
+    pub da_meter: baton_actors::da_meter::Metrics,
 }
 
 /// The handles that a [`Node`] lacks.
@@ -243,6 +246,8 @@ pub struct ExtraPorts {
     pub archive: Option<Recipient<GetArchiveView>>,
     /// Takes the results of the periodic checks.
     pub checked: Recipient<supervisor::Checked>,
+    /// Reports whether DA limits blocks; `None` on a witness.
+    pub da_limit: Option<Recipient<GetDaLimit>>,
 }
 
 /// Handles to a running member, for its servers and for tests.

@@ -13,6 +13,7 @@ mod da_network;
 mod da_nodes;
 mod damage;
 mod failover;
+mod floods;
 mod forced;
 mod founding;
 mod gossip;

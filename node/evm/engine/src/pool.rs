@@ -17,6 +17,7 @@ mod funds;
 mod index;
 mod intake;
 mod ledger;
+mod market;
 mod mempool;
 mod metrics;
 mod ranking;
@@ -67,7 +68,7 @@ pub enum Order {
     /// Strictly by arrival. A ready transaction is never evicted.
     #[default]
     Arrival,
-    /// By effective tip, then by arrival, as in geth.
+    /// By effective tip, then by arrival, as in geth. While DA limits blocks, by fee per byte.
     Tip,
 }
 
@@ -348,10 +349,10 @@ impl Pool {
         let (index, mut ahead, mut lowest) = (self.index(), 0_u64, u128::MAX);
         for tx in index.candidates(usize::MAX, false) {
             // A sender's later nonce may pay more than the one that it waits for.
-            lowest = lowest.min(tx.effective_tip(index.head.base_fee));
+            lowest = lowest.min(index.market().bid(tx));
             // One that fills most of a block hides its like from the candidates.
             if ahead >= gas || tx.gas_limit > index.head.gas_limit / 2 {
-                return lowest.saturating_add(1);
+                return index.market().tip_above(lowest, 0);
             }
             ahead = ahead.saturating_add(tx.gas_limit);
         }

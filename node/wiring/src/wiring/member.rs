@@ -8,6 +8,7 @@ use baton_actors::archive::Archive;
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::da_network::Gate;
+use baton_actors::da_meter::{self, DaMeter};
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
@@ -62,6 +63,7 @@ struct Actors {
     da: DaPorts,
     /// `None` if a test replaces the DA adapter.
     mempool: Option<Recipient<HasMempool>>,
+    meter: Option<Addr<DaMeter>>,
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
     inbox: Option<executor::Inbox>,
@@ -84,7 +86,10 @@ impl Wiring {
 
     /// Like [`Self::start`], with optional actors.
     #[must_use]
-    pub fn start_with_extras(mut self, Extras { lookout, archiver, da_start }: Extras) -> (Node, ExtraPorts) {
+    pub fn start_with_extras(
+        mut self,
+        Extras { lookout, archiver, da_start, da_meter }: Extras,
+    ) -> (Node, ExtraPorts) {
         let lookout = lookout.map(|setup| (setup, context::<Lookout>()));
         let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
@@ -105,7 +110,7 @@ impl Wiring {
         let sequencer_ctx = context::<Sequencer>();
         let raft_ctx = context::<Raft>();
         let syncer_ctx = context::<Syncer>();
-        let actors = self.start_dependencies(
+        let mut actors = self.start_dependencies(
             &builder,
             da_start,
             &sequencer_ctx.address(),
@@ -113,6 +118,7 @@ impl Wiring {
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
+        actors.meter = (!self.settings.supervisor.witness).then(|| self.start_meter(&actors, da_meter));
         let producers = self.producers(&actors);
         let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
@@ -155,7 +161,7 @@ impl Wiring {
         let lookout = lookout_address.as_ref();
         raft_ctx
             .run(raft.serving_tips(lookout.map(port)).with_lookout(lookout.map(|it| (port(it), port(it)))));
-        (node, ExtraPorts { archive, checked: port(&supervisor) })
+        (node, ExtraPorts { archive, checked: port(&supervisor), da_limit: producers.da_limit })
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
@@ -223,6 +229,7 @@ impl Wiring {
             key_limits,
             da,
             mempool: da_actor.as_ref().map(port),
+            meter: None,
             timekeeper,
             p2p,
             inbox,
@@ -409,6 +416,24 @@ impl Wiring {
         }))
     }
 
+    fn start_meter(&self, actors: &Actors, metrics: da_meter::Metrics) -> Addr<DaMeter> {
+        let (executor, reader) = (&self.settings.executor, self.parts.store.reader());
+        let config = da_meter::Config {
+            block_time: executor
+                .block_time
+                .max(std::time::Duration::from_secs(executor.rising_seconds.into())),
+            da_block_time: self.settings.da_submitter.da_block_time,
+            max_da_backlog: executor.max_da_backlog,
+            max_da_bytes: executor.max_da_bytes,
+            forced_epoch: actors.inbox.as_ref().map(|_| reader.genesis().da_epoch_forced_inclusion),
+            submission_bytes: self.settings.da_submitter.max_bytes,
+            reply_within: executor.reply_within,
+        };
+        let changed = actors.pool.as_ref().and_then(|pool| pool.da_limit.clone());
+        let links = da_meter::Links { queue_view: actors.sequencer.view.clone(), changed };
+        context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader))
+    }
+
     fn start_notary(&self, actors: &Actors) {
         let links = notary::Links {
             note_signed: actors.signer.note_signed.clone(),
@@ -420,6 +445,7 @@ impl Wiring {
 
     fn producers(&mut self, actors: &Actors) -> Producers {
         Producers {
+            da_limit: actors.meter.as_ref().map(port),
             check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),
             world: self.parts.world.clone(),
             key_limits: actors.key_limits.clone(),
@@ -613,6 +639,7 @@ impl Wiring {
             integrity_stop: self.integrity_stop,
         };
         links.leadership.extend(actors.barrier.as_ref().map(port));
+        links.applied.extend(actors.meter.as_ref().map(port));
         links.applied.extend(actors.barrier.as_ref().map(port));
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)

@@ -71,6 +71,7 @@ impl Pool {
             let actor = start_blocking(threads, || make(links, survey));
             PoolPorts {
                 check_backlog: Some(actor.clone().recipient()),
+                da_limit: Some(actor.clone().recipient()),
                 proposed: Some(actor.clone().recipient()),
                 ..PoolPorts::of(&actor)
             }

@@ -12,6 +12,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::control::{HandOffInTerm, PlanHandOff};
 use baton_messages::da::{DaStateChanged, GetBlobs, GetDaHead, SubmitBlobs};
+use baton_messages::da_limit::DaLimitChanged;
 use baton_messages::engine::{
     BlockExecuted, EngineHealthChanged, ExecuteBlock, FilterTxs, GetPosition, InitChain, PendingTxs,
     Rollback, SetFinal,
@@ -124,6 +125,8 @@ ports! {
         check_backlog: Option<Recipient<CheckBacklog>>,
         /// Offers transactions whose queue entry is in flight, if the pool can.
         proposed: Option<Recipient<TxsProposed>>,
+        /// Makes the pool prefer the highest fee per byte, if it can.
+        da_limit: Option<Recipient<DaLimitChanged>>,
     }
 }
 

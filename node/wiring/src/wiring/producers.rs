@@ -11,6 +11,7 @@ use baton_actors::world::World;
 use baton_messages::chain;
 use baton_messages::clock::CheckClock;
 use baton_messages::da::HasMempool;
+use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::{CheckBacklog, HoldTxs};
@@ -37,6 +38,7 @@ pub(super) struct Producers {
     pub(super) sequencer: SequencerPorts,
     pub(super) hold_txs: Recipient<HoldTxs>,
     pub(super) check_backlog: Option<Recipient<CheckBacklog>>,
+    pub(super) da_limit: Option<Recipient<GetDaLimit>>,
     pub(super) raft: RaftPorts,
     pub(super) signer: SignerPorts,
     pub(super) key_limits: executor::KeyLimits,
@@ -99,7 +101,7 @@ impl Producers {
 
     fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
         let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
-        let check_backlog = self.check_backlog.clone();
+        let (check_backlog, da_limit) = (self.check_backlog.clone(), self.da_limit.clone());
         let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
         let (check_clock, key_limits) = (self.check_clock.clone(), self.key_limits.clone());
         let make = move |grant: Grant| {
@@ -115,6 +117,7 @@ impl Producers {
             .with_engine(patience.clone(), info.clone())
             .checking_clock(check_clock.clone())
             .with_pool(check_backlog.clone())
+            .with_da_limit(da_limit.clone())
             .with_key_limits(key_limits.clone())
         };
         Producer::new("executor", move |StartProducing { grant }| {
@@ -157,11 +160,13 @@ impl Producers {
             (self.da_submitter_links(), self.patience.clone(), self.mempool.clone());
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
+        let da_limit = self.da_limit.clone();
         producer("da submitter", move |grant| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
             DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
                 .with_patience(patience.clone())
                 .with_mempool(mempool.clone())
+                .with_da_limit(da_limit.clone())
         })
     }
 }

@@ -188,7 +188,7 @@ impl Index {
         if !self.is_overfull(is_replacement) {
             return Ok(());
         }
-        let rank = Rank::of(tx, sender, &self.config, self.head.base_fee);
+        let rank = Rank::of(tx, sender, &self.config, self.market());
         // An engine that has just lost blocks reports an old account, behind which a ready transaction has a gap.
         let is_unread =
             sender.account().is_none() || account.is_some_and(|account| account.block < self.head.number);
@@ -222,18 +222,19 @@ impl Index {
     /// Removes the transaction with the lowest rank, if that is below `rank`. Returns it with its sender's account.
     fn evict_below(&mut self, rank: Rank) -> Option<(Entry, AccountState)> {
         let prospect = if self.is_behind() { Prospect::Ready } else { Prospect::Unpaid };
-        let from = (Rank { prospect, tip: 0 }, Reverse(u64::MAX));
+        let market = self.market();
+        let from = (Rank { prospect, bid: 0 }, Reverse(u64::MAX));
         let ranking = self.ranking.get_or_insert_with(|| {
             let mut ranking = Ranking::default();
             for (address, sender) in &self.senders {
-                ranking.update(*address, sender, &self.config, self.head.base_fee);
+                ranking.update(*address, sender, &self.config, market);
             }
             ranking
         });
         let sender = loop {
             let (&key, &address) = ranking.lowest_first.range(from..).next()?;
             let sender = &self.senders[&address];
-            ranking.update(address, sender, &self.config, self.head.base_fee);
+            ranking.update(address, sender, &self.config, market);
             if ranking.keys[&address] == key {
                 break (key.0 < rank).then_some(sender)?;
             }

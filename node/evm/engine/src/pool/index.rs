@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
+use baton_messages::da_limit::DaLimit;
 use baton_messages::types::Hash;
 use tokio::time::Instant;
 
@@ -65,6 +66,9 @@ pub(super) struct Index {
     pub(super) counts: Counts,
     pub(super) pledges: Pledges,
     pub(super) head: Head,
+    pub(super) da_limit: Option<DaLimit>,
+    /// The best bid that had to wait for DA when the limit was last reported.
+    pub(super) marginal_bid: Option<u128>,
     /// The height up to which the sequencer has reported committed transactions. `None` on a node without a
     /// queue.
     pub(super) scanned: Option<u64>,
@@ -101,6 +105,8 @@ impl Index {
             counts: Counts::default(),
             pledges: Pledges::default(),
             head: Head::default(),
+            da_limit: None,
+            marginal_bid: None,
             scanned: None,
             complete_at: 0,
             accounts_at: 0,
@@ -150,6 +156,7 @@ impl Index {
     /// Changes one sender's transactions or account, and updates everything that depends on them.
     pub(super) fn change<T>(&mut self, address: Address, change: impl FnOnce(&mut Sender) -> T) -> T {
         self.version += 1;
+        let market = self.market();
         let sender = self.senders.entry(address).or_default();
         let before = sender.counts();
         let result = change(sender);
@@ -157,7 +164,7 @@ impl Index {
         self.counts.gapless = self.counts.gapless + after.gapless - before.gapless;
         self.counts.gapped = self.counts.gapped + after.gapped - before.gapped;
         if let Some(ranking) = &mut self.ranking {
-            ranking.update(address, sender, &self.config, self.head.base_fee);
+            ranking.update(address, sender, &self.config, market);
         }
         if sender.slots().is_empty() {
             self.senders.remove(&address);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use alloy_primitives::Address;
 
 use super::entry::{Entry, Stage};
+use super::market::Market;
 use super::sender::Sender;
 use super::{AccountState, Config, Order, PendingTx};
 
@@ -13,8 +14,8 @@ use super::{AccountState, Config, Order, PendingTx};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     pub(super) prospect: Prospect,
-    /// The lowest effective tip of the transaction and its earlier nonces. Zero in arrival order.
-    pub(super) tip: u128,
+    /// The bid of the lowest tip and the largest size among the transaction and its earlier nonces. Zero in arrival order.
+    pub(super) bid: u128,
 }
 
 /// How soon a transaction is likely to run, from worst to best.
@@ -30,7 +31,8 @@ pub(super) enum Prospect {
 }
 
 impl Rank {
-    pub(super) fn of(tx: &PendingTx, sender: &Sender, config: &Config, base_fee: u64) -> Self {
+    pub(super) fn of(tx: &PendingTx, sender: &Sender, config: &Config, market: Market) -> Self {
+        let base_fee = market.base_fee;
         let totals = sender.totals_before(tx.nonce.saturating_add(1));
         let can_pay = |account: &&AccountState| {
             totals.obstacle(account.balance, base_fee).is_none()
@@ -49,8 +51,11 @@ impl Rank {
         });
         let earlier_tip = totals.min_tip.min(totals.min_fee.saturating_sub(u128::from(base_fee)));
         match config.order {
-            Order::Arrival => Self { prospect, tip: 0 },
-            Order::Tip => Self { prospect, tip: tx.effective_tip(base_fee).min(earlier_tip) },
+            Order::Arrival => Self { prospect, bid: 0 },
+            Order::Tip => {
+                let tip = tx.effective_tip(base_fee).min(earlier_tip);
+                Self { prospect, bid: market.bid_of(tip, totals.max_bytes.max(tx.raw.0.len())) }
+            }
         }
     }
 }
@@ -69,14 +74,14 @@ pub(super) struct Ranking {
 }
 
 impl Ranking {
-    pub(super) fn update(&mut self, address: Address, sender: &Sender, config: &Config, base_fee: u64) {
+    pub(super) fn update(&mut self, address: Address, sender: &Sender, config: &Config, market: Market) {
         if let Some(old) = self.keys.remove(&address) {
             self.lowest_first.remove(&old);
             self.pinned.remove(&old);
         }
         if let Some((_, slot)) = sender.slots().last_key_value().filter(|(_, slot)| !slot.is_committed()) {
             let last = slot.current();
-            let key = (Rank::of(&last.tx, sender, config, base_fee), Reverse(last.arrival));
+            let key = (Rank::of(&last.tx, sender, config, market), Reverse(last.arrival));
             self.keys.insert(address, key);
             if evictable(sender).is_some() {
                 self.lowest_first.insert(key, address);

@@ -6,6 +6,7 @@ use alloy_primitives::{U256, U512};
 
 use super::Obstacle;
 use super::entry::Entry;
+use super::market::ORDINARY_BYTES;
 
 /// The totals of a gapless sequence of transactions.
 #[derive(Clone, Copy, Debug)]
@@ -13,18 +14,26 @@ pub(super) struct Totals {
     pub(super) cost: U256,
     pub(super) min_fee: u128,
     pub(super) min_tip: u128,
+    /// The largest size, but at least the ordinary one.
+    pub(super) max_bytes: usize,
     is_sponsor_short: bool,
 }
 
 impl Totals {
-    pub(super) const NONE: Self =
-        Self { cost: U256::ZERO, min_fee: u128::MAX, min_tip: u128::MAX, is_sponsor_short: false };
+    pub(super) const NONE: Self = Self {
+        cost: U256::ZERO,
+        min_fee: u128::MAX,
+        min_tip: u128::MAX,
+        max_bytes: ORDINARY_BYTES,
+        is_sponsor_short: false,
+    };
 
     pub(super) fn with(self, Entry { tx, is_sponsor_short, .. }: &Entry) -> Self {
         Self {
             cost: self.cost.saturating_add(tx.cost),
             min_fee: self.min_fee.min(tx.max_fee),
             min_tip: self.min_tip.min(tx.tip),
+            max_bytes: self.max_bytes.max(tx.raw.0.len()),
             is_sponsor_short: self.is_sponsor_short || *is_sponsor_short,
         }
     }
@@ -49,6 +58,8 @@ pub(super) struct Run {
     /// Fee caps and tips, each with its nonce.
     fees: BTreeSet<(u128, u64)>,
     tips: BTreeSet<(u128, u64)>,
+    /// The sizes above the ordinary one, each with its nonce.
+    sizes: BTreeSet<(usize, u64)>,
     short_sponsors: usize,
 }
 
@@ -57,6 +68,9 @@ impl Run {
         self.cost += U512::from(tx.cost);
         self.fees.insert((tx.max_fee, tx.nonce));
         self.tips.insert((tx.tip, tx.nonce));
+        if tx.raw.0.len() > ORDINARY_BYTES {
+            self.sizes.insert((tx.raw.0.len(), tx.nonce));
+        }
         self.short_sponsors += usize::from(*is_sponsor_short);
     }
 
@@ -64,6 +78,7 @@ impl Run {
         self.cost -= U512::from(tx.cost);
         self.fees.remove(&(tx.max_fee, tx.nonce));
         self.tips.remove(&(tx.tip, tx.nonce));
+        self.sizes.remove(&(tx.raw.0.len(), tx.nonce));
         self.short_sponsors -= usize::from(*is_sponsor_short);
     }
 
@@ -73,6 +88,7 @@ impl Run {
             cost: U256::saturating_from(self.cost),
             min_fee: least(&self.fees),
             min_tip: least(&self.tips),
+            max_bytes: self.sizes.last().map_or(ORDINARY_BYTES, |(bytes, _)| *bytes),
             is_sponsor_short: self.short_sponsors > 0,
         }
     }

@@ -24,8 +24,12 @@ pub(super) const DOUBTFUL_SHARE: u64 = 3;
 
 /// Returns an estimate of the least gas that a transaction uses.
 pub(super) fn least_gas(tx: &PendingTx) -> u64 {
-    let bytes = (tx.raw.0.len() as u64).saturating_sub(ENVELOPE_BYTES);
-    (TRANSFER_GAS + BYTE_GAS * bytes).min(tx.gas_limit)
+    least_gas_of(tx.raw.0.len()).min(tx.gas_limit)
+}
+
+/// Returns an estimate of the least gas that a transaction of this size uses.
+pub(super) const fn least_gas_of(bytes: usize) -> u64 {
+    TRANSFER_GAS + BYTE_GAS * (bytes as u64).saturating_sub(ENVELOPE_BYTES)
 }
 
 /// The gas and bytes that further candidates may take.
@@ -58,13 +62,13 @@ impl Index {
         max_bytes: usize,
         by_declared_gas: bool,
     ) -> impl Iterator<Item = &Arc<PendingTx>> {
-        let (order, base_fee) = (self.config.order, self.head.base_fee);
+        let (order, base_fee, market) = (self.config.order, self.head.base_fee, self.market());
         let priority = move |entry: &Entry, turn: usize, sender: usize| {
-            let (turn, tip) = match order {
+            let (turn, bid) = match order {
                 Order::Arrival => (0, 0),
-                Order::Tip => (if by_declared_gas { turn } else { 0 }, entry.tx.effective_tip(base_fee)),
+                Order::Tip => (if by_declared_gas { turn } else { 0 }, market.bid(&entry.tx)),
             };
-            (Reverse(turn), tip, Reverse(entry.arrival), sender)
+            (Reverse(turn), bid, Reverse(entry.arrival), sender)
         };
         let (mut senders, mut firsts) = (Vec::new(), Vec::new());
         for sender in self.senders.values() {

@@ -46,10 +46,10 @@ impl Index {
         if max_txs == 0 || candidates.is_empty() || candidates.len() == self.queued_txs {
             return Vec::new();
         }
-        let (order, base_fee) = (self.config.order, self.head.base_fee);
+        let (order, base_fee, market) = (self.config.order, self.head.base_fee, self.market());
         let priority = |entry: &Entry| match order {
             Order::Arrival => (0, Reverse(entry.arrival)),
-            Order::Tip => (entry.tx.effective_tip(base_fee), Reverse(entry.arrival)),
+            Order::Tip => (market.bid(&entry.tx), Reverse(entry.arrival)),
         };
         let mut turns =
             Turns { sponsors: HashMap::new(), doubtful_gas: self.head.gas_limit / DOUBTFUL_SHARE };

@@ -3,6 +3,7 @@
 mod abuse;
 mod displacement;
 mod fees;
+mod market;
 mod rig;
 mod rules;
 mod seeded;

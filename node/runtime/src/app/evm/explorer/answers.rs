@@ -114,7 +114,7 @@ pub(super) struct Frame {
 #[serde(tag = "status", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum Status {
     Mined { block_number: U64 },
-    Ready,
+    Ready { reason: Option<String> },
     Waiting { reason: String },
     Dropped { reason: String },
     Unknown,

@@ -41,7 +41,10 @@ impl Accounts {
 /// Describes the status of a transaction that is in no stored block. Returns `None` if it is unknown.
 fn state(status: &Status) -> Option<Cell> {
     Some(match status {
-        Status::Ready => Cell::text("ready: waiting for a block").state(State::Waits),
+        Status::Ready { reason } => {
+            Cell::text(format!("ready: {}", reason.as_deref().unwrap_or("waiting for a block")))
+                .state(State::Waits)
+        }
         Status::Waiting { reason } => Cell::text(format!("waiting: {reason}")).state(State::Waits),
         Status::Dropped { reason } => Cell::text(format!("dropped: {reason}")).state(State::Failed),
         Status::Mined { block_number } => {

@@ -1,0 +1,169 @@
+//! Runs the rule against a model of the data lane, which has one submission in flight.
+
+use super::*;
+
+const STEP: f64 = 0.05;
+const FAST: Bounds = Bounds {
+    block_time: 0.5,
+    da_block_time: 0.5,
+    max_lag: 5e4,
+    max_bytes: f64::INFINITY,
+    submission_bytes: 5e6,
+};
+const CELESTIA: Bounds = Bounds { block_time: 1.0, da_block_time: 2.6, ..FAST };
+
+struct Model {
+    rule: Rule,
+    step: u64,
+    tx_bytes: f64,
+    batch_delay: f64,
+    queue: f64,
+    /// The last height of the submission in flight, its unsent bytes, and the latency that it has had.
+    flight: Option<(u64, f64, f64)>,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    rate: f64,
+    lag: f64,
+    /// The share of the time with a limit.
+    limited: f64,
+}
+
+impl Model {
+    fn new(bounds: Bounds) -> Self {
+        Self { rule: Rule::new(bounds), step: 0, tx_bytes: 2e4, batch_delay: 0.0, queue: 0.0, flight: None }
+    }
+
+    fn run(&mut self, seconds: f64, demand: f64, da_rate: f64, latency: f64) -> Seen {
+        let (rule, mut seen) = (&mut self.rule, Seen::default());
+        let end = rule.now + seconds;
+        while rule.now < end {
+            self.step += 1;
+            rule.advance(self.step as f64 * STEP);
+            self.queue = (self.queue + demand * STEP).min(2e7);
+            rule.queued(self.queue);
+            let budget = rule.decide();
+            if (rule.now + STEP / 2.0) % rule.bounds.block_time < STEP {
+                let txs = match budget {
+                    Some(it) if it.credit > 0.0 => (it.credit.max(it.assured) / self.tx_bytes).ceil(),
+                    Some(it) => it.assured / self.tx_bytes,
+                    None => f64::INFINITY,
+                };
+                let bytes = txs.min(self.queue.min(4e6) / self.tx_bytes).floor() * self.tx_bytes;
+                if bytes > 0.0 {
+                    self.queue -= bytes;
+                    rule.committed(self.step, 0.0, bytes);
+                }
+            }
+            if let Some((height, unsent, waited)) = &mut self.flight {
+                let sent = unsent.min(da_rate * STEP);
+                *unsent -= sent;
+                seen.rate += sent / seconds;
+                *waited += if *unsent > 0.0 { 0.0 } else { STEP };
+                if *waited > latency {
+                    rule.posted(*height);
+                    self.flight = None;
+                }
+            }
+            let is_due =
+                budget.is_some() || rule.pending >= 4e6 || rule.now - rule.busy.1 >= self.batch_delay;
+            if self.flight.is_none() && is_due {
+                let sums = rule.blocks.iter().scan(0.0, |sum, (height, _, bytes)| {
+                    *sum += bytes;
+                    (*sum <= rule.bounds.submission_bytes).then_some((*height, *sum, 0.0))
+                });
+                self.flight = sums.last();
+                rule.submitting();
+            }
+            seen.lag = seen.lag.max(rule.blocks.front().map_or(0.0, |(_, time, _)| rule.now - time));
+            seen.limited += budget.map_or(0.0, |_| STEP / seconds);
+        }
+        seen
+    }
+}
+
+#[test]
+fn a_flood_is_limited_before_a_near_pause() {
+    for demand in [1.1e5, 1.5e5, 2e5, 3e5, 4e5, 5e5, 7e5] {
+        let seen = Model::new(Bounds { max_lag: 30.0, ..FAST }).run(200.0, demand, 1e5, 0.0);
+        assert!(seen.lag < 25.0 && seen.rate > 9e4, "{demand}: {seen:?}");
+    }
+}
+
+#[test]
+fn blocks_follow_a_rate_that_changes_tenfold() {
+    for (bounds, batch_delay, tx_bytes) in
+        [(FAST, 0.0, 200.0), (FAST, 30.0, 2e4), (CELESTIA, 0.0, 1.2e5), (CELESTIA, 30.0, 200.0)]
+    {
+        let mut model = Model { tx_bytes, batch_delay, ..Model::new(bounds) };
+        let (period, latency) = (bounds.period(0.0), bounds.da_block_time);
+        for rate in [3e5, 3e4, 3e5, 3e4] {
+            let change = model.run(60.0 * period, 1.5e6, rate, latency);
+            let level = model.run(100.0 * period, 1.5e6, rate, latency);
+            assert!(change.rate > 0.7 * rate && change.lag < 30.0 * period, "{rate} {period}: {change:?}");
+            assert!(level.rate > 0.7 * rate && level.lag < 3.0 * period && level.limited > 0.99, "{level:?}");
+        }
+        model.queue = 0.0;
+        model.run(8.0 * period, 3e3, 3e4, latency);
+        assert_eq!(model.rule.decide(), None, "the flood has ended");
+    }
+}
+
+#[test]
+fn full_submissions_stay_full() {
+    for max_bytes in [f64::INFINITY, 6e7] {
+        let mut model = Model::new(Bounds { max_bytes, ..CELESTIA });
+        model.run(300.0, 5e6, 1e9, 5.2);
+        let seen = model.run(600.0, 5e6, 1e9, 5.2);
+        assert!(seen.rate > 0.8 * 5e6 / 5.2 && seen.lag < 30.0 && seen.limited > 0.99, "{seen:?}");
+    }
+}
+
+#[test]
+fn outages_batches_and_latency_limit_no_ordinary_chain() {
+    for (bounds, batch_delay) in [(FAST, 0.0), (FAST, 30.0), (CELESTIA, 0.0), (CELESTIA, 600.0)] {
+        for demand in [1e3, 3e4, 1e5] {
+            let mut model = Model { tx_bytes: 200.0, batch_delay, ..Model::new(bounds) };
+            for (seconds, rate, latency) in
+                [(900.0, 4e5, 1.0), (120.0, 0.0, 1.0), (300.0, 4e5, 1.0), (900.0, 4e5, 20.0)]
+            {
+                let seen = model.run(seconds, demand, rate, latency);
+                assert!(seen.limited <= 0.0, "{demand} {batch_delay} {rate} {latency}: {seen:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_surge_that_da_takes_is_not_limited() {
+    for batch_delay in [0.0, 30.0] {
+        let mut model = Model { tx_bytes: 200.0, batch_delay, ..Model::new(CELESTIA) };
+        model.run(100.0, 200.0, 1e9, 5.2);
+        let seen = model.run(300.0, 7e5, 1e9, 5.2);
+        assert!(seen.limited <= 0.0, "{seen:?}");
+    }
+}
+
+#[test]
+fn a_high_latency_does_not_empty_the_blocks() {
+    for latency in [8.0, 11.0, 13.0, 14.0, 20.0, 50.0] {
+        let mut model = Model { tx_bytes: 200.0, ..Model::new(CELESTIA) };
+        model.run(200.0, 3e6, 1e9, 2.6);
+        model.run(40.0 * latency, 3e6, 1e9, latency);
+        let seen = model.run(40.0 * latency, 3e6, 1e9, latency);
+        assert!(seen.rate > 0.7 * 5e6 / latency && seen.lag < 5.0 * latency, "{latency}: {seen:?}");
+    }
+}
+
+#[test]
+fn a_restarted_member_recognises_the_limit_by_its_queue() {
+    for (pending, queued, expected) in [(3e5, 5e6, Some(1e5)), (3e5, 5e4, None), (5e4, 5e6, None)] {
+        let mut rule = Rule::new(FAST);
+        rule.committed(9, 3.0, pending);
+        rule.resume(2.5e5, 2.5);
+        rule.submitting();
+        rule.queued(queued);
+        assert_eq!(rule.decide().map(|budget| budget.da_rate), expected);
+    }
+}
