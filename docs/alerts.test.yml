@@ -163,6 +163,21 @@ tests:
             exp_annotations:
               runbook: "docs/operate/monitor.md#deadlines"
               summary: "a cannot read a certificate, token or quota; `baton doctor` names it"
+  - name: a lasting DA limit raises one alert per chain
+    interval: 1m
+    input_series:
+      - { series: 'evnode_da_limit_bytes_per_second{chain_id="c", instance="a"}', values: 900x2 0x9 }
+      - { series: 'evnode_da_limit_bytes_per_second{chain_id="c", instance="b"}', values: 900x7 0x4 }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: BatonDaLimitsBlocks }
+      - eval_time: 6m
+        alertname: BatonDaLimitsBlocks
+        exp_alerts:
+          - exp_labels: { chain_id: c, severity: ticket }
+            exp_annotations:
+              runbook: "docs/concepts/da-limit.md#symptoms-and-remedy"
+              summary: "Chain c: users send more bytes than the DA layer takes"
+      - { eval_time: 9m, alertname: BatonDaLimitsBlocks }
   - name: more space ends a disk's alert, and a restart does not
     interval: 1m
     input_series:

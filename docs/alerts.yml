@@ -280,6 +280,13 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "Chain {{ $labels.chain_id }}: more than 500 blocks wait for the DA layer"
+      - alert: BatonDaLimitsBlocks
+        expr: max by (chain_id) (evnode_da_limit_bytes_per_second) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/concepts/da-limit.md#symptoms-and-remedy"
+          summary: "Chain {{ $labels.chain_id }}: users send more bytes than the DA layer takes"
       - alert: BatonDaInTrouble
         expr: evnode_node_da_trouble == 1
         for: 5m

@@ -11,6 +11,7 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, Wr
 use baton_messages::command::Lane;
 use baton_messages::da_limit::{DaLimit, DaLimitChanged, GetDaLimit};
 use baton_messages::raft::Applied;
+use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::types::{Height, Timestamp};
 use baton_storage::{Reader, Submitting};
@@ -26,6 +27,8 @@ const SCAN_BYTES: usize = 8 << 20;
 
 /// Interval of reports while there is a limit.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
+
+const WARNING: &str = "the DA layer limits blocks, because users send more bytes than it takes";
 
 /// The settings of block production and of DA.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +63,8 @@ impl Config {
 /// The meter's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
+    /// Takes the warning for the status.
+    pub reasons: Recipient<ReasonsFound>,
     pub queue_view: Recipient<GetQueueView>,
     /// The app's pool, if it orders transactions by their price.
     pub changed: Option<Recipient<DaLimitChanged>>,
@@ -161,7 +166,8 @@ impl DaMeter {
     fn review(&mut self, ctx: &mut Context<Self>) -> Option<DaLimit> {
         let limit = self.limit();
         if let Some(DaLimit { bytes_per_second, .. }) = limit.filter(|_| !self.is_reporting) {
-            info!(bytes_per_second, "demand exceeds the DA layer's rate: limiting the bytes of blocks");
+            info!(bytes_per_second, "{WARNING}");
+            self.links.reasons.do_send(Kind::DaLimit.found([WARNING.to_owned()]));
             self.report(ctx);
         }
         if self.rule.needs_queue() && !std::mem::replace(&mut self.awaits_queue, true) {
@@ -187,6 +193,7 @@ impl DaMeter {
             ctx.run_later(REPORT_INTERVAL, Self::report);
         } else {
             info!("the DA layer keeps up: blocks have their full size again");
+            self.links.reasons.do_send(Kind::DaLimit.found([]));
         }
     }
 }

@@ -129,6 +129,7 @@ table! {
     Deadline "deadline", [], Own, OnRepair, "Something expires or fills up soon";
     Files "files", [], Own, OnRepair, "A certificate or token on disk would fail the next start";
     Fork "fork", [], Shared, InTime, "The key signed two blocks of one height";
+    DaLimit "da_limit", [], Shared, ByItself, "Demand exceeds the DA layer's rate, so blocks are smaller";
     Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
 }
 

@@ -200,6 +200,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     lookout.metrics.register(outside.registry.registry());
     let mut extras = Extras::default();
     (extras.lookout, extras.archiver) = (Some(lookout), archive::writing(&mut outside)?);
+    extras.da_meter.register(outside.registry.registry());
     extras.da_start = DaHeight(config.da.start_height);
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
@@ -214,6 +215,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
     let (node, extra) = wiring.start_with_extras(extras);
+    outside.meter.0 = extra.da_limit;
     outside.member = Some(checks::Member {
         checked: extra.checked,
         cluster: node.cluster.view.clone(),

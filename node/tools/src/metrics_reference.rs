@@ -58,6 +58,7 @@ fn add_member(registrar: &mut Registrar<'_>) {
     wiring::Metrics::default().add_to(registrar);
     baton_actors::lookout::Metrics::default().add_to(registrar);
     baton_actors::archiver::Metrics::default().add_to(registrar);
+    baton_actors::da_meter::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);

@@ -47,6 +47,7 @@ mod socket_tests;
 mod tests;
 
 use crate::body::{Budget, Unread};
+use crate::da_limit::Meter;
 use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
 pub use batcher::PostBatcher;
 #[doc(hidden)]
@@ -173,6 +174,7 @@ const WAITERS_PER_LISTING: usize = 4;
 /// State shared by the request handlers.
 struct Api {
     http: KvHttp,
+    meter: Meter,
     requests: Semaphore,
     bodies: Budget,
     listings: Semaphore,
@@ -242,6 +244,12 @@ impl Drop for Admitted {
 impl KvHttp {
     /// Builds the router. The server that runs it must limit connections and header sizes.
     pub fn router(self) -> Router {
+        self.router_with(Meter::default())
+    }
+
+    /// Like [`Self::router`]. A timeout also names the DA layer's limit on blocks.
+    #[doc(hidden)]
+    pub fn router_with(self, meter: Meter) -> Router {
         let mut routes = Router::new().route("/tx", any(post_tx)).route("/tx/batch", any(post_batch));
         if self.view.is_some() {
             routes = routes
@@ -256,6 +264,7 @@ impl KvHttp {
                 listings: Semaphore::new(self.config.max_listings),
                 listings_and_waiting: Semaphore::new(self.config.max_listings * (1 + WAITERS_PER_LISTING)),
                 http: self,
+                meter,
             }),
         )
     }
@@ -382,7 +391,9 @@ impl KvHttp {
             }
             Ok(Err(AwaitError::TooLong)) | Err(MailboxError::Timeout) => {
                 let word = wait.word();
-                let reason = format!("not {word} within {timeout:?}; the transaction stays {location}");
+                let cause = self.meter.limit().await.map(|limit| format!(": {limit}")).unwrap_or_default();
+                let reason =
+                    format!("not {word} within {timeout:?}{cause}; the transaction stays {location}");
                 (StatusCode::GATEWAY_TIMEOUT, reason)
             }
             Ok(Err(AwaitError::Stopping)) | Err(MailboxError::Closed) => {

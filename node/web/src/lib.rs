@@ -2,6 +2,8 @@
 
 pub mod admin;
 pub mod control;
+#[doc(hidden)]
+pub mod da_limit;
 pub mod deadlines;
 pub mod explorer;
 pub mod kv_http;

@@ -48,6 +48,7 @@ pub use service::Chain;
 
 use crate::admin;
 use crate::body::{Budget, Unread};
+use crate::da_limit::Meter;
 use crate::deadlines::Deadlines;
 use crate::explorer::{self, Source};
 use crate::metrics;
@@ -139,6 +140,13 @@ impl Server {
     #[must_use]
     pub fn for_metrics(listener: serve::Listener, metrics: metrics::Metrics, limits: Limits) -> Self {
         Self { listener, router: plain(metrics.router(), limits) }
+    }
+
+    /// Adds the DA layer's limit on blocks to `/status`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_meter(self, meter: Meter) -> Self {
+        Self { router: self.router.layer(Extension(meter)), ..self }
     }
 
     /// Adds the node's deadlines to `/status`.
@@ -394,12 +402,16 @@ struct StatusQuery {
 async fn status(
     State(plain): State<StatusState>,
     deadlines: Option<Extension<Deadlines>>,
+    meter: Option<Extension<Meter>>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
-    let (Report { status, reasons }, recent) = futures::join!(plain.report(), plain.about.recent(seen));
+    let meter = meter.map(|Extension(meter)| meter).unwrap_or_default();
+    let (Report { status, reasons }, recent, limit) =
+        futures::join!(plain.report(), plain.about.recent(seen), meter.limit());
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);
     plain.about.add_to(&mut body, &status, (plain.condition.now)(), recent);
+    body["da"]["limit_bytes_per_second"] = limit.map(|limit| limit.bytes_per_second).into();
     if let Some(Extension(deadlines)) = deadlines {
         body["deadlines"] = deadlines.to_json();
     }

@@ -28,6 +28,7 @@ mod evm_differential;
 mod evm_extensions;
 mod evm_fates;
 mod evm_fees;
+mod evm_flood;
 mod evm_forks;
 mod evm_full_node;
 mod evm_history;

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
@@ -94,7 +95,7 @@ impl Ports {
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
-        deadlines: Deadlines,
+        (deadlines, meter): (Deadlines, Meter),
         kv: Option<KvHttp>,
         app: Option<Opened>,
         intake: &Intake,
@@ -112,7 +113,7 @@ impl Ports {
             .clone()
             .map(|which_wait| Queue { which_wait, await_tx: intake.await_tx.clone() });
         let scraped = rpc.metrics.clone();
-        let server = rpc::Server::on(self.rpc, rpc).with_deadlines(deadlines);
+        let server = rpc::Server::on(self.rpc, rpc).with_deadlines(deadlines).with_meter(meter.clone());
         info!(address = %server.local_addr(), "serving RPC");
         servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));
@@ -120,7 +121,8 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the key-value app");
             let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
             let _on_its_threads = threads.enter();
-            servers.add(|closed| listener.with_half_close().serve(kv.router().merge(routes), closed));
+            servers
+                .add(|closed| listener.with_half_close().serve(kv.router_with(meter).merge(routes), closed));
         }
         if let (Some((listener, threads)), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");

@@ -21,6 +21,7 @@ use baton_messages::p2p::GetNetInfo;
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_storage::{Reader, Snapshots, Store};
 use baton_transport::inquiry::Responder;
+use baton_web::da_limit::Meter;
 use baton_web::deadlines;
 use tracing::info;
 
@@ -57,6 +58,7 @@ pub(super) struct Resources {
     pub(super) publisher: Arc<Publisher>,
     /// The subject of the checks for a takeover. `None` on a full or light node.
     pub(super) member: Option<checks::Member>,
+    pub(super) meter: Meter,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -145,6 +147,7 @@ impl Resources {
             snapshot_files,
             publisher,
             member: None,
+            meter: Meter::default(),
             config,
             genesis,
             store,
@@ -241,7 +244,7 @@ impl Resources {
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });
-        ports.serve(rpc_parts, deadlines.list, kv, app, &intake, servers);
+        ports.serve(rpc_parts, (deadlines.list, self.meter), kv, app, &intake, servers);
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),

@@ -51,6 +51,7 @@ function concern(s) {
   if (s.cluster?.record_asked) return 'Commits are on one disk: the other machine does not answer';
   if (s.cluster?.record_trouble) return 'The vote record gives no vote';
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
+  if (s.da.limit_bytes_per_second) return 'DA limits blocks: users send more bytes than it takes';
   return s.spending?.warning ?? (deadlineConcern(s) || poolConcern(s));
 }
 

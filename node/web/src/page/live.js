@@ -152,8 +152,9 @@ function cluster(s) {
 /** The page of another member, where its address is one. */
 const page = (rpc) => (/^[\w.[\]:-]+:\d+$/.test(rpc ?? '') ? `http://${rpc}/` : null);
 
-function da({ da: { backlog, max_backlog, trouble, headers, data, included }, tip }) {
-  put($('da-state'), trouble && `DA takes no blocks: ${trouble}`);
+function da({ da: { backlog, max_backlog, trouble, headers, data, included, limit_bytes_per_second: rate }, tip }) {
+  const limit = rate ? `DA limits blocks to about ${count(rate)} bytes per second` : '';
+  put($('da-state'), trouble ? `DA takes no blocks: ${trouble}` : limit);
   $('da-state').className = trouble ? 'failed' : '';
   put($('da-tip'), count(tip.height));
   put($('da-headers'), count(headers));

@@ -7,8 +7,8 @@ use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::archive::Archive;
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
-use baton_actors::da_network::Gate;
 use baton_actors::da_meter::{self, DaMeter};
+use baton_actors::da_network::Gate;
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
@@ -118,7 +118,8 @@ impl Wiring {
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
-        actors.meter = (!self.settings.supervisor.witness).then(|| self.start_meter(&actors, da_meter));
+        actors.meter = (!self.settings.supervisor.witness)
+            .then(|| self.start_meter(&actors, &supervisor_ctx.address(), da_meter));
         let producers = self.producers(&actors);
         let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
@@ -416,7 +417,12 @@ impl Wiring {
         }))
     }
 
-    fn start_meter(&self, actors: &Actors, metrics: da_meter::Metrics) -> Addr<DaMeter> {
+    fn start_meter(
+        &self,
+        actors: &Actors,
+        supervisor: &Addr<Supervisor>,
+        metrics: da_meter::Metrics,
+    ) -> Addr<DaMeter> {
         let (executor, reader) = (&self.settings.executor, self.parts.store.reader());
         let config = da_meter::Config {
             block_time: executor
@@ -430,7 +436,8 @@ impl Wiring {
             reply_within: executor.reply_within,
         };
         let changed = actors.pool.as_ref().and_then(|pool| pool.da_limit.clone());
-        let links = da_meter::Links { queue_view: actors.sequencer.view.clone(), changed };
+        let links =
+            da_meter::Links { reasons: port(supervisor), queue_view: actors.sequencer.view.clone(), changed };
         context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader))
     }
 
