@@ -101,6 +101,12 @@ pub struct Head {
     pub repair_from: Option<Height>,
     /// What blocks do not record, as of a recent one.
     pub point: RestorePoint,
+    /// The roster's revocations, separated by spaces. The rest of the roster is left out, because it grants access.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub revoked: String,
+    /// The former DA namespaces that do not show yet that the chain has moved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved: Vec<String>,
     /// Oldest first.
     pub snapshots: Vec<Listed>,
 }

@@ -58,6 +58,8 @@ pub struct Setup {
     pub snapshot_interval: Duration,
     pub retention: Retention,
     pub profile: Profile,
+    /// Returns the value for [`Head::moved`].
+    pub moved: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// Returns whether the disk has room for blocks that wait for the archive.
     pub has_room: Arc<dyn Fn() -> bool + Send + Sync>,
     pub metrics: Metrics,

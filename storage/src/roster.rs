@@ -1,8 +1,10 @@
 //! The roster that a member enforces: the log's, or until then its own first one.
 
+use baton_messages::codec::encode;
 use baton_messages::roster::Roster;
 
-use crate::backend::{Family, StoreError};
+use crate::backend::{Batch, Family, StoreError};
+use crate::jobs::Kind;
 use crate::reader::Reader;
 use crate::records::{decode, meta};
 use crate::store::Store;
@@ -16,6 +18,19 @@ impl Reader {
 }
 
 impl Store {
+    /// Durably records the roster with which a restored sequencer begins at its next start.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    #[doc(hidden)]
+    pub async fn restore_roster(&self, roster: &Roster) -> Result<(), StoreError> {
+        let mut batch = Batch::default();
+        batch.put(Family::Meta, meta::RESTORED_ROSTER, encode(roster));
+        self.inner.jobs.run(Kind::Other, batch, true).await?;
+        Ok(())
+    }
+
     /// Sets the roster that is in force until the log has one: that of a restored backup, or else `configured`.
     ///
     /// # Errors

@@ -50,6 +50,7 @@ impl Bucket {
             snapshot_interval: Duration::ZERO,
             retention,
             profile: Arc::new(|| Ok(("{}".to_owned(), None))),
+            moved: Arc::new(Vec::new),
             has_room: Arc::new(move || !this.lock().disks_are_full),
             metrics: Metrics::default(),
         }

@@ -59,6 +59,8 @@ impl Task {
         }
         let head = &mut upload.head;
         self.upload_profile(head).await?;
+        head.revoked = Vec::from_iter(self.reader.roster().unwrap_or_default().revoked).join(" ");
+        head.moved = (self.setup.moved)();
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         match done {
             // The archive may have been emptied since the upload.
@@ -70,6 +72,7 @@ impl Task {
         }
         let text = Bytes::from(serde_json::to_vec_pretty(head).expect("texts and numbers are valid JSON"));
         if is_resumed
+            || (&head.revoked, &head.moved) != (&old.revoked, &old.moved)
             || (&head.snapshots, &head.profile, head.first) != (&old.snapshots, &old.profile, old.first)
         {
             archive.put(HEAD_COPY, text.clone()).await?;

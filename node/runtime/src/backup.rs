@@ -22,8 +22,12 @@ pub const SETTINGS: &str = "config/evnode.yaml";
 pub const GENESIS: &str = "config/genesis.json";
 pub const GUARD: &str = "config/guard";
 pub const SIGNER: &str = "config/signer.json";
+pub const MOVED: &str = "config/moved.json";
 pub const CONFIG: &str = "config";
 pub const STORE: &str = "store";
+
+/// A full node with this file in its home reads the archive as a restored sequencer does.
+pub const DRILL_MARK: &str = "drill.mark";
 
 /// The exclusive right to a home's checkpoint directory, which is removed on drop.
 #[derive(Debug)]
@@ -82,6 +86,7 @@ pub fn sources(
     let produces = settings.value(table::NODE_AGGREGATOR);
     // The guard is first, so that it is hardly newer than the checkpoint.
     let mut optional = vec![(GUARD.to_owned(), home.guard()), in_config(home.import_record())];
+    optional.push((MOVED.to_owned(), crate::namespaces::signpost::path(home)));
     let mut required = vec![(GENESIS.to_owned(), home.genesis())];
     if with_key {
         optional.extend([home.node_key(), home.old_node_key()].map(in_config));

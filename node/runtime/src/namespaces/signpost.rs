@@ -3,6 +3,7 @@
 //! A disk from before `baton da move` reads only that namespace, and would take its own tip for the end of the chain
 //! (ADR 55). So each moved member copies a later header there.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -23,12 +24,16 @@ use crate::home::Home;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of namespaces that a restore takes from the archive. Each costs a submission.
+const MAX_ARCHIVED: usize = 8;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The copies that are due: a former namespace, and the height of a header for it.
 type Due = Vec<(String, u64)>;
 
-fn path(home: &Home) -> PathBuf {
+/// Returns the file with the copies that are due.
+#[must_use]
+pub fn path(home: &Home) -> PathBuf {
     home.data().join("moved.json")
 }
 
@@ -55,6 +60,21 @@ pub fn plan(home: &Home, store: &Store, former: &str) -> Result<(), ExitError> {
         write(home, &due)
     });
     planned.map_err(|error| ExitError::other(format!("{}: {error}", path(home).display())))
+}
+
+/// Returns the former namespaces whose copy is due. [`post`] reports an unreadable file.
+pub(crate) fn due(home: &Home) -> Vec<String> {
+    read(home).unwrap_or_default().into_iter().map(|(former, _)| former).collect()
+}
+
+/// Plans the due copies of a backup and an archive with the restored node's `first` block, whose place on DA it will know.
+pub(crate) fn restore(home: &Home, archived: &[String], first: Height) -> Result<(), ExitError> {
+    let all: BTreeSet<_> = due(home).into_iter().chain(archived.iter().take(MAX_ARCHIVED).cloned()).collect();
+    if all.is_empty() {
+        return Ok(());
+    }
+    write(home, &all.into_iter().map(|former| (former, first.0)).collect())
+        .map_err(|error| ExitError::other(format!("{}: {error}", path(home).display())))
 }
 
 /// Makes the planned copies, each as soon as its header is on DA.

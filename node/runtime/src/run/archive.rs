@@ -13,6 +13,7 @@ use crate::archive;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::following::ReadArchive;
+use crate::namespaces::signpost;
 
 /// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive. Snapshots need two,
 /// and the store needs room to free any.
@@ -26,6 +27,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
     metrics.register(resources.registry.registry());
     let (settings, publisher) = (&config.settings, resources.publisher.clone());
     let (free, room) = (resources.about().disk_free, config.min_free_disk.saturating_mul(ROOM_FACTOR));
+    let home = config.files.clone();
     Ok(archive::open(settings)?.map(|archive| Setup {
         archive,
         interval: settings.value(table::ARCHIVE_INTERVAL),
@@ -36,6 +38,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
             member_blocks: config.node.keep_blocks.unwrap_or(0),
         },
         profile: Arc::new(move || publisher.for_archive()),
+        moved: Arc::new(move || signpost::due(&home)),
         // Zero is also the value before the first measurement.
         has_room: Arc::new(move || !(1..room).contains(&free.get().unsigned_abs())),
         metrics,
@@ -53,7 +56,8 @@ pub(super) async fn reading(config: &mut Config, store: &Store) -> Result<Option
                 config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
         }
     }
-    let purpose = match config.node.aggregator {
+    let purpose = match config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists()
+    {
         true => Purpose::Restore { keep_blocks: config.node.keep_blocks.unwrap_or(u64::MAX) },
         false => Purpose::Follow,
     };

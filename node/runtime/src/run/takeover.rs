@@ -36,6 +36,7 @@ pub async fn take_over(
 ) -> Result<Vec<String>, ExitError> {
     let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
     archived::adopt_inclusion(config, store).await?;
+    let revocations = archived::adopt_orders(config, store).await?;
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;
     let (mut continuation, queue) = (Continuation::default(), export_queue(config, store)?);
     continuation.forced = forced;
@@ -52,7 +53,7 @@ pub async fn take_over(
         .take_over_with(last.height, last.hash, member, marked_cluster_id(Uuid::new_v4()), term, continuation)
         .await
         .map_err(refused)?;
-    Ok(pause.into_iter().chain(queue).collect())
+    Ok(pause.into_iter().chain(queue).chain(revocations).collect())
 }
 
 /// Writes the queued transactions that are in no block to [`QUEUE_FILE`], and returns a note if there are any.

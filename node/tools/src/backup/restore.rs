@@ -12,6 +12,7 @@ use baton_actors::signer::key::Key;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
+use baton_runtime::backup::MOVED;
 use baton_runtime::import::read_guard;
 use baton_runtime::run::takeover::QUEUE_FILE;
 use baton_storage::{OpenOptions, Store};
@@ -29,6 +30,7 @@ use crate::home::Home;
 use crate::init::member::mark;
 use crate::keys::{Keyring, layout};
 use crate::logging::{note, print};
+use crate::namespaces::signpost;
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::profile::chain_file;
 use crate::recover::first_reachable;
@@ -238,6 +240,7 @@ fn write_files(
         match file.path.as_str() {
             SETTINGS => {}
             path if signing.is_some() && (path == GUARD || file.is_key()) => {}
+            MOVED => copy(backup, file, &signpost::path(files))?,
             SIGNER => copy(backup, file, &files.signer())?,
             GUARD => copy(backup, file, &files.guard())?,
             path => copy(backup, file, &files.root().join(path))?,

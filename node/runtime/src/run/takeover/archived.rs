@@ -6,13 +6,16 @@ use baton_actors::da::celestia::Celestia;
 use baton_actors::da_network;
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
+use baton_messages::roster::Roster;
 use baton_messages::types::DaHeight;
 use baton_storage::{RestorePoint, Store};
 
 use crate::archive;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
+use crate::config::cluster::first_roster;
 use crate::exit::ExitError;
+use crate::namespaces::signpost;
 
 async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
     let Some(archive) = archive::open(&config.settings)? else { return Ok(Head::default()) };
@@ -30,6 +33,30 @@ pub(super) async fn restore_point(config: &Config, store: &Store) -> Result<Rest
         .filter(|point| point.height > own.height)
         .cloned()
         .unwrap_or(own))
+}
+
+/// Keeps the lost cluster's revocations, and its due copies for former namespaces. Returns a note if the former fail.
+pub(super) async fn adopt_orders(config: &Config, store: &Store) -> Result<Option<String>, ExitError> {
+    let head = head(config, store).await?;
+    signpost::restore(&config.files, &head.moved, store.reader().next_height())?;
+    if head.revoked.is_empty() {
+        return Ok(None);
+    }
+    store.begin_roster(first_roster(&config.settings)?)?;
+    match with_revoked(store.reader().roster().unwrap_or_default(), &head.revoked, &config.raft.node_id) {
+        Ok(roster) => store.restore_roster(&roster).await?,
+        Err(reason) => {
+            return Ok(Some(format!("repeat the revocations, because the archive's are invalid: {reason}")));
+        }
+    }
+    Ok(None)
+}
+
+/// Adds revocations. The words come from the bucket, so they can neither form another statement nor lock `own` out.
+fn with_revoked(roster: Roster, words: &str, own: &str) -> Result<Roster, String> {
+    let others =
+        words.split_whitespace().filter(|word| !word.eq_ignore_ascii_case(own) && !word.contains('#'));
+    roster.edited(&others.map(|word| format!("revoke {word}")).collect::<Vec<_>>())
 }
 
 /// Records the blocks that were on DA before it pruned them, so that the node does not pay for the whole chain again.
@@ -61,4 +88,24 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
             .follow(&ranges.chain([Command::Included(to)]).collect::<Vec<_>>(), &record)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_archive_can_only_withdraw_access() {
+        let own = Roster::default().edited(&["admission named", "admit a", "revoke bob"]).unwrap();
+        let expected = own.clone().edited(&["revoke carol reinstate admit eve"]);
+        assert_eq!(with_revoked(own, "carol A a# \nreinstate bob\nadmit eve", "a"), expected);
+    }
+
+    #[test]
+    fn the_orders_in_a_head_keep_their_encoding() {
+        let mut head = Head::default();
+        assert_eq!(serde_json::to_value(&head).unwrap().get("revoked"), None);
+        (head.revoked, head.moved) = ("a b".to_owned(), vec!["old".to_owned()]);
+        assert!(serde_json::to_string(&head).unwrap().contains(r#""revoked":"a b","moved":["old"]"#));
+    }
 }
