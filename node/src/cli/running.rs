@@ -82,6 +82,22 @@ pub(super) async fn ask(node: &RunningNodeArgs, command: Command) -> Result<Answ
 
 /// Sends a command. Unlike `ask`, returns a refusal as an `Answer` instead of an error.
 pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
+    Ok(match send(node, command).await? {
+        Answer::Refused(refusal) if node.forward => Answer::Refused(after_forwarding(refusal)),
+        answer => answer,
+    })
+}
+
+/// Moves the leader's name into the message, so that [`refused`] does not recommend `--forward`.
+pub(super) fn after_forwarding(mut refusal: Refusal) -> Refusal {
+    if let Some(leader) = refusal.leader.take() {
+        refusal.message +=
+            &format!(": {} leads in term {}; try again, or run the command there", leader.name, leader.term);
+    }
+    refusal
+}
+
+async fn send(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
     let options = node.options(&command);
     if let Some(remote) = node.client()? {
         return remote.send(&command, &options).await;
@@ -165,6 +181,8 @@ mod tests {
         for named in [&*refusal.message, "node2", "term 7", "10.0.0.2:5001", "10.0.0.2:7331"] {
             assert!(error.message.contains(named), "{error}");
         }
+        let forwarded = refused(&after_forwarding(refusal)).message;
+        assert!(forwarded.contains("node2") && !forwarded.contains("--forward"), "{forwarded}");
         assert_eq!(refused(&Refusal::new(Kind::Refused, "two voters")).code, ExitCode::Usage);
         assert_eq!(refused(&Refusal::new(Kind::Unconfirmed, "no quorum")).code, ExitCode::Other);
     }

@@ -4,14 +4,14 @@ use actix::Recipient;
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 
 use crate::admin::answer::{Timeouts, ask};
-use crate::admin::protocol::{Answer, Kind, Refusal};
+use crate::admin::protocol::{Kind, Refusal};
 
 /// Returns the refusal for any command, with the node's progress.
-pub(super) async fn answer(board: &Recipient<GetNodeStatus>) -> Answer {
-    Answer::Refused(match ask("the status board", board, GetNodeStatus, Timeouts::default().look).await {
+pub(super) async fn refusal(board: &Recipient<GetNodeStatus>) -> Refusal {
+    match ask("the status board", board, GetNodeStatus, Timeouts::default().look).await {
         Ok(status) => Refusal::new(Kind::Unavailable, progress(&status)),
         Err(refusal) => refusal,
-    })
+    }
 }
 
 fn progress(status: &NodeStatus) -> String {

@@ -186,8 +186,11 @@ async fn handle_connection(
             }
             Ok(Err(error)) => return Err(error),
         };
-        if let (Ok(request), Service::Member(desk)) = (serde_json::from_slice(&line), service) {
-            let reply = desk.answer_roster(request, principal.clone()).await;
+        if let Ok(request) = serde_json::from_slice(&line) {
+            let reply = match service {
+                Service::Member(desk) => desk.answer_roster(request, principal.clone()).await,
+                Service::Restoring(board) => Err(restoring::refusal(board).await),
+            };
             write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
             continue;
         }
@@ -197,7 +200,7 @@ async fn handle_connection(
             (Ok(Request { command, options, .. }), Service::Member(desk)) => {
                 desk.answer(Call { command, options, principal: principal.clone(), via: None }).await
             }
-            (Ok(_), Service::Restoring(board)) => restoring::answer(board).await,
+            (Ok(_), Service::Restoring(board)) => Answer::Refused(restoring::refusal(board).await),
             (Err(refusal), _) => Answer::Refused(refusal),
         };
         match &answer {

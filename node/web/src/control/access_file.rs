@@ -87,6 +87,13 @@ impl AccessList {
         self.revoked.iter().map(hex::encode).collect()
     }
 
+    /// Returns the names with a role, in lower case.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        self.roles.keys().cloned().collect()
+    }
+
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         let mut list = Self::default();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {

@@ -5,17 +5,27 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodRouter, post};
-use baton_messages::control::Principal;
+use baton_messages::control::{AccessRole, Principal};
+use serde_json::json;
 
+use super::access_file::AccessList;
 use super::{Api, MAX_REQUEST_BYTES};
 use crate::admin::protocol::{Kind, Refusal};
 use crate::admin::roster::{self, Reply};
 
 pub(super) fn route(api: Arc<Api>) -> MethodRouter {
     post(move |request: Request| async move {
-        let reply =
-            serde_json::to_vec(&answer(api, request).await).expect("texts and numbers are valid JSON");
-        ([(CONTENT_TYPE, "application/json")], reply)
+        let is_admin =
+            request.extensions().get::<Principal>().is_some_and(|it| it.role() >= AccessRole::Admin);
+        let path = api.config.access.clone();
+        let mut reply = json!(answer(api, request).await);
+        // With these names, the client can warn of a mistyped revocation.
+        if is_admin && let Some(roster) = reply.get_mut("Ok") {
+            #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
+            let list = tokio::task::spawn_blocking(move || AccessList::load(&path).ok()).await;
+            roster["operators"] = json!(list.ok().flatten().map(|list| list.names()));
+        }
+        ([(CONTENT_TYPE, "application/json")], reply.to_string())
     })
 }
 
