@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs or updates the Baton node of this host, from the directory that `baton cluster plan` wrote for it.
-# It starts and stops nothing, and never replaces a key, a guard or a store.
+# It starts and stops nothing, and never replaces a guard or a store. It removes only the keys that `rotate.sh` has retired.
 set -eu
 umask 077
 
@@ -100,12 +100,27 @@ if [ -n "$certificates" ]; then
     done
     exit 0
 fi
+digest() { sha256sum | cut -d ' ' -f 1; }
+address_of() { sed -n 's/.*"pub_key": *"\([^"]*\)".*/\1/p' "$1" | base64 -d | digest; }
+is_withdrawn() { grep -qsx "$1" "$from/withdrawn"; }
+is_same_key() { [ -e "$1" ] && [ -e "$2" ] && [ "$(address_of "$1")" = "$(address_of "$2")" ]; }
+# After a change of the passphrase, the plan has another file for the same key.
+is_reencrypted() { is_withdrawn 'passphrase .*' && is_same_key "$home/$1" "$from/home/$1"; }
+stays() { [ -e "$1" ] && ! is_withdrawn "key $(address_of "$1")"; }
+
 # With an external signer or after a rotation, the node compares the keys itself.
-[ -e "$from/home/config/signer.pub" ] || same "$home/config/signer.json" "$from/home/config/signer.json"
+[ -e "$from/home/config/signer.pub" ] || is_reencrypted config/signer.json || same "$home/config/signer.json" "$from/home/config/signer.json"
 if [ -n "$backup" ]; then same "$backup/config/genesis.json" "$from/home/config/genesis.json"; fi
-if [ -e "$from/passphrase" ]; then same "$passphrase" "$from/passphrase"; fi
+if [ -e "$passphrase" ] && is_withdrawn "passphrase $(digest <"$passphrase")"; then
+    for file in "$home"/config/signer.json "$home"/config/keys/*/signer.json; do
+        ! stays "$file" || is_reencrypted "${file#"$home/"}" ||
+            die "the new passphrase would not open $file, which the plan lacks: retire that key first; nothing was changed"
+    done
+elif [ -e "$from/passphrase" ] && [ -e "$passphrase" ] && ! cmp -s "$passphrase" "$from/passphrase"; then
+    die "$passphrase belongs to another node or chain, or to a newer copy of the plan: nothing was changed"
+fi
 # Without a passphrase, the new unit cannot start a node that still uses a key file.
-in_use() { [ ! -e "$1" ] || [ -e "$from/passphrase" ] || die "the plan has no passphrase for $1: retire that key first; nothing was changed"; }
+in_use() { ! stays "$1" || [ -e "$from/passphrase" ] || die "the plan has no passphrase for $1: retire that key first; nothing was changed"; }
 if is_retired "$from/home" && [ ! -e "$home/config/signer.pub" ]; then in_use "$home/config/signer.json"; fi
 for key in "$home"/config/keys/*; do
     # A signer may have the same key, as an added or as the configured one.
@@ -114,10 +129,20 @@ done
 
 if [ -n "$system" ] && [ -z "$if_empty" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
-    if [ -e "$from/passphrase" ]; then install -m 600 "$from/passphrase" "$passphrase"; fi
+    if [ -e "$from/passphrase" ]; then
+        install -m 600 "$from/passphrase" "$passphrase.new"
+        sync "$passphrase.new"
+        mv "$passphrase.new" "$passphrase"
+    fi
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
-    if grep -q '^ *roster:.*repair-after [0-9]' "$settings"; then
+    rm -f /etc/baton.restore.env
+    if [ -e "$from/restore.env" ]; then
+        # Quotes keep systemd from interpreting the values.
+        sed "s/=\(.*\)/='\1'/" "$from/restore.env" >/etc/baton.restore.env
+        sed -i '/^ExecStart=/i EnvironmentFile=/etc/baton.restore.env' /etc/systemd/system/baton.service
+    fi
+    if [ -z "$backup" ] && grep -q '^ *roster:.*repair-after [0-9]' "$settings"; then
         rm -rf "$kept.new" && cp -R "$from" "$kept.new" && rm -rf "$kept" && mv "$kept.new" "$kept"
         sed -i "/^ExecStart=/i ExecStartPre=+/bin/sh $kept/install.sh --if-empty" /etc/systemd/system/baton.service
     else
@@ -129,6 +154,9 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
         secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
         if [ -n "$secret" ]; then export "$name=$secret"; fi
     done
+    if [ -e "$from/restore.env" ]; then
+        while read -r line; do [ -z "$line" ] || export "${line?}"; done <"$from/restore.env"
+    fi
     # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
     ulimit -n 65536 2>/dev/null || true
 fi
@@ -153,7 +181,9 @@ mkdir -p "$home"
 has_store() { [ -n "$(ls -A "$home/data/baton" 2>/dev/null)" ] && [ ! -e "$home/data/baton/UNFINISHED" ]; }
 # The certificate is copied last, so a restored store without one is from an interrupted run.
 is_half_restored() { [ -e "$home/data/restored" ] && has_store && [ ! -e "$home/config/tls/node.pem" ]; }
-if [ -n "$backup" ] && [ -n "$confirmed" ] && is_half_restored; then
+# `restore.sh` repeats this script until the node produces, perhaps with other sources.
+is_repeated() { [ -e "$from/restore.env" ] && has_store && grep -q '^  catchup_timeout:' "$home/config/evnode.yaml"; }
+if [ -n "$backup" ] && [ -n "$confirmed" ] && { is_half_restored || is_repeated; }; then
     echo "$home has a restored store already: keeping it, and adding the plan's files"
 elif [ -n "$backup" ]; then
     if [ -e "$from/passphrase" ]; then set -- --signer.passphrase_file "$passphrase"; fi
@@ -171,7 +201,7 @@ if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chown -R baton:baton "$home"
 fi
 # The newest blocks may be on a peer, a DA node or an archive that the plan got after the backup.
-if [ -n "$backup" ] && [ -d "$backup/config" ]; then
+if [ -n "$backup" ] && { [ -d "$backup/config" ] || is_repeated; }; then
     restored=$(as_node cat "$home/config/evnode.yaml")
     restored=$(printf '%s\n' "$restored" | with_planned_sources)
     printf '%s\n' "$restored" | put /dev/stdin config/evnode.yaml
@@ -181,6 +211,7 @@ fi
 for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}
+    if [ "${name##*/}" = signer.json ] && is_reencrypted "$name"; then put "$file" "$name"; fi
     case $name in
         config/evnode.yaml | config/guard | config/lives.json) ;;
         config/keys/*) [ -e "$home/$name" ] || put "$file" "$name" ;;
@@ -195,6 +226,18 @@ if [ -n "$backup" ]; then
     echo "restored $home; once the node produces blocks, run this script again without flags, and restart the node"
     exit 0
 fi
+# `rotate.sh` has checked that the chain no longer needs these keys. `keys retire` audits the removal, but refuses on a
+# node that has missed the rotation.
+for key in $(if [ -e "$from/withdrawn" ]; then sed -n 's/^key //p' "$from/withdrawn"; fi); do
+    if as_node "$baton" keys list --home "$home" 2>/dev/null | grep -q "^$key"; then
+        as_node "$baton" keys retire "$key" --home "$home" >/dev/null 2>&1 || true
+    fi
+    as_node rm -rf "$home/config/keys/$key"
+    if is_retired "$from/home" && ! stays "$home/config/signer.json"; then
+        put "$from/home/config/signer.pub" config/signer.pub
+        as_node rm -f "$home/config/signer.json"
+    fi
+done
 put "$settings" config/evnode.yaml
 
 # The guard and the store are made here, so that no copy of them exists.

@@ -8,6 +8,8 @@ pub mod da;
 pub mod force;
 mod help;
 pub mod net_info;
+mod operations;
+mod owner;
 mod profile;
 pub mod queue;
 mod remote;
@@ -30,7 +32,7 @@ use baton_core::{start, this_thread};
 use clap::{CommandFactory, FromArgMatches};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::args::{Cli, Command, DaArgs, NodeArgs, StoreCommand};
+use crate::cli::args::{Cli, Command, DaArgs, KeysCommand, NodeArgs, StoreCommand};
 use crate::cli::cluster::{ClusterArgs, ClusterCommand};
 use crate::cli::da::DaCommand;
 use crate::cli::snapshot::SnapshotCommand;
@@ -48,7 +50,9 @@ pub fn main() -> ExitCode {
     let matches = help::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
     let ended = matches.and_then(|matches| match roster::args(&matches) {
         Some(args) => Ok(run_client(roster::run(args))),
-        None => Ok(run(Cli::from_arg_matches(&matches)?, &matches)),
+        None => {
+            operations::run(&matches).unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches)))
+        }
     });
     let ended = match ended {
         Ok(ended) => ended,
@@ -173,7 +177,16 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             block_on(load::run(args))
         }
         Command::Version => print(&format!("baton {}\n", version())),
-        Command::Keys(args) => tools::keys(args.command.map_node(&with_home)),
+        Command::Keys(args) => {
+            let command = args.command.map_node(&with_home);
+            if let KeysCommand::Add { node, .. }
+            | KeysCommand::Retire { node, .. }
+            | KeysCommand::Export(node) = &command
+            {
+                owner::switch(node)?;
+            }
+            tools::keys(command)
+        }
         Command::Signer(mut args) => {
             let node = args.node_mut();
             node.home = node.home.take().or(before);
@@ -213,7 +226,12 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Completions { shell } => {
             let mut script = vec![];
-            clap_complete::generate(shell, &mut roster::add_to(Cli::command()), "baton", &mut script);
+            clap_complete::generate(
+                shell,
+                &mut operations::add_to(roster::add_to(Cli::command())),
+                "baton",
+                &mut script,
+            );
             print(&String::from_utf8_lossy(&script))
         }
     }

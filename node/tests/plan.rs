@@ -470,20 +470,74 @@ fn a_restore_looks_for_later_blocks_where_the_plan_does() {
 }
 
 #[test]
-fn the_guide_changes_the_passphrase_of_every_key() {
+fn a_wrong_passphrase_reaches_no_host() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    fs::write(site.path("out/chain/passphrase"), "another one\n").unwrap();
+    site.refuses(&plan, &["passphrase does not open", "--keep-key"]);
+}
+
+#[test]
+fn an_interrupted_change_of_the_passphrase_reaches_every_key() {
     let plan = format!("{HEAD}{HOSTS}");
     let site = Site::planned(&plan);
     let sh = |script: &str| site.run("sh", &["-ec", script]);
     let add = "baton keys add --home out/chain --generate --insecure-fast-kdf";
     let added = sh(&format!("{add} --signer.passphrase_file out/chain/passphrase")).unwrap();
-    let (_, rest) = include_str!("../../docs/operate/keys.md").split_once("```sh passphrase").unwrap();
-    sh(&rest.split_once("```").unwrap().0.replace("cluster/", "out/")).unwrap();
     site.plan(&plan).unwrap();
+    site.install("a", "a", &[]).unwrap();
+    // The second run finds one of the two keys encrypted anew.
+    sh("cp -Rp out/chain old").unwrap();
+    for _ in 0..2 {
+        sh("umask 077; cd out/chain; echo new >passphrase.next; cp ../../old/passphrase .; cp ../../old/config/signer.json config").unwrap();
+        site.plan(&plan).unwrap();
+    }
     site.install("a", "a", &[]).unwrap();
     for path in ["config".to_owned(), format!("config/keys/{}", added.trim())] {
         let export =
             format!("baton keys export --home a --signer.signer_path {path} --signer.passphrase_file");
         sh(&format!("{export} out/hosts/a/passphrase")).unwrap();
-        sh(&format!("{export} old-chain/passphrase")).unwrap_err();
+        sh(&format!("{export} old/passphrase")).unwrap_err();
     }
+}
+
+#[test]
+fn lost_batching_and_an_empty_include_are_reported() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let plan = format!("{HEAD}{HOSTS}da.block_time: 1s\n");
+    site.refuses(&plan, &["da.block_time", "batching", "da.batch_max_delay: 30s"]);
+    site.plan(&format!("{plan}da.batching_strategy: immediate\n")).unwrap();
+
+    let site = Site::new();
+    site.write(&format!("{plan}include: empty.yaml\n"));
+    let shown = site
+        .run("sh", &["-c", ": >empty.yaml; baton cluster plan out.yaml --insecure-fast-kdf 2>&1"])
+        .unwrap();
+    assert!(shown.contains("empty.yaml has no settings") && shown.contains("batching off"), "{shown}");
+}
+
+#[test]
+fn dry_runs_and_refused_operations_change_nothing() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
+    // No case may get as far as a host.
+    fs::write(site.path("out/host.sh"), "touch reached; exit 1").unwrap();
+    let before = site.files(".");
+    for (script, flags, expected) in [
+        ("launch", "", "[12/12] wait until w has caught up"),
+        ("launch", "--skip b", "needs every voter"),
+        ("restore", "--skip a", "restore the chain on b"),
+        ("restore", "--node.keep_blocks many", "node.keep_blocks"),
+        ("drill", "", "scratch directory on b"),
+        ("drill", "--on w", "must name a member"),
+        ("upgrade", "--skip x", "no host x"),
+        ("replace", "b", "edit the plan first"),
+        ("rotate", "", "is permanent"),
+        ("rotate", "--keep-key --stolen x", "no host or operator x"),
+        ("rotate", "--keep-key --stolen a,B", "every member"),
+    ] {
+        let line = format!("sh out/{script}.sh out.yaml --dry-run {flags} 2>&1 || true");
+        let shown = site.run("sh", &["-c", &line]).unwrap();
+        assert!(shown.contains(expected), "{line}: {shown}");
+    }
+    assert!(site.files(".") == before);
 }

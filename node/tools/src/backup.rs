@@ -11,6 +11,8 @@
 mod archived;
 mod create;
 mod download;
+#[doc(hidden)]
+pub mod drill;
 mod manifest;
 mod record;
 mod rehearsal;

@@ -8,7 +8,8 @@
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
 //! roster           the statements for `baton cluster roster --file`
-//! haproxy.cfg, prometheus.yml, alerts.yml, renew.sh
+//! haproxy.cfg, prometheus.yml, alerts.yml
+//! launch.sh, …     the commands of [`operations`], host.sh, and renew.sh
 //! ```
 //!
 //! The homes have no guard and no store. `install.sh` creates both on the host, so copying a directory again can
@@ -20,7 +21,10 @@ mod file;
 mod genesis;
 mod hosts;
 mod nodes;
+#[doc(hidden)]
+pub mod operations;
 mod operators;
+mod secrets;
 mod services;
 
 use std::fmt::Write;
@@ -35,7 +39,7 @@ use crate::logging::{note, print};
 use crate::{keys, p2p};
 use chain::ChainFiles;
 use file::Plan;
-use nodes::{Node, PeerIds};
+use nodes::PeerIds;
 
 /// Arguments of `cluster plan`.
 #[derive(Clone, Debug, Args)]
@@ -61,19 +65,44 @@ pub struct PlanArgs {
 /// Returns an error if the plan is invalid, contradicts an earlier run, or a file cannot be written. Nothing is
 /// written in the first two cases.
 pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
-    let plan = Plan::read(&args.file)?;
-    let out = output_directory(args)?;
+    let report = write(args)?;
+    report.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    print(&report.summary)?;
+    report.advice.iter().for_each(|advice| note(advice));
+    Ok(())
+}
+
+/// The result of writing a plan.
+struct Report {
+    warnings: Vec<String>,
+    /// One line per directory or file.
+    summary: String,
+    /// The operator's next steps.
+    advice: Vec<String>,
+}
+
+/// Reads a plan without its stolen hosts and operators. Also returns its directory.
+fn read(args: &PlanArgs) -> Result<(Plan, PathBuf), ExitError> {
+    let (mut plan, out) = (Plan::read(&args.file)?, output_directory(args)?);
+    plan.exclude(secrets::list(&chain::root(&out), secrets::STOLEN)?)?;
+    Ok((plan, out))
+}
+
+fn write(args: &PlanArgs) -> Result<Report, ExitError> {
+    let (plan, out) = read(args)?;
+    let (mut warnings, mut advice) = (plan.warnings.clone(), vec![]);
     for misread in &plan.misread {
         if !chain::exists(&out) {
             return Err(ExitError::config(misread));
         }
-        note(&format!("warning: {misread}"));
+        warnings.push(misread.to_string());
     }
     let nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
     let created: Vec<_> = out.ancestors().take_while(|directory| !directory.exists()).collect();
     files::create_directory(&out).map_err(ExitError::other)?;
     let _lock = lock(&out)?;
     nodes.iter().try_for_each(hosts::check_role)?;
+    warnings.extend(hosts::check_batching(&nodes)?);
     certificates::check(&out, &nodes, &plan.operators)?;
     // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
@@ -88,7 +117,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     let nodes = nodes::configure(&plan, &out, &peer_ids)?;
     let mut summary = String::new();
     for node in &nodes {
-        node.warnings.iter().for_each(|warning| note(&format!("warning: {}: {warning}", node.host.name)));
+        warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
@@ -100,7 +129,7 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
             node.host.address
         );
     }
-    for (name, text) in services::files(&plan, &nodes) {
+    for (name, text) in services::files(&plan, &nodes).into_iter().chain(operations::scripts()) {
         let path = out.join(name);
         let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());
     }
@@ -108,20 +137,24 @@ pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     if update(&roster, format!("{}{statements}\n", hosts::GENERATED).as_bytes())? != Change::Unchanged
         && chain.change != Change::New
     {
-        note(&format!(
+        advice.push(format!(
             "to put the plan's roster into force, run `baton cluster roster --file {}`",
             roster.display()
         ));
     }
     for name in hosts::unlisted(&out, &nodes) {
-        note(&format!(
-            "{name} is no longer in the plan: take it out of the cluster (`baton cluster replace` or `remove`), then \
-             delete its directory"
+        let script = script(args, &out, "replace");
+        advice.push(format!(
+            "{name} is no longer in the plan: take it out of the cluster with `{script} {name}`"
         ));
     }
-    print(&summary)?;
-    note(&next_steps(&out, &nodes, &chain));
-    Ok(())
+    advice.push(next_steps(args, &out, &chain));
+    Ok(Report { warnings, summary, advice })
+}
+
+/// Returns the command line of one of the plan's scripts.
+fn script(args: &PlanArgs, out: &Path, name: &str) -> String {
+    format!("sh {}/{name}.sh {}", out.display(), args.file.display())
 }
 
 fn output_directory(args: &PlanArgs) -> Result<PathBuf, ExitError> {
@@ -146,22 +179,18 @@ fn lock(out: &Path) -> Result<File, ExitError> {
     }
 }
 
-fn next_steps(out: &Path, nodes: &[Node<'_>], chain: &ChainFiles) -> String {
-    let (out, name) = (out.display(), &nodes[0].host.name);
+fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
+    let [launch, upgrade, replace] = ["launch", "upgrade", "replace"].map(|name| script(args, out, name));
     let secrets = match chain.key.passphrase {
         Some(_) => "the chain's key and its passphrase",
         None => "the cluster's certificate authority",
     };
     match chain.change {
-        Change::New => format!(
-            "{out} holds {secrets}: keep it secret, and keep a copy\n\
-             next: copy each directory to its host, and run there as root, for example:\n  \
-             sh {name}/install.sh --new-chain && systemctl enable --now baton"
-        ),
+        Change::New => {
+            format!("{} holds {secrets}: keep it secret, and keep a copy\nnext: {launch}", out.display())
+        }
         Change::Changed | Change::Unchanged => {
-            "next: copy each new or changed directory to its host, run its install.sh, and start or restart the \
-             node, one at a time"
-                .to_owned()
+            format!("next: `{upgrade}` for changed hosts, `{replace}` for new ones")
         }
     }
 }

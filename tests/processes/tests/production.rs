@@ -85,17 +85,22 @@ fn five_commands_give_three_namespaces_a_cluster() {
     assert!(stage.json("posted.json")["height"].as_u64() > Some(0));
 }
 
+/// The archive is in SeaweedFS if `BATON_WEED` names that program, and otherwise in a directory.
 #[test]
-fn the_production_guide_starts_five_members() {
+fn the_runbooks_survive_a_theft_and_a_total_loss() {
     if Haproxy::program().is_none() {
-        return skip("the_production_guide_starts_five_members", "haproxy", "haproxy is not installed");
+        return skip("the_runbooks_survive_a_theft_and_a_total_loss", "haproxy", "haproxy is not installed");
     }
-    if Apart::of("production::the_production_guide_starts_five_members") == Apart::Done {
+    if Apart::of("production::the_runbooks_survive_a_theft_and_a_total_loss") == Apart::Done {
         return;
     }
-    let shown = Stage::new().follow("deploy.md", "5. Monitoring");
-    assert!((1..=5).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
+    let stage = Stage::new();
+    stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/runbooks.sh'"));
+    stage.write("after.sh", "worst_day");
+    let shown = stage.follow("deploy.md", "5. Monitoring");
+    assert!((1..=6).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
     assert!(shown.contains(r#""result":"0xd3c21bcecceda1000000""#), "the owner has a million ether: {shown}");
+    println!("{shown}");
 }
 
 /// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.
@@ -119,7 +124,7 @@ async fn the_whole_guide_runs_with_distant_members() {
     let members = after["members"].as_array().expect("the status has members");
     let voters: Vec<_> =
         members.iter().filter(|line| line["voter"] == true).map(|line| &line["name"]).collect();
-    assert_eq!(voters, ["node1", "node2", "node3", "node4", "node6"]);
+    assert_eq!(voters, ["node1", "node2", "node3", "node4", "node7"]);
     assert!(before["term"].is_u64() && before["term"] == after["term"], "an election: {before}\n{after}");
     assert!(load["mined"] == load["sent"] && load["mined"].as_u64() > Some(seconds), "{load}");
     println!("{seconds} s in term {}: {load}", after["term"]);
@@ -135,14 +140,14 @@ async fn delay(stage: &Stage) -> Vec<Link> {
         return vec![];
     }
     let (mut links, mut dial) = (vec![], vec![]);
-    for number in 1..=6 {
+    for number in 1..=7 {
         // This process has a network namespace of its own, in which `run.sh` creates the address 10.0.0.100.
         let link = Link::at(Ipv4Addr::UNSPECIFIED, SocketAddr::from(([10, 0, 0, number], 5001))).await;
         link.set(Weather { delay: DELAY, ..Weather::default() });
         dial.push(format!("node{number}@10.0.0.100:{}", link.address().port()));
         links.push(link);
     }
-    for number in 1..=6 {
+    for number in 1..=7 {
         stage.write(&format!("node{number}.env"), &format!("BATON_RAFT_DIAL={}\n", dial.join(",")));
     }
     links

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE, Run};
 use baton_messages::chain::Header;
-use baton_messages::types::Height;
+use baton_messages::genesis::Genesis;
+use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};
 
 use super::RestoreArgs;
@@ -19,12 +20,14 @@ use crate::config::{Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
+use crate::keys::layout;
 use crate::logging::{note, print};
 use crate::place::{NodeArgs, home_to_write};
 use crate::profile::fetch::{Fetched, Session};
 use crate::profile::keys::KEYS;
-use crate::{init, keys, this_thread};
+use crate::{genesis, init, keys, this_thread};
 
+const GENESIS: &str = "genesis.json";
 /// Number of blocks between two lines of progress.
 const PROGRESS_BLOCKS: u64 = 100_000;
 /// Number of faults after which a verification ends.
@@ -46,7 +49,7 @@ pub(super) fn url(place: &Path) -> Option<String> {
 }
 
 /// Reads head and profile.
-async fn connect(settings: &Settings) -> Result<(Archive, Head, Fetched), ExitError> {
+pub(super) async fn connect(settings: &Settings) -> Result<(Archive, Head, Fetched), ExitError> {
     let rule =
         settings.value(table::ARCHIVE_URL).parse::<ArchiveUrl>().err().unwrap_or("is not for a witness");
     let archive = open(settings)?.ok_or_else(|| ExitError::usage(format!("the archive's URL {rule}")))?;
@@ -59,10 +62,16 @@ async fn connect(settings: &Settings) -> Result<(Archive, Head, Fetched), ExitEr
 pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> {
     let (root, mut flags) = (home_to_write(args.node.home.as_deref())?, args.node.flags.clone());
     flags.0.insert(table::ARCHIVE_URL.name, url);
-    add_saved_settings(&mut flags, args)?;
+    let planned = args.signer_from.as_deref().filter(|from| is_planned(from));
+    add_saved_settings(&mut flags, args, planned.is_some())?;
     let given = Settings::gather(None, &flags, &Env::of_process())?;
     let thread = this_thread()?;
-    let (archive, mut head, profile) = thread.block_on(connect(&given))?;
+    let (archive, mut head, mut profile) = thread.block_on(connect(&given))?;
+    if let Some(from) = planned {
+        let (home, genesis) =
+            (layout::with_keys_of(&Home::new(&root), from)?, genesis::load(&from.join(GENESIS))?);
+        head = distrust(head, &mut profile, genesis, &given, |address| layout::holds(&home, address))?;
+    }
     // `init` would keep another home's settings, and with them could begin a second chain.
     let is_resumed = |file: Settings| {
         file.archive_url() == given.archive_url() && !file.value(table::NODE_CATCHUP_TIMEOUT).is_zero()
@@ -88,25 +97,19 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
     }
     super::restore::confirm(args)?;
     thread.block_on(check_at_rest(&archive, &head, &given))?;
-    // The node trusts the snapshots of one key, so it could not fall back across a rotation by itself.
-    let start = loop {
-        let mut chosen = flags.clone();
-        let Some(snapshot) = choose_snapshot(&head, &profile, &given, &mut chosen)? else { break head.first };
-        note(&format!("checking the snapshot at block {snapshot}"));
-        if Faults(0).add(thread.block_on(archive.check_snapshot(snapshot)))?.is_some() {
-            flags = chosen;
-            break snapshot.next();
-        }
-        head.snapshots.retain(|listed| listed.height != snapshot);
-    };
+    let start = thread.block_on(choose_start(&archive, head.clone(), &profile, &given, &mut flags))?;
+    if planned.is_some() && start <= profile.genesis.initial_height {
+        // By default the node trusts the snapshots of the genesis's key, which may be a stolen one.
+        flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
+    }
     if given.value(table::NODE_CATCHUP_TIMEOUT).is_zero() {
         flags.0.insert(table::NODE_CATCHUP_TIMEOUT.name, CATCHUP_TIMEOUT.to_owned());
     }
     init::run(&InitArgs {
         chain_id: None,
         member: false,
-        genesis: None,
-        profile_hash: Some(profile.hash),
+        genesis: planned.map(|from| from.join(GENESIS)),
+        profile_hash: planned.is_none().then_some(profile.hash),
         new_chain: false,
         signer_from: args.signer_from.clone(),
         forced_inclusion_epoch: FORCED_INCLUSION_EPOCH,
@@ -122,12 +125,70 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
          `baton cluster status` shows its progress. If the old cluster had a vote record, delete it.",
         head.last
     ));
+    note(&format!(
+        "The archive has {} revocations, which the node keeps. Check them with `baton cluster roster` once it produces.",
+        head.revoked.split_whitespace().count()
+    ));
     if given.value(table::P2P_PEERS).is_empty() && !given.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS) {
         note(
             "A full node can be ahead of the archive: start with --p2p.peers or, if none is left, with --archive.restore_without_peers.",
         );
     }
     Ok(())
+}
+
+/// Returns whether `directory` is the `config` of a host's directory in a plan.
+fn is_planned(directory: &Path) -> bool {
+    directory.join(GENESIS).exists() && directory.join("../../install.sh").exists()
+}
+
+/// Drops what a writer of the bucket could have made up: genesis, settings, and the snapshots of other keys.
+pub(super) fn distrust(
+    head: Head,
+    profile: &mut Fetched,
+    genesis: Genesis,
+    given: &Settings,
+    is_own: impl Fn(Hash) -> bool,
+) -> Result<Head, ExitError> {
+    let mut head = head.of(&genesis).map_err(failed)?;
+    profile.genesis = genesis;
+    profile.settings.clear();
+    let named = keys::parse_address(&given.value(table::SNAPSHOT_TRUSTED_PROPOSER)).ok();
+    head.snapshots.retain(|listed| {
+        let is_trusted = keys::parse_address(&listed.proposer)
+            .is_ok_and(|key| named.map_or_else(|| is_own(key), |named| named == key));
+        if !is_trusted {
+            note(&format!(
+                "skipping the snapshot at block {}: its key would need --snapshot.trusted_proposer",
+                listed.height
+            ));
+        }
+        is_trusted
+    });
+    Ok(head)
+}
+
+/// Returns the first block that a restored node executes, and adds the flags that make it start there.
+pub(super) async fn choose_start(
+    archive: &Archive,
+    mut head: Head,
+    profile: &Fetched,
+    given: &Settings,
+    flags: &mut Flags,
+) -> Result<Height, ExitError> {
+    // The node trusts the snapshots of one key, so it could not fall back across a rotation by itself.
+    loop {
+        let mut chosen = flags.clone();
+        let Some(snapshot) = choose_snapshot(&head, profile, given, &mut chosen)? else {
+            return Ok(head.first);
+        };
+        note(&format!("checking the snapshot at block {snapshot}"));
+        if Faults(0).add(archive.check_snapshot(snapshot).await)?.is_some() {
+            *flags = chosen;
+            return Ok(snapshot.next());
+        }
+        head.snapshots.retain(|listed| listed.height != snapshot);
+    }
 }
 
 /// Refuses if a member uploads blocks within two rounds.
@@ -142,19 +203,19 @@ async fn check_at_rest(archive: &Archive, before: &Head, given: &Settings) -> Re
 }
 
 /// Adds the machine's settings from a configuration file beside the key, as a backup's restore would keep them.
-fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs) -> Result<(), ExitError> {
+fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs, is_planned: bool) -> Result<(), ExitError> {
     let mut files = args.signer_from.iter().flat_map(|from| [from.join("evnode.yaml"), config_file(from)]);
     let Some(file) = files.find(|file| file.exists()) else { return Ok(()) };
-    // The chain's settings come from the archive, and `init` takes those of the signer.
+    // Without a plan, the chain's settings come from the archive, and `init` takes those of the signer.
     let is_local = |name: &str| {
-        KEYS.iter().all(|key| key.name != name)
+        (is_planned || KEYS.iter().all(|key| key.name != name))
             && table::RESTORE.iter().all(|(key, _)| *key != name)
             && !name.starts_with("signer.")
             && name != table::SNAPSHOT_TRUSTED_PROPOSER.name
     };
     for setting in Settings::gather(Some(&file), flags, &Env::of_process())?.iter() {
         if matches!(setting.source, Source::File { .. })
-            && setting.value != setting.key.default_value()
+            && (is_planned || setting.value != setting.key.default_value())
             && is_local(setting.key.name)
         {
             flags.0.insert(setting.key.name, setting.value.to_string());
@@ -183,7 +244,7 @@ fn choose_snapshot(
             let oldest = head.snapshots_below(needed).last().ok_or_else(|| {
                 ExitError::config(format!(
                     "the archive begins at block {}, and has no snapshot with {needed} later blocks (twice \
-                     sequencer.replay_window): use a backup, or lower that setting",
+                     sequencer.replay_window) and a trusted key: use a backup, or lower that setting",
                     head.first
                 ))
             })?;

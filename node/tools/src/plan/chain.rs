@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files;
 use baton_runtime::backup::failed;
-use rand::RngExt;
 use zeroize::Zeroizing;
 
 use super::file::{Plan, Role};
 use super::hosts::GENERATED;
 use super::nodes::Node;
+use super::secrets::{self, PASSPHRASE};
 use super::{Change, names_in, update};
 use crate::config::recommended::RECOMMENDED;
 use crate::config::template::partial_template;
@@ -30,7 +30,6 @@ use crate::{app, genesis, keys};
 
 const DIRECTORY: &str = "chain";
 const UNFINISHED: &str = "chain.unfinished";
-const PASSPHRASE: &str = "passphrase";
 /// The file with the values that can never change.
 const FIXED: &str = "fixed.json";
 /// The file that names the settings with a recommended value at the chain's creation, one per line.
@@ -62,6 +61,8 @@ pub(super) struct KeyFiles {
     pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
     /// The passphrase, unless all keys are external.
     pub(super) passphrase: Option<Zeroizing<Vec<u8>>>,
+    /// The keys and passphrases that `install.sh` may take from a host: see [`secrets::WITHDRAWN`].
+    pub(super) withdrawn: String,
 }
 
 /// Creates the chain in the first run, and otherwise checks that the plan still describes it.
@@ -105,12 +106,18 @@ pub(super) fn provide(
     }
     let home = Home::new(&root);
     let genesis = files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?;
-    let key = key_files(&home, &at(&root, member)?.settings, lost)?;
+    let settings = at(&root, member)?.settings;
+    secrets::complete_change(&home, &settings, insecure_fast_kdf)?;
+    let key = key_files(&home, &settings, lost)?;
     let engine_file = engine_file(plan, member, &home)?;
     // With these settings, `baton keys add` and `retire` work on the directory.
     let signer = partial_template(&member.settings, |one| one.key.section() == "signer");
     update(&home.config(), format!("{GENERATED}{signer}").as_bytes())?;
     Ok(ChainFiles { change, genesis, engine_file, key })
+}
+
+pub(super) fn root(out: &Path) -> PathBuf {
+    out.join(DIRECTORY)
 }
 
 /// Returns whether an earlier run has created the chain.
@@ -163,7 +170,12 @@ fn key_files(
         return Err(ExitError::retry_later("the signer has not sent its public key"));
     }
     let passphrase = ring.needs_passphrase().then(|| read(home.root().join(PASSPHRASE))).transpose()?;
-    Ok(KeyFiles { files, passphrase })
+    secrets::check_passphrase(home.root(), &ring)?;
+    // A retired key may have been added again, for `baton da repost`.
+    let is_held =
+        |line: &String| ring.entries().iter().any(|entry| *line == format!("key {}", entry.address()));
+    let withdrawn = secrets::list(home.root(), secrets::WITHDRAWN)?.into_iter().filter(|line| !is_held(line));
+    Ok(KeyFiles { files, passphrase, withdrawn: withdrawn.map(|line| line + "\n").collect() })
 }
 
 /// Returns an empty place for a new chain. Any other file in `out` may belong to a chain whose key was removed.
@@ -184,7 +196,7 @@ fn begin(out: &Path) -> Result<PathBuf, ExitError> {
 
 /// Returns a member's configuration for the home `root`, with the DA token and the signer's credentials of the
 /// environment.
-fn at(root: &Path, member: &Config) -> Result<Config, ExitError> {
+pub(super) fn at(root: &Path, member: &Config) -> Result<Config, ExitError> {
     let mut settings = member.settings.clone();
     let token = settings.setting(table::DA_AUTH_TOKEN);
     let (key, variable) = (token.key, token.key.env());
@@ -227,8 +239,7 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
             .map_err(|error| ExitError::config(chain.with_keys(error.message)))?;
     }
     if !keys::is_external(&config.settings) {
-        let passphrase = Zeroizing::new(hex::encode(keys::system_random().random::<[u8; 32]>()));
-        update(&home.root().join(PASSPHRASE), passphrase.as_bytes())?;
+        secrets::create_passphrase(&home.root().join(PASSPHRASE))?;
     }
     provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.

@@ -1,5 +1,6 @@
 //! Reads a plan: its own keys, such as `chain` and `hosts`, and any settings of `evnode.yaml`.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -52,6 +53,11 @@ pub(super) struct Plan {
     times: Vec<String>,
     /// The texts that YAML has read as other numbers.
     pub(super) misread: Vec<Warning>,
+    pub(super) warnings: Vec<String>,
+    /// The number of voters in the file, including stolen ones.
+    pub(super) seats: usize,
+    /// The names of stolen hosts and operators, in lower case.
+    pub(super) stolen: BTreeSet<String>,
     /// The settings of all hosts.
     pub(super) settings: Settings,
 }
@@ -150,11 +156,14 @@ impl Plan {
         }
         // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
         let mut settings = settings(file, &Yaml::Mapping(top))?;
-        let mut misread = settings.misread().to_vec();
+        let (mut misread, mut warnings) = (settings.misread().to_vec(), vec![]);
         if let Some(include) = include {
             let path = path.with_file_name("").join(typed::<PathBuf>(file, "include", include)?);
             let (text, yaml) = read(&path)?;
             let included = self::settings(File { path: &path, text: &text, prefix: "" }, &yaml)?;
+            if included.iter().all(|one| !one.is_set()) {
+                warnings.push(format!("the included file {} has no settings", path.display()));
+            }
             misread.extend_from_slice(included.misread());
             included.iter().filter(|one| one.is_set()).for_each(|one| settings.put(one.clone()));
         }
@@ -186,10 +195,29 @@ impl Plan {
         let operators = Operators::new(operators, revoked)
             .map_err(|(key, rule)| refused(&file.source(key), key, &rule))?;
         misread.extend(hosts.iter().flat_map(|host| host.settings.misread()).cloned());
-        let plan = Self { chain, hosts, balancer, operators, times, misread, settings };
+        let seats = hosts.iter().filter(|host| host.role != Role::Full && !host.is_spare).count();
+        let stolen = BTreeSet::new();
+        let plan =
+            Self { chain, hosts, balancer, operators, times, misread, warnings, seats, stolen, settings };
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
         Ok(plan)
+    }
+
+    /// Leaves out stolen hosts and operators, so that they never get a file again.
+    pub(super) fn exclude(&mut self, stolen: BTreeSet<String>) -> Result<(), ExitError> {
+        for name in stolen {
+            let hosts = self.hosts.extract_if(.., |host| host.name.eq_ignore_ascii_case(&name)).count();
+            if self.operators.roles.remove(&name).is_some() || hosts > 0 {
+                self.warnings
+                    .push(format!("{name} was stolen, and is ignored: give its successor a new name"));
+            }
+            self.stolen.insert(name);
+        }
+        match self.hosts.iter().any(|host| host.role == Role::Member) {
+            true => Ok(()),
+            false => Err(ExitError::config("every member of the plan was stolen: add hosts with new names")),
+        }
     }
 
     /// Returns the roster's statements. They leave maintenance and revocations as they are.
@@ -212,9 +240,14 @@ impl Plan {
         ]
     }
 
+    /// Returns the statements that revoke the stolen names.
+    pub(super) fn revocations(&self) -> Vec<String> {
+        self.stolen.iter().map(|name| format!("revoke {name}")).collect()
+    }
+
     /// Returns whether the plan asks for self-repair or a preferred leader.
     pub(super) fn needs_roster(&self) -> bool {
-        !self.times.is_empty() || self.hosts.iter().any(|host| host.priority > 0)
+        !self.times.is_empty() || !self.stolen.is_empty() || self.hosts.iter().any(|host| host.priority > 0)
     }
 
     /// Returns whether the nodes serve Ethereum's JSON-RPC.

@@ -6,6 +6,7 @@ use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
+use crate::config::recommended::RECOMMENDED;
 use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
@@ -39,6 +40,33 @@ pub(super) fn check_role(node: &Node<'_>) -> Result<(), ExitError> {
         .refused(&format!("had the role {role}, which cannot change to {now}: add a host with a new name")))
 }
 
+/// Returns a warning if the members lack the recommended batching because `da.block_time` is that of a development
+/// server. Fails if an earlier run has given it to them.
+pub(super) fn check_batching(nodes: &[Node<'_>]) -> Result<Option<String>, ExitError> {
+    let mut warning = None;
+    for node in nodes.iter().filter(|node| node.host.role == Role::Member) {
+        let (now, key) = (&node.config.settings, table::DA_BATCHING_STRATEGY);
+        let batching = RECOMMENDED.iter().filter(|one| one.is_batching() && !one.applies_to(now));
+        let lost: Vec<_> = batching.map(|one| format!("`{}: {}`", one.key, one.value)).collect();
+        if lost.is_empty() || now.setting(key).is_set() {
+            continue;
+        }
+        let text = format!(
+            "da.block_time {} turns the recommended batching off, which multiplies the cost of DA: add {} to keep it, or \
+             `{key}: {}`",
+            now.setting(table::DA_BLOCK_TIME).shown(),
+            lost.join(" and "),
+            now.setting(key).shown()
+        );
+        let earlier = Settings::gather(Some(&node.config.files.config()), &Flags::default(), &Env::default());
+        if earlier.is_ok_and(|earlier| earlier.setting(key).is_set()) {
+            return Err(ExitError::config(text));
+        }
+        warning = Some(text);
+    }
+    Ok(warning)
+}
+
 /// Writes all files of a host but its own keys and certificates.
 pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> Result<Change, ExitError> {
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
@@ -55,7 +83,8 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
         files.push((kind.path(home, &node.config.settings), bytes));
     }
     let mut change = Change::Unchanged;
-    if let Some(KeyFiles { files: keys, passphrase }) = key {
+    if let Some(KeyFiles { files: keys, passphrase, withdrawn }) = key {
+        files.push((directory.join(super::secrets::WITHDRAWN), withdrawn.as_bytes()));
         let (place, passphrase_file) = (home.signer_directory(), directory.join("passphrase"));
         files.extend(keys.iter().map(|(name, bytes)| (place.join(name), &bytes[..])));
         files.extend(passphrase.iter().map(|bytes| (passphrase_file.clone(), &bytes[..])));

@@ -137,7 +137,7 @@ impl<'a> Draft<'a> {
         if draft.is_voter() {
             draft.or_set(table::RAFT_ENABLE, "true")?;
             if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
-                draft.or_set(table::RAFT_ROSTER, &plan.roster().join("; "))?;
+                draft.or_set(table::RAFT_ROSTER, &[plan.roster(), plan.revocations()].concat().join("; "))?;
             }
             if advice.contains(&table::RAFT_ROSTER.name) {
                 draft.or_set(table::CONTROL_STRICT_ACCESS, "true")?;

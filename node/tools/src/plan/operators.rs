@@ -20,7 +20,7 @@ const MAX_ENTRIES: usize = 1000;
 /// The clients of the control API.
 #[derive(Debug)]
 pub(super) struct Operators {
-    roles: BTreeMap<String, AccessRole>,
+    pub(super) roles: BTreeMap<String, AccessRole>,
     /// The fingerprints of withdrawn certificates.
     revoked: Vec<String>,
 }

@@ -1,0 +1,34 @@
+//! Lets root work on the keys of a service's home. Only root can read the passphrase there, and only the home's owner
+//! may create files.
+
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use crate::cli::place::{NodeArgs, home};
+use crate::config::{Env, Settings};
+use crate::exit::ExitError;
+
+/// If root runs this command in another user's home, replaces the process by the same command as that user.
+pub(super) fn switch(node: &NodeArgs) -> Result<(), ExitError> {
+    let root = home(node.home.as_deref())?;
+    let Some(owner) = root.metadata().ok().filter(|it| it.uid() != 0 && rustix::process::geteuid().is_root())
+    else {
+        return Ok(());
+    };
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("baton").args(std::env::args_os().skip(1)).env("BATON_HOME", &root);
+    // The home's settings are not read: their owner must not choose a file that root opens.
+    let passphrase = Settings::gather(None, &node.flags, &Env::of_process())?.passphrase_file();
+    if let Some(path) = passphrase.filter(|path| path.as_os_str() != "-") {
+        let file = std::fs::File::open(&path)
+            .map_err(|error| ExitError::config(format!("cannot open {}: {error}", path.display())))?;
+        command.arg("--signer.passphrase_file=-").stdin(file);
+    }
+    let error = command.uid(owner.uid()).gid(owner.gid()).exec();
+    Err(ExitError::usage(format!(
+        "cannot continue as user {}, who owns {}: {error}",
+        owner.uid(),
+        root.display()
+    )))
+}

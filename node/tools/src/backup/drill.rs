@@ -1,0 +1,330 @@
+//! `baton backup drill`: rehearses a restore from the archive beside a running node.
+//!
+//! Choose the start as a restore does -> run a full node in a scratch directory -> compare its header with the live one.
+//!
+//! That node has no key, DA address or peer, so it cannot sign or post, and the archive is its only source. It stores a
+//! header only if its own state root equals the one in it.
+
+use std::fs::{self, File};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use baton_actors::signer::files;
+use baton_messages::types::Height;
+use baton_runtime::backup::{DRILL_MARK, failed};
+use clap::Args;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use serde_with::base64::Base64;
+use serde_with::{DisplayFromStr, serde_as};
+use tokio::time::{Instant, sleep};
+
+use super::{archived, transfer};
+use crate::config::template::template;
+use crate::config::value::reachable;
+use crate::config::{Env, Flags, Settings, table};
+use crate::exit::ExitError;
+use crate::home::Home;
+use crate::keys::layout::write;
+use crate::logging::{note, print};
+use crate::place::{NodeArgs, StoppedNode};
+use crate::profile::keys::KEYS;
+use crate::{app, this_thread};
+
+/// The file with the seconds that the drill has run. It also marks the directory as a drill's.
+const SECONDS: &str = "drill.seconds";
+const LOG: &str = "drill.log";
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Age up to which an interrupted drill continues. The archive may lose objects that an older one has read.
+const RESUME_WITHIN: Duration = Duration::from_secs(3_600);
+/// Chain time that the archive may lack, beyond `archive.interval`.
+const MAX_LAG: Duration = Duration::from_secs(600);
+/// The drill leaves this multiple of `disk.min_free` to the live node.
+const ROOM_FACTOR: u64 = 8;
+
+/// Rehearse a restore from the archive beside a running node, and compare the state root. Signs and posts nothing.
+#[derive(Clone, Debug, Args)]
+pub struct DrillArgs {
+    /// A new directory for the restored chain. It is removed afterwards.
+    #[arg(value_name = "SCRATCH")]
+    scratch: PathBuf,
+
+    /// Fail after this time without a new block, which includes the download of a snapshot.
+    #[arg(long, value_name = "D", default_value = "10m", value_parser = crate::config::value::parse_duration)]
+    timeout: Duration,
+
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// The fields of a header that commit to the chain and the state before it.
+#[serde_as]
+#[derive(Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Header {
+    #[serde_as(as = "DisplayFromStr")]
+    height: u64,
+    #[serde_as(as = "DisplayFromStr")]
+    time: u64,
+    last_header_hash: String,
+    data_hash: String,
+    #[serde_as(as = "Base64")]
+    app_hash: Vec<u8>,
+    #[serde_as(as = "Base64")]
+    proposer_address: Vec<u8>,
+}
+
+/// Runs a drill. `home` is the `--home` flag before the subcommand.
+///
+/// # Errors
+///
+/// Returns an error with exit code 70 if the archive does not give the live chain.
+pub fn run(args: DrillArgs, home: Option<PathBuf>) -> Result<(), ExitError> {
+    let live = StoppedNode::of(&NodeArgs { home: args.node.home.clone().or(home), flags: Flags::default() })?;
+    let (flags, scratch) = (isolated(&live.settings, &args.node.flags)?, &args.scratch);
+    if !scratch.join(SECONDS).exists() && !transfer::names(scratch)?.is_empty() {
+        return Err(ExitError::usage(format!("{} is not empty: name a new directory", scratch.display())));
+    }
+    files::create_directory(scratch).map_err(ExitError::other)?;
+    let lock = File::open(scratch).map_err(failed("open", scratch))?;
+    lock.try_lock()
+        .map_err(|_| ExitError::retry_later(format!("another drill uses {}", scratch.display())))?;
+    let verdict = this_thread()?.block_on(rehearse(&args, &live, flags));
+    transfer::remove(&scratch.join("home"))?;
+    print(&verdict?)?;
+    transfer::remove(scratch)
+}
+
+/// Returns the settings of a full node that shares only the archive with the `live` node.
+fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
+    let own: &[_] = match live.value(table::ENGINE_KIND).as_str() {
+        "engine-api" => &[table::EVM_ETH_URL, table::EVM_ENGINE_URL],
+        _ => &[table::ENGINE_OPTIONS],
+    };
+    for (key, used) in own.iter().filter_map(|key| Some((key, live.non_empty(*key)?))) {
+        if given.0.get(key.name).is_none_or(|value| *value == used && used.contains("://")) {
+            return Err(ExitError::usage(format!("a drill needs an empty engine of its own: set --{key}")));
+        }
+    }
+    let is_kept = |name: &str| {
+        let is_shared = KEYS.iter().any(|key| key.name == name) && !name.starts_with("signer.");
+        is_shared || name.starts_with("archive.") || name == table::SNAPSHOT_JOIN_BLOCKS.name
+    };
+    let kept = live.iter().filter(|one| one.is_set() && is_kept(one.key.name));
+    let mut flags = Flags(kept.map(|one| (one.key.name, one.value.to_string())).collect());
+    let room = live.value(table::DISK_MIN_FREE).saturating_mul(ROOM_FACTOR);
+    flags.0.insert(table::DISK_MIN_FREE.name, room.to_string());
+    flags.0.extend(given.0.clone());
+    flags.0.retain(|name, _| table::RESTORE.iter().all(|(reset, _)| reset != name));
+    for key in [table::DA_ADDRESS, table::P2P_LISTEN_ADDRESS, table::KV_LISTEN, table::ETH_ADDRESS] {
+        flags.0.insert(key.name, String::new());
+    }
+    flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
+    match flags.0.contains_key(table::ARCHIVE_URL.name) {
+        true => Ok(flags),
+        false => Err(ExitError::config("a drill needs archive.url; for a backup, use `baton backup verify`")),
+    }
+}
+
+async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Result<String, ExitError> {
+    let (watch, rpc) =
+        (Stopwatch::resume(&args.scratch)?, reachable(&live.settings.value(table::RPC_ADDRESS)));
+    let given = Settings::gather(None, &flags, &Env::default())?;
+    let (archive, head, mut profile) = archived::connect(&given).await?;
+    let newest = header(&rpc, 0).await?;
+    let expected = header(&rpc, head.last.0.min(newest.height)).await?;
+    let lag = Duration::from_nanos(newest.time.saturating_sub(expected.time));
+    if lag > MAX_LAG + given.value(table::ARCHIVE_INTERVAL) && newest.height > expected.height + 1 {
+        return Err(ExitError::integrity(format!(
+            "the archive ends at block {}, and the chain at {}: see `baton cluster status`",
+            head.last, newest.height
+        )));
+    }
+    let head = archived::distrust(head, &mut profile, live.genesis()?, &given, |key| {
+        newest.proposer_address == key.0
+    })?;
+    let (last, first) =
+        (head.last, archived::choose_start(&archive, head, &profile, &given, &mut flags).await?);
+    if first <= profile.genesis.initial_height {
+        flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
+    }
+    note(&format!("executing the archive's blocks {first} to {last}"));
+    let mut node = ScratchNode::start(&args.scratch, live, flags)?;
+    node.reach(last, &watch, args.timeout).await?;
+    let (height, root) = (expected.height, hex::encode(&expected.app_hash));
+    if header(&node.rpc, height).await? != expected {
+        return Err(ExitError::integrity(format!("the archive's block {height} is not the live chain's")));
+    }
+    Ok(format!(
+        "restored the chain up to block {last} in {} s; the state root after block {} is the live chain's: {root:.64}\n",
+        watch.save()?,
+        height.saturating_sub(1)
+    ))
+}
+
+async fn request(rpc: &str, path: &str, body: Option<Value>) -> reqwest::Result<Value> {
+    let client =
+        baton_ports::http::builder(baton_ports::http::Proxy::Never).tls_built_in_root_certs(false).build()?;
+    let url = format!("http://{rpc}/{path}");
+    let request = body.map_or_else(|| client.get(&url), |body| client.post(&url).json(&body));
+    request.timeout(REQUEST_TIMEOUT).send().await?.error_for_status()?.json().await
+}
+
+/// Returns a node's `/status`.
+pub(crate) async fn status(rpc: &str) -> reqwest::Result<Value> {
+    request(rpc, "status", None).await
+}
+
+/// Returns a node's header at `height`, or its newest for zero.
+async fn header(rpc: &str, height: u64) -> Result<Header, ExitError> {
+    let reply =
+        request(rpc, "evnode.v1.StoreService/GetBlock", Some(json!({ "height": height.to_string() }))).await;
+    let reply = reply.map_err(|error| {
+        ExitError::retry_later(format!("cannot read a block from the node at {rpc}: {error}"))
+    })?;
+    Header::deserialize(&reply["block"]["header"]["header"]).map_err(ExitError::other)
+}
+
+/// The running time of a drill, across interruptions.
+struct Stopwatch {
+    path: PathBuf,
+    earlier_seconds: u64,
+    began: Instant,
+}
+
+impl Stopwatch {
+    /// Continues a recent drill, or removes the remains of an older one.
+    fn resume(scratch: &Path) -> Result<Self, ExitError> {
+        let (path, home) = (scratch.join(SECONDS), scratch.join("home"));
+        let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());
+        let saved = fs::read_to_string(&path).ok().and_then(|text| text.parse::<u64>().ok());
+        let saved =
+            saved.filter(|_| home.join(DRILL_MARK).exists() && age.is_some_and(|age| age < RESUME_WITHIN));
+        match saved {
+            Some(seconds) => note(&format!("continuing a drill that has run for {seconds} s")),
+            None => transfer::remove(&home)?,
+        }
+        let watch = Self { path, earlier_seconds: saved.unwrap_or(0), began: Instant::now() };
+        watch.save().map(|_| watch)
+    }
+
+    fn save(&self) -> Result<u64, ExitError> {
+        let seconds = self.earlier_seconds + self.began.elapsed().as_secs();
+        fs::write(&self.path, seconds.to_string()).map_err(failed("write", &self.path))?;
+        Ok(seconds)
+    }
+}
+
+/// The process that restores the chain. It ends with this one.
+struct ScratchNode {
+    child: Child,
+    rpc: String,
+    log: PathBuf,
+}
+
+impl ScratchNode {
+    fn start(scratch: &Path, live: &StoppedNode, mut flags: Flags) -> Result<Self, ExitError> {
+        let (home, log) = (Home::new(scratch.join("home")), scratch.join(LOG));
+        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|port| port.local_addr());
+        let rpc = port.map_err(ExitError::other)?.to_string();
+        flags.0.insert(table::RPC_ADDRESS.name, rpc.clone());
+        let secret = flags.0.remove(table::ARCHIVE_SECRET_ACCESS_KEY.name).unwrap_or_default();
+        let settings = Settings::gather(None, &flags, &Env::default())?;
+        write(&home.config(), template(&settings).as_bytes())?;
+        let engine = app::find(&settings.value(table::ENGINE_KIND)).and_then(app::App::chain_file);
+        let engine = engine.map(|file| (file.path(&live.files, &live.settings), file.path(&home, &settings)));
+        for (from, to) in engine.into_iter().chain([(live.files.genesis(), home.genesis())]) {
+            fs::copy(&from, to).map_err(failed("copy", &from))?;
+        }
+        let spawn = |verb: &str| {
+            let (mut command, output) = (Command::new(std::env::current_exe()?), File::create(&log)?);
+            // The variables may name the live node's store, DA node or key.
+            for name in Env::of_process().0.keys() {
+                command.env_remove(name);
+            }
+            command.env(settings.setting(table::ARCHIVE_SECRET_ACCESS_KEY).key.env(), &secret);
+            command.env("BATON_DIE_WITH_PARENT", std::process::id().to_string());
+            command.args([verb, "--home"]).arg(home.root());
+            command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).spawn()
+        };
+        if !home.root().join(DRILL_MARK).exists() {
+            if !spawn("init").and_then(|mut init| init.wait()).map_err(ExitError::other)?.success() {
+                return Err(ExitError::config(failure("cannot make the scratch home", &log)));
+            }
+            write(&home.root().join(DRILL_MARK), b"")?;
+        }
+        Ok(Self { child: spawn("start").map_err(ExitError::other)?, rpc, log })
+    }
+
+    async fn reach(&mut self, goal: Height, watch: &Stopwatch, patience: Duration) -> Result<(), ExitError> {
+        let (mut executed, mut advanced, mut reported) = (0, Instant::now(), Instant::now());
+        while executed < goal.0 {
+            sleep(POLL_INTERVAL).await;
+            watch.save()?;
+            let now = status(&self.rpc).await.ok().and_then(|status| status["follow"]["executed"].as_u64());
+            if let Some(now) = now.filter(|now| *now > executed) {
+                (executed, advanced) = (now, Instant::now());
+            }
+            if advanced.elapsed() > patience || !matches!(self.child.try_wait(), Ok(None)) {
+                return Err(ExitError::integrity(failure(
+                    &format!("the restore stops at block {executed} of {goal}"),
+                    &self.log,
+                )));
+            }
+            if reported.elapsed() > REPORT_INTERVAL {
+                note(&format!("executed block {executed} of {goal}"));
+                reported = Instant::now();
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for ScratchNode {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+fn failure(what: &str, log: &Path) -> String {
+    let text = fs::read_to_string(log).unwrap_or_default();
+    format!("{what}; {} ends with: {}", log.display(), text.lines().next_back().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn flags(text: &'static str) -> Flags {
+        Flags(
+            text.split(' ')
+                .filter_map(|it| it.split_once('='))
+                .map(|(key, value)| (key, value.to_owned()))
+                .collect(),
+        )
+    }
+
+    fn settings(flags: &Flags) -> Settings {
+        Settings::gather(None, flags, &Env::default()).unwrap()
+    }
+
+    #[test]
+    fn no_setting_lets_a_drill_sign_post_or_share_a_store() {
+        let given = flags("archive.url=/a node.aggregator=true da.address=http://da db_path=/live");
+        let drill = settings(&isolated(&settings(&given), &given).unwrap());
+        assert!(!drill.value(table::NODE_AGGREGATOR) && !drill.setting(table::DB_PATH).is_set());
+        assert_eq!([table::DA_ADDRESS, table::P2P_LISTEN_ADDRESS].map(|key| drill.value(key)), ["", ""]);
+    }
+
+    #[test]
+    fn a_drill_never_drives_the_live_engine() {
+        let live = settings(&flags("archive.url=/a engine.kind=grpc engine.options=http://a:1"));
+        let given = ["", "engine.options=http://a:1", "engine.options=http://a:2"];
+        assert_eq!(given.map(|text| isolated(&live, &flags(text)).is_ok()), [false, false, true]);
+    }
+}

@@ -1,0 +1,224 @@
+//! `baton cluster run`: carries a plan out on its hosts (`docs/adr/0068-operations-of-a-plan.md`).
+//!
+//! Write the plan -> look at the cluster -> list the steps (`steps`) -> run those that the journal lacks (`perform`).
+//!
+//! Every step can be repeated. One that fails with exit code 75 waits for something, and is tried again.
+
+mod args;
+mod journal;
+mod perform;
+mod reach;
+mod rotation;
+mod seats;
+mod steps;
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use baton_messages::types::Hash;
+use baton_runtime::backup::failed;
+
+pub use self::args::Operation;
+use self::journal::Journal;
+use super::file::{Plan, Role};
+use super::nodes::{self, Node, PeerIds};
+use super::{chain, hosts};
+use crate::admin::status::Status;
+use crate::config::{Env, Flags, Settings, config_file, table};
+use crate::exit::ExitError;
+use crate::logging::{note, print};
+
+const HOST_SCRIPT: &str = include_str!("../../../../contrib/host.sh");
+/// The file in `chain` that records that the chain has run.
+const LAUNCHED: &str = "launched";
+
+/// Returns the name and the text of each script.
+pub(super) fn scripts() -> impl Iterator<Item = (&'static str, String)> {
+    let scripts =
+        ["launch.sh", "upgrade.sh", "replace.sh", "rotate.sh", "restore.sh", "drill.sh"].map(|file| {
+            let (name, generated) = (file.trim_end_matches(".sh"), hosts::GENERATED);
+            (
+                file,
+                format!(
+                    "#!/bin/sh\n{generated}exec baton cluster run {name} --out \"$(dirname \"$0\")\" \"$@\"\n"
+                ),
+            )
+        });
+    scripts.into_iter().chain([("host.sh", HOST_SCRIPT.to_owned())])
+}
+
+/// One run of an operation.
+struct Run<'a> {
+    operation: &'a Operation,
+    plan: &'a Plan,
+    out: PathBuf,
+    /// The hosts that are neither stolen nor skipped.
+    nodes: Vec<Node<'a>>,
+    journal: Journal,
+}
+
+/// Runs an operation, or continues an interrupted one.
+///
+/// # Errors
+///
+/// Returns the error of the first step that fails, or exit code 75 if a wait outlasts the timeout.
+pub fn run(operation: &Operation) -> Result<(), ExitError> {
+    let common = operation.common();
+    let (mut plan, out) = super::read(&common.plan)?;
+    if !chain::exists(&out) {
+        return Err(ExitError::config(format!(
+            "{} has no chain: run `baton cluster plan` first",
+            out.display()
+        )));
+    }
+    operation.check(&plan, &out)?;
+    let is_recorded = !common.dry_run && !matches!(operation, Operation::Drill { .. });
+    let _lock = is_recorded.then(|| lock(&out)).transpose()?;
+    if is_recorded {
+        super::write(&common.plan)?.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    }
+    plan.exclude(operation.stolen())?;
+    let mut nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
+    nodes.retain(|node| !common.skip.contains(&node.host.name));
+    let mut run = Run { operation, plan: &plan, journal: Journal::open(&out, operation)?, out, nodes };
+    let steps = run.prepare()?;
+    for (number, step) in (1..).zip(&steps) {
+        let is_done = run.journal.is_done(step);
+        print(&format!("[{number}/{}] {step}{}\n", steps.len(), if is_done { " (done)" } else { "" }))?;
+        if is_done || common.dry_run {
+            continue;
+        }
+        run.perform(step).map_err(|error| {
+            ExitError::new(
+                error.code,
+                format!("step {number} stopped: {error}; the same command continues from there"),
+            )
+        })?;
+        if is_recorded {
+            run.journal.record(step, run.inputs())?;
+        }
+    }
+    if is_recorded {
+        super::update(&chain::root(&run.out).join(LAUNCHED), b"")?;
+        run.journal.close()?;
+    }
+    match common.dry_run {
+        true => print("dry run: nothing was changed\n"),
+        false => print(&format!("{}\n", run.closing_words())),
+    }
+}
+
+/// Excludes other operations and `renew.sh` until the result is dropped.
+fn lock(out: &Path) -> Result<File, ExitError> {
+    let path = out.join(".renewing");
+    let file = File::create(&path).map_err(failed("create", &path))?;
+    file.try_lock()
+        .map_err(|_| ExitError::retry_later(format!("another script of {} is running", out.display())))?;
+    Ok(file)
+}
+
+impl Run<'_> {
+    /// Gathers the facts that the steps depend on, and lists the steps. Changes nothing.
+    fn prepare(&mut self) -> Result<Vec<steps::Step>, ExitError> {
+        self.journal.compare(self.inputs());
+        let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
+        let first = self.first_member()?.host.name.clone();
+        if let Operation::Upgrade { .. } | Operation::Replace { .. } | Operation::Rotate(_) = self.operation {
+            let status = self.patiently(|| self.status())?;
+            self.check_members(&status)?;
+            let line = |name: &str| status.members.iter().find(|line| line.name == name);
+            let new = hosts.iter().filter(|host| host.role != Role::Full && line(&host.name).is_none());
+            self.journal.joining.extend(new.map(|host| host.name.clone()));
+            hosts.sort_by_key(|host| steps::restart_rank(line(&host.name)));
+        }
+        if matches!(self.operation, Operation::Rotate(_)) && self.journal.earlier_keys.is_empty() {
+            self.journal.earlier_keys =
+                self.ring()?.entries().iter().map(|it| it.address().to_string()).collect();
+        }
+        Ok(steps::list(self.operation, &hosts, &first, &self.journal.joining))
+    }
+
+    /// Refuses to change the members by a plan that may be outdated.
+    fn check_members(&self, status: &Status) -> Result<(), ExitError> {
+        let script = super::script(&self.operation.common().plan, &self.out, "replace");
+        let is_member = |name: &str| status.members.iter().any(|line| line.name == name);
+        let mut voters = self.nodes.iter().map(|node| node.host).filter(|host| host.role != Role::Full);
+        if let (Operation::Upgrade { .. }, Some(new)) =
+            (self.operation, voters.find(|host| !is_member(&host.name)))
+        {
+            return Err(ExitError::usage(format!(
+                "{} is not in the cluster: run `{script}`, or add --skip",
+                new.name
+            )));
+        }
+        let is_meant = |name: &String| match self.operation {
+            Operation::Replace { old, .. } => old.contains(name),
+            operation => matches!(operation, Operation::Upgrade { .. }),
+        };
+        let mut leavers = seats::leavers(self.plan, &status.members).map(|line| &line.name);
+        match leavers.find(|name| !is_meant(name) && !self.plan.stolen.contains(&name.to_lowercase())) {
+            Some(name) => Err(ExitError::usage(format!(
+                "the plan lacks the member {name}: add it there, or remove it with `{script} {name}`"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn members(&self) -> impl Iterator<Item = &Node<'_>> {
+        self.nodes.iter().filter(|node| node.host.role == Role::Member)
+    }
+
+    /// Returns the member on which a restore begins. A backup has the addresses of the host that made it.
+    fn first_member(&self) -> Result<&Node<'_>, ExitError> {
+        let Operation::Restore { backup: Some(backup), .. } = self.operation else {
+            let first = self.members().min_by_key(|node| node.host.is_spare);
+            return first.ok_or_else(|| ExitError::usage("--skip leaves no member"));
+        };
+        let settings = Settings::gather(Some(&config_file(backup)), &Flags::default(), &Env::default())?;
+        let name = settings.value(table::RAFT_NODE_ID);
+        let found = self.members().find(|node| node.host.name == name);
+        found.ok_or_else(|| {
+            ExitError::usage(format!("the backup is of {name}, which is no member in the plan"))
+        })
+    }
+
+    /// Returns a hash that changes with the program and with the hosts' files.
+    fn inputs(&self) -> String {
+        let program = self.operation.common().program.clone().or_else(|| std::env::current_exe().ok());
+        let program =
+            program.and_then(|path| path.metadata().ok()).map(|file| (file.len(), file.modified().ok()));
+        let (mut text, mut open) = (format!("{program:?}"), vec![self.out.join("hosts")]);
+        while let Some(path) = open.pop() {
+            open.extend(super::names_in(&path).iter().map(|name| path.join(name)));
+            text.extend(std::fs::read(path).map(|bytes| Hash::of(&bytes).to_string()));
+        }
+        Hash::of(text.as_bytes()).to_string()
+    }
+
+    fn closing_words(&self) -> String {
+        let (out, services) = (self.out.display(), "install haproxy.cfg and prometheus.yml again");
+        let mut words = match self.operation {
+            Operation::Launch(_) => format!("the chain runs; update your copies of {out}"),
+            Operation::Upgrade { .. } => "the hosts run this program with the plan's settings".to_owned(),
+            Operation::Replace { .. } => {
+                format!("the cluster has the plan's members; {services}, and erase removed disks")
+            }
+            Operation::Rotate(_) => {
+                format!("the hosts have the secrets of {}; replace your copies of {out}", self.journal.began)
+            }
+            Operation::Restore { .. } => {
+                format!("the chain is restored; hand out {out}/operators, and replace your copies of {out}")
+            }
+            Operation::Drill { .. } => return "the plan and the archive restore the chain".to_owned(),
+        };
+        if !self.operation.stolen().is_empty() {
+            words += &format!(
+                "\nafter the theft of a host, {services}, and replace its credentials for DA and the archive"
+            );
+        }
+        for name in &self.operation.common().skip {
+            words += &format!("\n{name} was skipped: run replace.sh when it is back");
+        }
+        words
+    }
+}

@@ -1,0 +1,205 @@
+//! The command line of the operations, and the checks that need no host.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use baton_messages::types::Hash;
+use clap::{Args, Subcommand};
+
+use crate::config::value::parse_duration;
+use crate::config::{Env, Flags, Settings, table};
+use crate::exit::ExitError;
+use crate::plan::file::{Plan, Role};
+use crate::plan::{PlanArgs, chain, names_in};
+
+/// Carry a plan out on its hosts, over SSH. The scripts in the plan's directory call these commands.
+#[derive(Clone, Debug, Subcommand)]
+pub enum Operation {
+    /// Install and start a new chain.
+    Launch(Common),
+    /// Give one host after the other this program and the plan's settings, and restart it.
+    Upgrade {
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Let the plan's new hosts join, and give them the votes of removed ones.
+    Replace {
+        #[command(flatten)]
+        common: Common,
+        /// The members to remove. The plan must no longer have them.
+        #[arg(value_name = "OLD")]
+        old: Vec<String>,
+    },
+    /// Replace the sequencer key and its passphrase, and shut out stolen hosts and operators.
+    Rotate(RotateArgs),
+    /// Rebuild the cluster from the archive, after every member's disk is lost.
+    Restore {
+        #[command(flatten)]
+        common: Common,
+        /// Confirm that no old disk of a member will ever run again.
+        #[arg(long, required_unless_present = "dry_run")]
+        others_are_gone: bool,
+        /// Begin with this backup instead of the archive.
+        #[arg(long, value_name = "DIR")]
+        backup: Option<PathBuf>,
+        #[command(flatten)]
+        flags: Flags,
+    },
+    /// Rehearse a restore beside the live chain, compare the state root, and print the time taken.
+    Drill {
+        #[command(flatten)]
+        common: Common,
+        /// The host that does the work [default: a spare, or else a full node, or else a member].
+        #[arg(long, value_name = "HOST")]
+        on: Option<String>,
+        /// A new directory on that host, which the user baton can create.
+        #[arg(long, value_name = "DIR", default_value = "/var/lib/baton/drill")]
+        scratch: String,
+        #[command(flatten)]
+        flags: Flags,
+    },
+}
+
+/// The arguments of every operation.
+#[derive(Clone, Debug, Args)]
+pub struct Common {
+    #[command(flatten)]
+    pub(super) plan: PlanArgs,
+    /// Print the steps, and change nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Leave out hosts that are down.
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    pub(super) skip: Vec<String>,
+    /// Restart a member even if the chain stops meanwhile.
+    #[arg(long)]
+    pub(super) allow_downtime: bool,
+    /// The program for the hosts [default: the `baton` in PATH].
+    #[arg(long, value_name = "FILE")]
+    pub(super) program: Option<PathBuf>,
+    /// End with exit code 75 if one wait takes longer.
+    #[arg(long, value_name = "D", default_value = "1h", value_parser = parse_duration)]
+    pub(super) timeout: Duration,
+}
+
+/// Arguments of `cluster run rotate`.
+#[derive(Clone, Debug, Args)]
+pub struct RotateArgs {
+    #[command(flatten)]
+    common: Common,
+    /// Hosts and operators whose certificates are revoked. They never get a file again.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    stolen: Vec<String>,
+    /// Send the call with the proposer admin's key, which stays on this machine [default: print the call, and wait].
+    #[arg(long, value_name = "FILE")]
+    pub(super) key_file: Option<PathBuf>,
+    /// The Ethereum JSON-RPC for that call [default: the balancer, or else a member].
+    #[arg(long, value_name = "URL", requires = "key_file")]
+    pub(super) rpc_url: Option<String>,
+    /// Rotate to a key that `baton keys add` has put into the plan, such as one in a KMS [default: a new key file].
+    #[arg(long, value_name = "ADDRESS", value_parser = crate::keys::parse_address)]
+    pub(super) to: Option<Hash>,
+    /// Only change the passphrase, and revoke certificates.
+    #[arg(long, conflicts_with_all = ["to", "key_file"])]
+    pub(super) keep_key: bool,
+}
+
+impl Operation {
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Launch(_) => "launch",
+            Self::Upgrade { .. } => "upgrade",
+            Self::Replace { .. } => "replace",
+            Self::Rotate(_) => "rotate",
+            Self::Restore { .. } => "restore",
+            Self::Drill { .. } => "drill",
+        }
+    }
+
+    pub(super) const fn common(&self) -> &Common {
+        match self {
+            Self::Launch(common)
+            | Self::Upgrade { common }
+            | Self::Replace { common, .. }
+            | Self::Rotate(RotateArgs { common, .. })
+            | Self::Restore { common, .. }
+            | Self::Drill { common, .. } => common,
+        }
+    }
+
+    pub(super) fn stolen(&self) -> BTreeSet<String> {
+        match self {
+            Self::Rotate(args) => args.stolen.iter().map(|name| name.to_lowercase()).collect(),
+            _ => BTreeSet::new(),
+        }
+    }
+
+    /// Describes the arguments without which a run is another operation. A further theft needs a further key.
+    pub(super) fn goal(&self) -> String {
+        match self {
+            Self::Rotate(args) => {
+                serde_json::json!([self.stolen(), args.to.map(|to| to.to_string()), args.keep_key])
+                    .to_string()
+            }
+            _ => String::new(),
+        }
+    }
+
+    pub(super) fn check(&self, plan: &Plan, out: &Path) -> Result<(), ExitError> {
+        let refuse = |text: &str| Err(ExitError::usage(text));
+        let host = |name: &str| plan.hosts.iter().find(|host| host.name == name);
+        let common = self.common();
+        if let Some(name) = common.skip.iter().find(|name| host(name).is_none()) {
+            return refuse(&format!("--skip: the plan has no host {name}"));
+        }
+        // The name may have left the plan already.
+        let mut known = [names_in(&out.join("hosts")), names_in(&out.join("operators"))].concat();
+        known.extend(plan.stolen.iter().chain(plan.operators.roles.keys()).cloned());
+        if let Some(name) =
+            self.stolen().iter().find(|name| known.iter().all(|it| !it.eq_ignore_ascii_case(name)))
+        {
+            return refuse(&format!("--stolen: the plan has no host or operator {name}"));
+        }
+        let has_archive = plan
+            .hosts
+            .iter()
+            .map(|host| &host.settings)
+            .chain([&plan.settings])
+            .any(|it| it.non_empty(table::ARCHIVE_URL).is_some());
+        match self {
+            Self::Launch(_) if chain::root(out).join(super::LAUNCHED).exists() => refuse(
+                "this chain was launched before, and a second launch would fork it: use upgrade.sh, replace.sh or restore.sh",
+            ),
+            Self::Launch(_)
+                if common
+                    .skip
+                    .iter()
+                    .filter_map(|name| host(name))
+                    .any(|it| it.role != Role::Full && !it.is_spare) =>
+            {
+                refuse("--skip: a launch needs every voter")
+            }
+            Self::Replace { old, .. } if old.iter().any(|name| host(name).is_some()) => {
+                refuse("the plan still has a host that you name for removal: edit the plan first")
+            }
+            Self::Rotate(args) if !args.keep_key && plan.settings.value(table::ENGINE_KIND) == "kv" => {
+                refuse(
+                    "the key of a kv chain is permanent: --keep-key changes the passphrase and revokes certificates",
+                )
+            }
+            Self::Restore { backup: None, .. } | Self::Drill { .. } if !has_archive => {
+                refuse("the plan has no archive.url: add it, or restore with --backup")
+            }
+            Self::Drill { on: Some(name), .. }
+                if host(name).is_none_or(|host| host.role == Role::Witness) =>
+            {
+                refuse("--on must name a member or a full node of the plan")
+            }
+            Self::Restore { flags, .. } | Self::Drill { flags, .. } => {
+                Ok(Settings::gather(None, flags, &Env::default()).map(drop)?)
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The progress of an unfinished operation, in `progress/NAME.json`.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use baton_actors::signer::files::{self, FileError};
+use serde::{Deserialize, Serialize};
+
+use super::Operation;
+use super::steps::Step;
+use crate::exit::ExitError;
+use crate::keys::layout;
+use crate::logging::note;
+
+const MAX_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Journal {
+    #[serde(skip)]
+    path: PathBuf,
+    goal: String,
+    pub(super) began: String,
+    /// The hash of the program and the hosts' files after the last step.
+    inputs: String,
+    /// The hosts that were not in the cluster when a run began.
+    pub(super) joining: BTreeSet<String>,
+    /// The addresses of the plan's keys before a rotation.
+    pub(super) earlier_keys: Vec<String>,
+    done: Vec<Step>,
+}
+
+impl Journal {
+    /// Reads the journal of an interrupted run with the same goal, or begins one.
+    pub(super) fn open(out: &Path, operation: &Operation) -> Result<Self, ExitError> {
+        let (path, goal) =
+            (out.join("progress").join(operation.name()).with_extension("json"), operation.goal());
+        let found: Option<Self> = match files::read_public(&path, MAX_BYTES) {
+            Err(FileError::Missing { .. }) => None,
+            bytes => serde_json::from_slice(&bytes.map_err(ExitError::config)?).map_err(|error| {
+                ExitError::config(format!("{}: {error}; delete it to begin anew", path.display()))
+            })?,
+        };
+        let Some(found) = found.filter(|found| found.goal == goal) else {
+            return Ok(Self {
+                path,
+                goal,
+                began: format!("{:.0}", jiff::Timestamp::now()),
+                ..Self::default()
+            });
+        };
+        note(&format!("continuing the run of {}; to begin anew, delete {}", found.began, path.display()));
+        Ok(Self { path, ..found })
+    }
+
+    /// Forgets the steps that a changed plan or program has outdated.
+    pub(super) fn compare(&mut self, inputs: String) {
+        if self.inputs != inputs {
+            self.done.retain(|step| !step.depends_on_files());
+        }
+    }
+
+    pub(super) fn is_done(&self, step: &Step) -> bool {
+        self.done.contains(step)
+    }
+
+    /// Records a step durably.
+    pub(super) fn record(&mut self, step: &Step, inputs: String) -> Result<(), ExitError> {
+        self.done.push(step.clone());
+        self.inputs = inputs;
+        layout::write(&self.path, &serde_json::to_vec(self).map_err(ExitError::other)?)
+    }
+
+    /// Removes the journal. Any finished operation shows that the cluster runs, so a later restore must begin anew.
+    pub(super) fn close(&self) -> Result<(), ExitError> {
+        layout::remove(&self.path.with_file_name("restore.json"))?;
+        layout::remove(&self.path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_plan_repeats_restarts_but_makes_no_new_key() {
+        let text = r#"{"goal":"","began":"b","inputs":"a","joining":["n"],"earlier_keys":["k"],"done":["new_key",{"restart":"n"}]}"#;
+        let mut journal: Journal = serde_json::from_str(text).unwrap();
+        journal.compare("a".to_owned());
+        assert_eq!(serde_json::to_string(&journal).unwrap(), text);
+        journal.compare("b".to_owned());
+        assert_eq!(journal.done, [Step::NewKey]);
+    }
+}

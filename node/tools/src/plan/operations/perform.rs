@@ -1,0 +1,262 @@
+//! Carries out the steps. Those of a rotation are in `rotation`.
+
+use std::path::Path;
+use std::process::Stdio;
+
+use baton_runtime::backup::failed;
+
+use super::reach::{later, output};
+use super::steps::Step;
+use super::{Operation, Run, seats};
+use crate::admin::status::Status;
+use crate::backup::drill;
+use crate::config::value::show_duration;
+use crate::config::{Flags, table};
+use crate::exit::ExitError;
+use crate::keys::{Entry, Source, layout};
+use crate::logging::{note, print};
+use crate::plan::certificates::TLS_DIRECTORY;
+use crate::plan::file::Role;
+use crate::plan::names_in;
+use crate::plan::nodes::Node;
+use crate::this_thread;
+
+impl Run<'_> {
+    pub(super) fn perform(&self, step: &Step) -> Result<(), ExitError> {
+        match (step, self.operation) {
+            (Step::CheckEmpty(host), _) => self.check_empty(host),
+            (Step::CheckKey, _) => self.check_key(),
+            (Step::InstallFounder(host), _) => self.install(host, &["install", "--new-chain"]),
+            (Step::Start(host), _) => self.start(host),
+            (Step::Await(host), _) => self.await_node(host, "--history"),
+            (Step::Join(host), _) => self.install(host, &["install"]).and_then(|()| self.start_safely(host)),
+            (Step::Restart(host) | Step::Withdraw(host) | Step::Open(host), _) => {
+                self.install(host, &["install"])?;
+                self.start_safely(host)?;
+                self.await_node(host, "--caught-up")
+            }
+            (Step::Roster, _) => self.patiently(|| self.apply_roster()),
+            (Step::Seats, _) => self.patiently(|| self.assign_seats()),
+            (Step::NewAuthority, _) => self.replace_authority(),
+            (Step::NewPassphrase, _) => self.change_passphrase(),
+            (Step::CheckRotation, Operation::Rotate(args)) => self.check_rotation(args),
+            (Step::NewKey, Operation::Rotate(args)) => self.add_key(args),
+            (Step::Call, Operation::Rotate(args)) => self.call(args),
+            (Step::Retire, Operation::Rotate(args)) => self.retire(args),
+            (Step::Restore(host), Operation::Restore { backup, flags, .. }) => {
+                self.restore(host, backup.as_deref(), flags)
+            }
+            (Step::Drill(host), Operation::Drill { scratch, flags, .. }) => self.drill(host, scratch, flags),
+            (
+                Step::CheckRotation
+                | Step::NewKey
+                | Step::Call
+                | Step::Retire
+                | Step::Restore(_)
+                | Step::Drill(_),
+                _,
+            ) => {
+                unreachable!("only one operation has this step")
+            }
+        }
+    }
+
+    pub(super) fn node(&self, host: &str) -> &Node<'_> {
+        self.nodes.iter().find(|node| node.host.name == host).expect("steps name hosts of the plan")
+    }
+
+    pub(super) fn write_plan(&self) -> Result<(), ExitError> {
+        crate::plan::write(&self.operation.common().plan).map(drop)
+    }
+
+    /// Removes a directory in one step, because the plan takes one that exists as complete.
+    pub(super) fn discard(&self, directory: &Path) -> Result<(), ExitError> {
+        let bin = self.out.join(".discarded");
+        layout::remove(&bin)?;
+        if directory.exists() {
+            std::fs::rename(directory, &bin).map_err(failed("remove", directory))?;
+        }
+        layout::remove(&bin)
+    }
+
+    fn check_empty(&self, host: &str) -> Result<(), ExitError> {
+        if self.on(host, &["state"])?.trim() == "empty" {
+            return Ok(());
+        }
+        Err(ExitError::usage(format!(
+            "{host} has a store or a running node, and may hold the chain's last blocks: see docs/operate/recovery.md. \
+             If it has none, stop the node there, and empty /var/lib/baton"
+        )))
+    }
+
+    fn install(&self, host: &str, words: &[&str]) -> Result<(), ExitError> {
+        let findings = self.patiently(|| self.on(host, words))?;
+        findings.lines().for_each(|line| note(&format!("  {line}")));
+        Ok(())
+    }
+
+    fn start(&self, host: &str) -> Result<(), ExitError> {
+        self.on(host, &["restart"]).map(drop)
+    }
+
+    /// Starts a node, or restarts it once the cluster can spare it.
+    fn start_safely(&self, host: &str) -> Result<(), ExitError> {
+        let may_be_needed =
+            self.node(host).host.role != Role::Full && !self.operation.common().allow_downtime;
+        self.patiently(|| {
+            if !may_be_needed || self.on(host, &["state"])?.trim() != "running" {
+                return Ok(());
+            }
+            // A restored node is the only voter, and a new one knows none.
+            if self.query::<Status>(host, "cluster")?.members.iter().filter(|line| line.voter).count() > 1 {
+                self.wait(host, "--can-stop").map_err(|error| {
+                    ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))
+                })?;
+            }
+            Ok(())
+        })?;
+        self.start(host)
+    }
+
+    fn wait(&self, host: &str, condition: &str) -> Result<(), ExitError> {
+        self.baton(host, &["cluster", "wait", condition, "--timeout", "5s"]).map(drop)
+    }
+
+    /// Returns a node's `/status`, unless this machine cannot reach its RPC port.
+    pub(super) fn public_status(&self, host: &str) -> Option<serde_json::Value> {
+        this_thread().ok()?.block_on(drill::status(&self.node(host).dial(table::RPC_ADDRESS)?)).ok()
+    }
+
+    /// Ends a wait for a node that has exited for good.
+    fn check_alive(&self, host: &str) -> Result<(), ExitError> {
+        match self.on(host, &["state"])?.trim() {
+            "running" | "starting" => Ok(()),
+            _ => Err(ExitError::other(format!("{host} has stopped: see `journalctl -u baton` there"))),
+        }
+    }
+
+    fn await_node(&self, host: &str, condition: &str) -> Result<(), ExitError> {
+        self.patiently(|| {
+            self.check_alive(host)?;
+            if self.node(host).host.role != Role::Full {
+                return self.wait(host, condition);
+            }
+            match self.public_status(host) {
+                Some(status) if status["ready"] == true || self.status()?.paused.is_some() => {}
+                Some(status) => return Err(ExitError::retry_later(format!("{host}: {}", status["reasons"]))),
+                None => {
+                    note(&format!("  warning: cannot reach the RPC port of {host}: check that it follows"))
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn change(&self, status: &Status, words: &[&str]) -> Result<(), ExitError> {
+        print(&format!("  {}", self.baton(&status.node, &[words, &["--forward"]].concat()).map_err(later)?))
+    }
+
+    fn apply_roster(&self) -> Result<(), ExitError> {
+        let status = self.status()?;
+        // A leader refuses to revoke its own certificate.
+        if let Some(words) = seats::hand_off(self.plan, &status.members) {
+            self.change(&status, &words)?;
+        }
+        let statements = [self.plan.roster(), self.plan.revocations()].concat().join("\n");
+        self.baton(&status.node, &["cluster", "roster", &statements]).map(drop).map_err(later)
+    }
+
+    fn assign_seats(&self) -> Result<(), ExitError> {
+        let status = self.status()?;
+        if status.joint {
+            return Err(ExitError::retry_later("a change of the members is in progress"));
+        }
+        if let Some(words) = seats::next(self.plan, &status.members, &self.operation.common().skip) {
+            self.change(&status, &words)?;
+            return Err(ExitError::retry_later("the members have just changed"));
+        }
+        for line in seats::leavers(self.plan, &status.members) {
+            let text = format!(
+                "no host can take the vote of {}: add one to the plan, and run replace.sh",
+                line.name
+            );
+            match self.operation {
+                // A revoked voter does no harm, and the rotation is urgent.
+                Operation::Rotate(_) => note(&format!("  warning: {text}")),
+                _ => return Err(ExitError::config(text)),
+            }
+        }
+        let Operation::Replace { old, .. } = self.operation else { return Ok(()) };
+        let hosts = self.out.join("hosts");
+        names_in(&hosts)
+            .iter()
+            .filter(|name| old.contains(name))
+            .try_for_each(|name| self.discard(&hosts.join(name)))
+    }
+
+    /// Makes every earlier certificate worthless, so that a revocation that was erased from the bucket does no harm.
+    fn replace_authority(&self) -> Result<(), ExitError> {
+        let is_service = |key: &Entry| matches!(&key.source, Source::Service(it) if matches!(it.provider, baton_signers::Provider::Grpc(_)));
+        let has_other_issuer = |node: &Node<'_>| {
+            let settings = &node.config.settings;
+            !settings.value(table::RAFT_TLS_CA).starts_with(TLS_DIRECTORY)
+                || settings.setting(table::CONTROL_TLS_CA).is_set()
+        };
+        if self.members().any(has_other_issuer) || self.ring()?.entries().iter().any(is_service) {
+            note(
+                "  warning: kept the authority, which a signer service or another issuer may share: check the revocations \
+                 in `baton cluster roster` afterwards",
+            );
+            return Ok(());
+        }
+        let hosts = self.out.join("hosts");
+        let issued =
+            names_in(&hosts).into_iter().map(|name| hosts.join(name).join("home").join(TLS_DIRECTORY));
+        issued
+            .chain(["operators", "ca.next", "ca"].map(|name| self.out.join(name)))
+            .try_for_each(|it| self.discard(&it))?;
+        self.write_plan()
+    }
+
+    fn restore(&self, host: &str, backup: Option<&Path>, flags: &Flags) -> Result<(), ExitError> {
+        let settings = &self.node(host).config.settings;
+        let mut words = match backup {
+            Some(backup) => vec!["restore-backup".to_owned(), backup.display().to_string()],
+            None => {
+                let url = flags.0.get(table::ARCHIVE_URL.name).cloned();
+                vec!["restore".to_owned(), url.unwrap_or_else(|| settings.value(table::ARCHIVE_URL))]
+            }
+        };
+        words.extend(flags.0.iter().map(|(name, value)| format!("{}={value}", settings.get(name).key.env())));
+        if let Some(url) = settings.non_empty(table::RAFT_RECORD_URL) {
+            note(&format!(
+                "  warning: delete the vote record {url} now: with it, one old machine is a majority"
+            ));
+        }
+        self.install(host, &words.iter().map(String::as_str).collect::<Vec<_>>())?;
+        self.start(host)?;
+        self.patiently(|| {
+            self.check_alive(host)?;
+            let status: Status = self.query(host, "cluster")?;
+            if let Some(reason) = &status.paused {
+                note(&format!("  warning: the chain waits for `baton resume`: {reason}"));
+            } else if !status.members.iter().any(|line| line.producing) {
+                return Err(ExitError::retry_later(format!(
+                    "{host} does not produce yet: {}",
+                    status.reasons.join("; ")
+                )));
+            }
+            Ok(())
+        })
+    }
+
+    fn drill(&self, host: &str, scratch: &str, flags: &Flags) -> Result<(), ExitError> {
+        let timeout = show_duration(self.operation.common().timeout);
+        self.patiently(|| {
+            let mut command =
+                self.command(host, &["baton", "backup", "drill", scratch, "--timeout", &timeout]);
+            command.args(flags.0.iter().map(|(name, value)| format!("--{name}={value}")));
+            print(&output(host, command.stderr(Stdio::inherit()))?)
+        })
+    }
+}

@@ -1,0 +1,104 @@
+//! Runs commands on the hosts through `host.sh`, and waits for conditions.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::Run;
+use crate::admin::status::Status;
+use crate::exit::{ExitCode, ExitError};
+use crate::logging::note;
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two reports of the reason for a wait.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs a command, and returns its stdout. An error has the command's exit code, and its output unless that asks for a retry.
+pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitError> {
+    let output =
+        command.output().map_err(|error| ExitError::other(format!("cannot run {command:?}: {error}")))?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    let codes =
+        [ExitCode::Clean, ExitCode::Usage, ExitCode::Integrity, ExitCode::RetryLater, ExitCode::Config];
+    let code =
+        codes.into_iter().find(|code| output.status.code() == Some(*code as i32)).unwrap_or(ExitCode::Other);
+    let text = match code {
+        ExitCode::Clean => return Ok(stdout.into_owned()),
+        _ if stderr.is_empty() => output.status.to_string(),
+        ExitCode::RetryLater => stderr.lines().next_back().unwrap_or_default().to_owned(),
+        _ => format!("{stdout}{stderr}"),
+    };
+    Err(ExitError::new(code, format!("{place}: {}", text.trim().trim_start_matches("baton: "))))
+}
+
+/// Turns any failure into a reason to wait. The leader refuses many commands while a member lags.
+pub(super) fn later(error: ExitError) -> ExitError {
+    ExitError::retry_later(error.message)
+}
+
+impl Run<'_> {
+    pub(super) fn command(&self, host: &str, words: &[&str]) -> Command {
+        let mut command = Command::new("sh");
+        command.arg(self.out.join("host.sh")).arg(host).args(words).stdin(Stdio::null());
+        command.env("HOST_PROGRAM", self.operation.common().program.clone().unwrap_or_default());
+        command
+    }
+
+    /// Runs a verb of `host.sh`.
+    pub(super) fn on(&self, host: &str, words: &[&str]) -> Result<String, ExitError> {
+        output(host, &mut self.command(host, words))
+    }
+
+    /// Runs `baton` on a host.
+    pub(super) fn baton(&self, host: &str, words: &[&str]) -> Result<String, ExitError> {
+        self.on(host, &[&["baton"], words].concat())
+    }
+
+    /// Runs `baton GROUP status` on a host.
+    pub(super) fn query<T: DeserializeOwned>(&self, host: &str, group: &str) -> Result<T, ExitError> {
+        serde_json::from_str(&self.baton(host, &[group, "status", "--json"])?)
+            .map_err(|error| ExitError::other(format!("{host}: cannot read `baton {group} status`: {error}")))
+    }
+
+    /// Returns the status of the first member that has a leader and a quorum.
+    pub(super) fn status(&self) -> Result<Status, ExitError> {
+        let mut failures = vec![];
+        for name in self.members().map(|node| &node.host.name) {
+            failures.push(match self.query::<Status>(name, "cluster") {
+                // The name selects a host for later commands, so it must not come from the reply.
+                Ok(status) if status.leader.is_some() && status.spare_voters.is_some() => {
+                    return Ok(Status { node: name.clone(), ..status });
+                }
+                Ok(_) => ExitError::retry_later(format!("{name} has no leader")),
+                Err(error) => error,
+            });
+        }
+        let may_pass = failures.iter().any(|error| error.code == ExitCode::RetryLater);
+        let reasons: Vec<_> = failures.into_iter().map(|error| error.message).collect();
+        Err(ExitError::new(if may_pass { ExitCode::RetryLater } else { ExitCode::Other }, reasons.join("; ")))
+    }
+
+    /// Repeats an attempt while it fails with exit code 75, up to the timeout.
+    pub(super) fn patiently<T>(&self, attempt: impl Fn() -> Result<T, ExitError>) -> Result<T, ExitError> {
+        let (began, mut reported) = (Instant::now(), (Instant::now(), String::new()));
+        loop {
+            let reason = match attempt() {
+                Err(error)
+                    if error.code == ExitCode::RetryLater
+                        && began.elapsed() < self.operation.common().timeout =>
+                {
+                    error.message
+                }
+                result => return result,
+            };
+            if reported.0.elapsed() >= REPORT_INTERVAL && reported.1 != reason {
+                note(&format!("  waiting: {reason}"));
+                reported = (Instant::now(), reason);
+            }
+            #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
+            std::thread::sleep(RETRY_INTERVAL);
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! The steps of a rotation. The plan has each secret before any host, so a total loss at any moment can be restored.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use baton_messages::control::AccessRole;
+use baton_messages::types::Hash;
+
+use super::Run;
+use super::args::RotateArgs;
+use super::reach::{later, output};
+use crate::admin::keys::KeysStatus;
+use crate::config::table;
+use crate::exit::ExitError;
+use crate::keys::{Keyring, KeysError, Source, layout};
+use crate::logging::{note, print};
+use crate::plan::nodes::ETH_PORT;
+use crate::plan::secrets::{self, NEXT_PASSPHRASE, PASSPHRASE, STOLEN, WITHDRAWN};
+use crate::plan::{chain, names_in};
+
+/// Returns `baton keys WORDS` for this machine.
+fn local_keys(words: &[&str]) -> Result<Command, ExitError> {
+    let mut command = Command::new(std::env::current_exe().map_err(ExitError::other)?);
+    command.arg("keys").args(words);
+    Ok(command)
+}
+
+impl Run<'_> {
+    fn chain(&self) -> PathBuf {
+        chain::root(&self.out)
+    }
+
+    pub(super) fn ring(&self) -> Result<Keyring, ExitError> {
+        let config = chain::at(&self.chain(), &self.first_member()?.config)?;
+        Keyring::of(&config.files, &config.settings)
+    }
+
+    fn survey(&self) -> Result<KeysStatus, ExitError> {
+        self.query(&self.status()?.node, "keys")
+    }
+
+    /// Runs `baton keys rotate` on a member.
+    fn rotate_on_member(&self, address: &str, flag: &str) -> Result<String, ExitError> {
+        self.baton(&self.status()?.node, &["keys", "rotate", address, flag])
+    }
+
+    fn new_key(&self, args: &RotateArgs) -> Result<Hash, ExitError> {
+        let is_new = |key: &Hash| {
+            args.to.map_or(!self.journal.earlier_keys.contains(&key.to_string()), |to| to == *key)
+        };
+        self.ring()?.entries().iter().map(|entry| entry.address()).find(is_new).ok_or_else(|| {
+            ExitError::usage(format!(
+                "the plan lacks the new key: run `baton keys add --home {}`, and name it with --to",
+                self.chain().display()
+            ))
+        })
+    }
+
+    pub(super) fn check_key(&self) -> Result<(), ExitError> {
+        let (ring, proposer) = (self.ring()?, self.patiently(|| self.survey())?.signing.proposer.0);
+        if ring.entries().iter().all(|entry| proposer != entry.address().0) {
+            return Err(ExitError::config(format!(
+                "the plan lacks the proposer's key {}: use its newest copy, or run `baton keys add --home {}`",
+                hex::encode(proposer),
+                self.chain().display()
+            )));
+        }
+        secrets::check_passphrase(&self.chain(), &ring)
+    }
+
+    pub(super) fn check_rotation(&self, args: &RotateArgs) -> Result<(), ExitError> {
+        // A key file must not replace an external key by default.
+        if args.to.is_some() || !self.ring()?.needs_passphrase() {
+            self.new_key(args)?;
+        }
+        if let Some(file) = args.key_file.as_deref().filter(|file| *file != Path::new("-") && !file.exists())
+        {
+            return Err(ExitError::usage(format!("--key-file: {} does not exist", file.display())));
+        }
+        if self.plan.is_ethereum() {
+            // For the current key, this only reads the precompile.
+            self.patiently(|| {
+                self.rotate_on_member(&hex::encode(self.survey()?.signing.proposer.0), "--calldata")
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn change_passphrase(&self) -> Result<(), ExitError> {
+        self.operation.stolen().into_iter().try_for_each(|name| secrets::add(&self.chain(), STOLEN, name))?;
+        for directory in ["hosts", "operators"].map(|name| self.out.join(name)) {
+            let mut stolen = names_in(&directory)
+                .into_iter()
+                .filter(|name| self.plan.stolen.contains(&name.to_lowercase()));
+            stolen.try_for_each(|name| self.discard(&directory.join(name)))?;
+        }
+        if self.ring()?.needs_passphrase() {
+            secrets::create_passphrase(&self.chain().join(NEXT_PASSPHRASE))?;
+        }
+        self.write_plan()
+    }
+
+    pub(super) fn add_key(&self, args: &RotateArgs) -> Result<(), ExitError> {
+        if self.new_key(args).is_err() {
+            let mut add = local_keys(&["add", "--generate", "--home"])?;
+            add.arg(self.chain()).arg("--signer.passphrase_file").arg(self.chain().join(PASSPHRASE));
+            add.args(self.operation.common().plan.insecure_fast_kdf.then_some("--insecure-fast-kdf"));
+            output("the plan", &mut add)?;
+        }
+        self.write_plan()?;
+        print(&format!("  the new key is {}\n", self.new_key(args)?))
+    }
+
+    pub(super) fn call(&self, args: &RotateArgs) -> Result<(), ExitError> {
+        let new = self.new_key(args)?;
+        let address = new.to_string();
+        self.patiently(|| self.rotate_on_member(&address, "--check").map_err(later))?;
+        match &args.key_file {
+            _ if !self.plan.is_ethereum() => {
+                print(&format!("  make your engine name {new} as the next proposer\n"))?
+            }
+            Some(file) => self.patiently(|| self.send(&address, file, args))?,
+            None => {
+                let call = self.patiently(|| self.rotate_on_member(&address, "--calldata"))?;
+                if !call.is_empty() {
+                    print(&format!("  send this call for {new} from the proposer admin's account:\n{call}"))?;
+                }
+            }
+        }
+        let member = self.patiently(|| {
+            let status = self.status()?;
+            match status.signing.and_then(|signing| signing.signed) {
+                Some(block) if block.proposer.0 == new.0 => Ok(status.node),
+                _ if status.paused.is_some() => {
+                    Err(ExitError::retry_later("the call needs a block: run `baton resume`"))
+                }
+                _ => Err(ExitError::retry_later(format!(
+                    "the admin's call has not made {new} the proposer yet"
+                ))),
+            }
+        })?;
+        let tip = &self.public_status(&member).unwrap_or_default()["tip"];
+        let block = tip["hash"].as_str().map(|hash| format!(", and its block {}:{hash}", tip["height"]));
+        print(&format!("  announce the new key {new}{}\n", block.unwrap_or_default()))
+    }
+
+    /// Sends the call from this machine, so that no member sees the admin's key.
+    fn send(&self, address: &str, key_file: &Path, args: &RotateArgs) -> Result<(), ExitError> {
+        let (member, balancer) = (self.node(&self.status()?.node), &self.plan.balancer);
+        let port = balancer.listen.as_ref().and_then(|listen| listen.rsplit(':').next()?.parse().ok());
+        let front =
+            balancer.addresses.first().map(|ip| std::net::SocketAddr::new(*ip, port.unwrap_or(ETH_PORT)));
+        let eth = front.map(|front| front.to_string()).or_else(|| member.dial(table::ETH_ADDRESS));
+        let url = args.rpc_url.clone().or(eth.map(|eth| format!("http://{eth}")));
+        let admins = self.plan.operators.roles.iter().filter(|(_, role)| **role >= AccessRole::Admin);
+        let tls = admins
+            .map(|(name, _)| self.out.join("operators").join(name))
+            .find(|it| it.join("client.key").exists());
+        let (Some(url), Some(control), Some(tls)) = (url, member.dial(table::CONTROL_ADDRESS), tls) else {
+            return Err(ExitError::usage(
+                "--key-file needs the control API, an admin's certificate in the plan, and --rpc-url: omit it to get the call",
+            ));
+        };
+        let mut rotate =
+            local_keys(&["rotate", address, "--rpc-url", &url, "--remote", &control, "--remote-tls"])?;
+        output("the call", rotate.arg(tls).arg("--key-file").arg(key_file).stdin(Stdio::inherit())).map(drop)
+    }
+
+    pub(super) fn retire(&self, args: &RotateArgs) -> Result<(), ExitError> {
+        let new = self.new_key(args)?;
+        self.patiently(|| {
+            let status = self.survey()?;
+            let needed: Vec<_> =
+                status.members.iter().flat_map(|it| &it.keys).filter(|key| key.needed).collect();
+            match !needed.is_empty() && needed.iter().all(|key| key.address.0 == new.0) {
+                true => Ok(()),
+                false => Err(ExitError::retry_later("DA has not included the old key's last blocks yet")),
+            }
+        })?;
+        let is_old = |key: Hash| key != new && self.journal.earlier_keys.contains(&key.to_string());
+        for entry in self.ring()?.entries().iter().filter(|entry| is_old(entry.address())) {
+            let address = entry.address().to_string();
+            if entry.source == Source::File {
+                let copy = self.out.join("retired").join(&address);
+                for (directory, name) in [(&entry.directory, layout::KEY_FILE), (&self.chain(), PASSPHRASE)] {
+                    let bytes =
+                        baton_actors::signer::files::read_private(&directory.join(name), layout::MAX_BYTES);
+                    layout::write(&copy.join(name), &bytes.map_err(KeysError::from)?)?;
+                }
+                note(&format!("  kept the old key in {}, for `baton da repost`", copy.display()));
+            }
+            secrets::add(&self.chain(), WITHDRAWN, format!("key {address}"))?;
+            output("the plan", local_keys(&["retire", &address, "--home"])?.arg(self.chain()))?;
+        }
+        self.write_plan()
+    }
+}

@@ -1,0 +1,135 @@
+//! The steps of each operation, in their order. Nothing here reaches a host.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Operation, seats};
+use crate::admin::status::Line;
+use crate::plan::file::{Host, Role};
+
+/// One step, with the name of its host. `Display` describes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Step {
+    CheckEmpty(String),
+    CheckKey,
+    CheckRotation,
+    InstallFounder(String),
+    Start(String),
+    Await(String),
+    Join(String),
+    Restart(String),
+    Roster,
+    Seats,
+    NewPassphrase,
+    NewKey,
+    Call,
+    Retire,
+    Withdraw(String),
+    NewAuthority,
+    Restore(String),
+    Open(String),
+    Drill(String),
+}
+
+impl Step {
+    /// Returns whether the step must be repeated after a change of the plan or the program.
+    pub(super) const fn depends_on_files(&self) -> bool {
+        use Step::{Await, InstallFounder, Join, Open, Restart, Roster, Seats, Start, Withdraw};
+        matches!(
+            self,
+            InstallFounder(_)
+                | Start(_)
+                | Await(_)
+                | Join(_)
+                | Restart(_)
+                | Roster
+                | Seats
+                | Withdraw(_)
+                | Open(_)
+        )
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CheckEmpty(host) => write!(f, "check that {host} has no store"),
+            Self::CheckKey => write!(f, "check that the plan has the chain's key"),
+            Self::CheckRotation => write!(f, "check that the chain can rotate"),
+            Self::InstallFounder(host) => write!(f, "install {host}"),
+            Self::Start(host) => write!(f, "start {host}"),
+            Self::Await(host) => write!(f, "wait until {host} has caught up"),
+            Self::Join(host) => write!(f, "install and start {host}"),
+            Self::Restart(host) => write!(f, "update and restart {host}"),
+            Self::Roster => write!(f, "put the plan's roster and revocations into force"),
+            Self::Seats => write!(f, "give the votes to the plan's hosts"),
+            Self::NewPassphrase => write!(f, "store stolen names and a new passphrase in the plan"),
+            Self::NewKey => write!(f, "store a new key in the plan"),
+            Self::Call => write!(f, "let the admin name the new key"),
+            Self::Retire => write!(f, "retire the old key in the plan, once DA has its blocks"),
+            Self::Withdraw(host) => write!(f, "take the old key from {host}, and restart it"),
+            Self::NewAuthority => write!(f, "replace the authority and all certificates in the plan"),
+            Self::Restore(host) => write!(f, "restore the chain on {host}"),
+            Self::Open(host) => write!(f, "restart {host} with the plan's settings"),
+            Self::Drill(host) => write!(f, "restore the archive into a scratch directory on {host}"),
+        }
+    }
+}
+
+/// Orders a rolling restart: members in trouble, which the others would wait for, then learners, followers, the leader,
+/// and full nodes.
+pub(super) fn restart_rank(line: Option<&Line>) -> impl Ord + use<> {
+    (line.is_none(), line.map(|line| (seats::is_fit(line), line.voter, line.role == "leader")))
+}
+
+/// Lists an operation's steps. A restore begins on `first`, and `joining` has the hosts that the cluster lacked.
+pub(super) fn list(
+    operation: &Operation,
+    hosts: &[&Host],
+    first: &str,
+    joining: &BTreeSet<String>,
+) -> Vec<Step> {
+    let each = |step: fn(String) -> Step, is_meant: &dyn Fn(&Host) -> bool| -> Vec<Step> {
+        hosts.iter().filter(|host| is_meant(host)).map(|host| step(host.name.clone())).collect()
+    };
+    let grow = |is_new: &dyn Fn(&Host) -> bool| {
+        [vec![Step::Roster], each(Step::Join, is_new), each(Step::Await, is_new), vec![Step::Seats]].concat()
+    };
+    let is_new = |host: &Host| joining.contains(&host.name);
+    let restarts = each(Step::Restart, &|host| !is_new(host));
+    match operation {
+        Operation::Launch(_) => [Step::CheckEmpty, Step::InstallFounder, Step::Start, Step::Await]
+            .map(|step| each(step, &|_| true))
+            .concat(),
+        Operation::Upgrade { .. } => restarts,
+        Operation::Replace { .. } => [vec![Step::CheckKey], grow(&is_new), restarts].concat(),
+        Operation::Rotate(args) => {
+            let mut steps = vec![Step::CheckKey];
+            steps.extend((!args.keep_key).then_some(Step::CheckRotation));
+            steps.push(Step::NewPassphrase);
+            steps.extend((!args.keep_key && args.to.is_none()).then_some(Step::NewKey));
+            steps.extend(grow(&is_new).into_iter().chain(restarts));
+            if !args.keep_key {
+                steps.extend([Step::Call, Step::Retire]);
+                steps.extend(each(Step::Withdraw, &|host| host.role == Role::Member));
+            }
+            steps
+        }
+        Operation::Restore { .. } => [
+            each(Step::CheckEmpty, &|host| host.role != Role::Full),
+            vec![Step::NewAuthority, Step::Restore(first.to_owned()), Step::Open(first.to_owned())],
+            grow(&|host| host.role != Role::Full && host.name != first),
+            each(Step::Restart, &|host| host.role == Role::Full),
+        ]
+        .concat(),
+        Operation::Drill { on, .. } => {
+            let able = hosts.iter().filter(|host| host.role != Role::Witness);
+            let idlest = able.max_by_key(|host| (host.is_spare, host.role == Role::Full));
+            let host = on.as_ref().or(idlest.map(|host| &host.name)).map_or(first, String::as_str);
+            vec![Step::CheckKey, Step::Drill(host.to_owned())]
+        }
+    }
+}
