@@ -22,6 +22,7 @@ use baton_messages::engine::{
 use baton_messages::hint::ShareHint;
 use baton_messages::history::EngineHistory;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::pace::{self, StepTimed};
 use baton_messages::types::Height;
 pub use baton_ports::engine::{
     Activity, Execution, ImportProgress, ImportStep, Importer, Metrics, Sharing, Working, import_records, kv,
@@ -108,6 +109,9 @@ pub struct Engine {
     history: Option<Arc<dyn EngineHistory>>,
     health: Health,
     patience: Patience,
+    timed: Option<Recipient<StepTimed>>,
+    /// The duration of the last build since a block was executed.
+    built_in: Duration,
     /// Number of calls begun.
     calls: u64,
     /// Snapshot settings. `None` if this node has no snapshots.
@@ -120,6 +124,9 @@ pub struct Engine {
     /// Set by `Shutdown`. The node closes the store next.
     is_stopped: bool,
 }
+
+/// The name of the call that builds a block.
+const BUILD: &str = "build_block";
 
 /// A queued request.
 struct Job {
@@ -191,12 +198,21 @@ impl Engine {
             hints: Hints::default(),
             health: Health::default(),
             patience: Patience::default(),
+            timed: None,
+            built_in: Duration::ZERO,
             calls: 0,
             snapshots: None,
             completing: None,
             importing: Importing::default(),
             is_stopped: false,
         }
+    }
+
+    /// Reports the time of each block to `timed`.
+    #[must_use]
+    pub fn timed_by(mut self, timed: Option<Recipient<StepTimed>>) -> Self {
+        self.timed = timed;
+        self
     }
 
     /// Extends the timeouts of engine calls while the engine works.
@@ -236,12 +252,15 @@ impl Engine {
                     reply.send(answer);
                     return Step::Answered(execution);
                 }
-                let future = call(execution);
+                let (began, future) = (Instant::now(), call(execution));
                 Step::Call(Box::pin(async move {
                     let (execution, answer) = future.await;
                     let finish: Finish = Box::new(move |this, ctx| {
                         if name != NEXT_PROPOSER || this.health.hung().is_some() {
                             this.health.answered(answer.as_ref().err());
+                        }
+                        if name == BUILD {
+                            this.built_in = began.elapsed();
                         }
                         end(this, ctx, &answer);
                         reply.send(answer);
@@ -369,6 +388,9 @@ impl Engine {
             }
         };
         self.health.executed();
+        // An engine that executes while it builds only stores the result here.
+        pace::Step::Engine
+            .report(began.elapsed().max(std::mem::take(&mut self.built_in)), self.timed.as_ref());
         self.metrics.duration.observe(began.elapsed().as_secs_f64());
         self.set_height_gauge(executed.height);
         self.metrics.blocks.inc();

@@ -19,6 +19,7 @@ use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
+use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{
     DaEvidence, GetDaEvidence, HeaderSeen, SurveyTips, TipDoubted, TipReport, TipSurvey,
@@ -77,6 +78,8 @@ pub struct Setup {
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
     pub doubt: Recipient<TipDoubted>,
+    /// Takes the warning of a fork.
+    pub fork: Recipient<ReasonsFound>,
     /// Refuses transactions during a lasting doubt, or during any if the node waits for DA. A single node or a new
     /// cluster has a leader even then.
     pub intake: Recipient<TipDoubted>,
@@ -110,7 +113,8 @@ pub struct Lookout {
     told: Option<TipDoubted>,
     doubt_log: LogThrottle,
     suspects: BTreeMap<Height, HeaderSeen>,
-    forked_at: Option<Timestamp>,
+    /// The time and height of the last fork.
+    forked_at: Option<(Timestamp, Height)>,
     has_diverged: bool,
 }
 
@@ -121,7 +125,7 @@ impl Lookout {
     pub fn new(setup: Setup, links: Links, world: World, store: Store) -> Self {
         let reader = store.reader();
         Self {
-            forked_at: reader.evidence().iter().map(|evidence| evidence.found).max(),
+            forked_at: reader.evidence().iter().map(|it| (it.found, it.height)).max(),
             setup,
             links,
             world,

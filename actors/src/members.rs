@@ -19,6 +19,7 @@ pub(crate) mod pledge;
 pub(crate) mod process_voter;
 pub(crate) mod query;
 pub(crate) mod question;
+pub(crate) mod reasons;
 pub(crate) mod record;
 pub mod removal;
 pub(crate) mod services;

@@ -29,6 +29,7 @@ mod report_pace;
 mod requests;
 pub mod retention;
 mod roster;
+mod round_trips;
 mod serve;
 mod settings_record;
 mod state_watch;

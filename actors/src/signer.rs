@@ -21,9 +21,10 @@ mod signing;
 use std::fmt;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, MessageResult};
+use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_messages::chain::{Block, Header, SignedHeader};
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::pace::{Step, StepTimed};
 use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignError, SignerView};
 use baton_messages::types::{Grant, Hash, Height, Timestamp};
 pub use baton_ports::signer::{FileGuard, access, files, slot};
@@ -78,6 +79,7 @@ pub struct Signer {
     audit: Box<dyn Audit>,
     now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
     metrics: Metrics,
+    timed: Option<Recipient<StepTimed>>,
     /// The guard, once it has been read successfully.
     guard: Option<Guard>,
     /// The reason why the guard check failed. Nothing is signed while this is set.
@@ -117,6 +119,7 @@ impl Signer {
             audit,
             now,
             metrics,
+            timed: None,
             guard: None,
             refusal: None,
             trouble: None,
@@ -129,6 +132,13 @@ impl Signer {
             error!(%error, "guard check failed: this node signs nothing");
         }
         signer
+    }
+
+    /// Reports the times of the guard and of external keys to `timed`.
+    #[must_use]
+    pub fn timed_by(mut self, timed: Option<Recipient<StepTimed>>) -> Self {
+        self.timed = timed;
+        self
     }
 
     fn check(&mut self, progress: &Progress) -> Result<(), SignError> {
@@ -270,6 +280,7 @@ impl Signer {
             written = written.and_then(|()| self.guard_store.sync());
         }
         written.map_err(|error| SignError::Guard(error.to_string()))?;
+        Step::Guard.report(begun.elapsed(), self.timed.as_ref());
         self.metrics.guard_write.observe(begun.elapsed().as_secs_f64());
         self.guard()?.written(record);
         Ok(())

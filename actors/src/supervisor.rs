@@ -5,8 +5,9 @@
 //! `Condition`). Its outputs are grants for the producers, commands for Raft, and this node's own status
 //! report.
 //!
-//! The rules are in submodules: grants in [`plan`], candidacy in [`election`], hand-offs in [`handoff`], and
-//! stall detection in [`watchdog`]. Losing leadership never ends the process (P8).
+//! The rules are in submodules: the choice of leader and voters in `policy`, grants in [`plan`], candidacy in
+//! [`election`], hand-offs in [`handoff`], and stall detection in [`watchdog`].
+//! Losing leadership never ends the process (P8).
 
 mod control;
 pub mod da;
@@ -16,12 +17,14 @@ mod handlers;
 pub mod handoff;
 mod leading;
 mod metrics;
+mod pace;
 pub mod peers;
 pub mod plan;
-mod repair;
+mod policy;
 mod roster;
 mod settings;
 mod spans;
+mod standing;
 mod takeover;
 pub mod timeline;
 mod verdict;
@@ -30,7 +33,6 @@ pub mod watchdog;
 #[doc(hidden)]
 pub use self::eligibility_log as outlook;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
@@ -40,6 +42,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::engine::Work;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::reason::Kind;
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, LeadershipAudited, StartProducing};
@@ -64,7 +67,7 @@ use plan::{Action, Part, Plan};
 pub use takeover::Takeover;
 use takeover::takeover_obstacle;
 use timeline::Timeline;
-use watchdog::{ABDICATION_PAUSE, Abdication, HeartbeatPause, StallWatch, StorageWatch};
+use watchdog::{ABDICATION_PAUSE, HeartbeatPause, StallWatch, StorageWatch};
 
 /// A named factory for an actor that runs only while this node holds a grant.
 pub struct Producer {
@@ -212,15 +215,17 @@ pub struct Supervisor {
     running: Vec<Child>,
     began: Instant,
     plan: Plan,
-    /// The reasons that each periodic check has last found.
-    checks: BTreeMap<Check, Vec<String>>,
+    /// The kinds that the metrics show.
+    exported: Option<Vec<Kind>>,
+    /// The tip and the time of this node's last stall, while the chain has not grown since.
+    stalled_at: Option<(Height, Moment)>,
+    pace: Option<pace::Pace>,
     peers: Peers,
     gate: Gate,
     storage: StorageWatch,
     stall: StallWatch,
-    abdication: Abdication,
     da: DaWatch,
-    turns: da::Turns,
+    posting: da::Posting,
     roster: roster::Upkeep,
     silence: HeartbeatPause,
     /// The disk space that the disk watch last reported.
@@ -233,8 +238,6 @@ pub struct Supervisor {
     leader_settings: Option<Hash>,
     /// The difference between this node's rules and the record.
     conflict: Option<Conflict>,
-    /// The error of this node's clock, while it is the outlier.
-    clock_trouble: Option<String>,
     /// The lookout's last verdict.
     doubt: TipDoubted,
     hand_over: Option<HandOver>,
@@ -255,8 +258,6 @@ pub struct Supervisor {
     waits_for: Option<String>,
     /// Throttles the warning that no member can take over.
     obstacle_log: LogThrottle,
-    /// Throttles the log line which reports that no other member has a better DA connection.
-    da_log: LogThrottle,
     /// Decides when to log changes of this node's eligibility.
     eligibility_log: EligibilityLog,
     /// Summary of the last status report sent to the other members.
@@ -325,14 +326,15 @@ impl Supervisor {
             running: Vec::new(),
             began: Instant::now(),
             plan,
-            checks: BTreeMap::new(),
+            exported: None,
+            stalled_at: None,
+            pace: None,
             peers: Peers::default(),
             gate: Gate::new(times),
             storage: StorageWatch::new(config.disk_limit),
             stall: StallWatch::new(config.stalled_after, times.election_max * ABDICATION_PAUSE),
-            abdication: Abdication::new(times),
             da: DaWatch::new(config.da_limit, config.da_every),
-            turns: da::Turns::default(),
+            posting: da::Posting::default(),
             roster: roster::Upkeep::default(),
             silence: HeartbeatPause::new(times),
             space: baton_messages::cluster::DiskSpace::Enough,
@@ -341,7 +343,6 @@ impl Supervisor {
             leader: None,
             leader_settings: None,
             conflict: None,
-            clock_trouble: None,
             doubt: TipDoubted::default(),
             hand_over: None,
             hand_overs: 0,
@@ -350,7 +351,6 @@ impl Supervisor {
             unfit_since: None,
             waits_for: None,
             obstacle_log: LogThrottle::default(),
-            da_log: LogThrottle::default(),
             eligibility_log: EligibilityLog::default(),
             last_summary: None,
             pause: None,
@@ -483,14 +483,7 @@ impl Supervisor {
     }
 
     fn health(&mut self, part: Part, trouble: Option<String>, ctx: &mut Context<Self>) {
-        match &trouble {
-            Some(trouble) => debug!(part = part.name(), %trouble, "unhealthy"),
-            None => debug!(part = part.name(), "healthy"),
-        }
-        let actions = self.plan.health_changed(part, trouble);
-        self.metrics.in_trouble(self.plan.parts());
-        self.act(actions, ctx);
-        self.review(ctx);
+        self.found(part.kind(), trouble, ctx);
     }
 
     /// Applies a watchdog's result if it reports a change.
@@ -536,13 +529,15 @@ impl Supervisor {
         }
         let busy_for = (self.sources.busy_for)();
         let mut hangs = self.storage.look(now, busy_for);
-        if hangs.is_none() && self.leads().is_some() && self.best(handoff::Why::Unfit).is_err() {
+        let is_recovering = hangs.is_none() && self.storage.is_in_trouble();
+        if is_recovering && self.leads().is_some() && self.best(handoff::Why::Unfit).is_err() {
             hangs = self.storage.answers(busy_for);
         }
         self.health_if_changed(Part::Storage, hangs, ctx);
         let may = self.plan.grant().is_some() && self.plan.pause().is_none();
         let due = may && self.due && !self.lease_lapsed() && self.finishing.is_none();
         let stalls = self.stall.look(now, due, self.plan.tip());
+        self.remember_stall(ctx);
         self.health_if_changed(Part::Progress, stalls, ctx);
         let lacks = self.sources.reader.complete_from() > self.sources.reader.initial_height();
         let lacks =
@@ -563,10 +558,11 @@ impl Supervisor {
         }
         self.review_takeover(ctx);
         self.review_settings(ctx);
-        self.metrics.in_trouble(self.plan.parts());
+        self.export_kinds();
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
         self.review_da(ctx);
+        self.review_pace(ctx);
         self.review_roster(ctx);
         self.review(ctx);
         self.report_status();
@@ -640,7 +636,7 @@ impl Supervisor {
         let position = self.position();
         let is_caught_up = leader_stopped && self.plan.executed() == position.tip;
         StatusSummary {
-            eligible: self.reasons().is_empty(),
+            eligible: self.is_in_order(),
             producing: self.plan.grant().is_some(),
             closing: self.closing,
             silent: self.silence.is_on(),
@@ -669,9 +665,8 @@ pub use self::NOT_A_VOTER as NO_SAY;
 /// the differences.
 pub const DIFFERS: &str = "this node's settings differ from the cluster's";
 
-/// Begins the problem of a member whose new connections reach a majority only with the leader. It can take a hand-off.
 #[doc(hidden)]
-pub const NEEDS_LEADER: &str = "if the leader fails, ";
+pub use baton_ports::health::NEEDS_LEADER;
 
 /// Maximum number of reasons in a status report.
 const MAX_REASONS: usize = 8;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::chain::{Block, Signer};
 use crate::control::Principal;
+use crate::reason::Kind;
 use crate::sequencer::Receipt;
 use crate::signer::KeyView;
 use crate::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tx};
@@ -44,8 +45,7 @@ pub struct Condition {
     pub boot: u64,
     /// The member's current term.
     pub term: Term,
-    /// The reasons why the member cannot produce blocks, or empty if it can. There are at most eight reasons,
-    /// each up to 200 bytes long.
+    /// The member's [reasons](crate::reason). There are at most eight, each up to 200 bytes long.
     pub reasons: Vec<String>,
     /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
@@ -95,7 +95,12 @@ impl Condition {
     /// Returns whether the member can produce blocks.
     #[must_use]
     pub fn is_eligible(&self) -> bool {
-        self.reasons.is_empty() && !self.witness && !self.closing
+        self.kinds().all(Kind::is_warning) && !self.witness && !self.closing
+    }
+
+    /// Returns the kinds of the member's reasons.
+    pub fn kinds(&self) -> impl Iterator<Item = Kind> + Clone + '_ {
+        Kind::all_of(&self.reasons)
     }
 }
 

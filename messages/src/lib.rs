@@ -14,9 +14,9 @@ pub mod command;
 mod commitment;
 pub mod control;
 pub mod da;
+pub mod da_limit;
 #[doc(hidden)]
 pub mod da_network;
-pub mod da_limit;
 pub mod engine;
 pub mod epoch;
 pub mod executor;
@@ -27,6 +27,7 @@ pub mod hint;
 pub mod history;
 pub mod mutation;
 pub mod p2p;
+pub mod pace;
 pub mod raft;
 pub mod reads;
 pub mod reason;

@@ -15,10 +15,14 @@ pub enum Effect {
     Stops,
     /// The member cannot produce blocks.
     Produces,
+    /// The member's last term ended without blocks. A leader that stalls too does not hand over to it.
+    Stalls,
     /// The member may fail to start as leader. A running leader is unaffected.
     TakesOver,
     /// The member cannot post to DA.
     Posts,
+    /// The member failed to post in its last term, and only another term can test it.
+    Unproven,
     /// The member cannot keep the block time.
     Pace,
     /// A failover cannot count on the member's vote.
@@ -116,14 +120,18 @@ table! {
     Signer "signer" as Signer, [Stops Produces Serves], Own, OnRepair, "The node is ending with exit code 70";
     Guard "guard" as Guard, [Produces Serves], Own, OnRecovery, "The guard refuses to sign";
     Key "key" as Key, [Produces], Own, OnRepair, "A needed key is missing, or its signer is unavailable";
-    Progress "progress" as Progress, [Produces Serves], Own, InTime, "A due block was not produced";
+    Progress "progress" as Progress, [Produces Stalls Serves], Own, OnRecovery, "A due block was not produced";
+    Stalled "stalled", [Stalls], Own, InTime, "No block has followed since the member stalled as leader";
     Settings "settings" as Settings, [Advisory], Own, ByItself, "The settings differ from the cluster's";
     Rules "rules" as Rules, [Stops Produces Serves], Own, OnRecovery, "The next block's rules are not the cluster's";
     Witness "witness" as Witness, [Stops Produces], Own, Never, "The node has no engine and no key";
     Vote "vote" as Vote, [Produces Votes Serves], Own, OnRecovery, "The node was removed, or its disk was rolled back";
     Connections "connections" as Connections, [TakesOver Votes], Own, OnRepair, "New connections reach no majority";
     Majority "majority" as Connections, [Votes], Own, OnRepair, "New connections reach a majority only with the leader";
-    Da "da" as Da, [Posts], Own, OnRepair, "The DA node fails or lags, or the account cannot pay";
+    Da "da" as Da, [Posts], Own, OnRepair, "A follower's DA node fails, or its account cannot pay one fee, while the leader posts";
+    DaNode "da-node" as Da, [Posts], Own, OnRecovery, "Blocks waited for the member's DA node, which fails or lags while another works";
+    Refused "refused" as Da, [Posts], Own, InTime, "DA took no block from the member, and none from another since";
+    Unproven "unproven", [Unproven], Own, InTime, "DA took no block from the member, but took its successor's";
     Clock "clock" as Settings, [Advisory], Own, OnRecovery, "The clock is wrong";
     Slow "slow" as Settings, [Pace], Own, OnRecovery, "The disk, engine, signer or link is too slow for the block time";
     Deadline "deadline", [], Own, OnRepair, "Something expires or fills up soon";
@@ -159,14 +167,30 @@ impl Kind {
 
     /// Returns whether the table lists `effect` for this kind.
     #[must_use]
-    pub fn has(self, effect: Effect) -> bool {
-        self.row().effects.contains(&effect)
+    pub const fn has(self, effect: Effect) -> bool {
+        let mut effects = self.row().effects;
+        while let [first, rest @ ..] = effects {
+            if *first as u8 == effect as u8 {
+                return true;
+            }
+            effects = rest;
+        }
+        false
     }
 
     /// Returns whether a member with this reason is not eligible.
     #[must_use]
     pub fn is_obstacle(self) -> bool {
         [Effect::Produces, Effect::TakesOver, Effect::Posts, Effect::Votes].into_iter().any(|it| self.has(it))
+    }
+
+    /// Returns whether an operator's hand-off to a member with this reason is refused, because the lead would
+    /// move on at once. A reason that ends in time is a memory of an earlier term, which a new term clears.
+    #[must_use]
+    pub fn refuses_hand_off(self) -> bool {
+        let Row { effects, scope, ends, .. } = self.row();
+        let weighs = effects.iter().any(|effect| !matches!(effect, Effect::Votes | Effect::Serves));
+        self.has(Effect::Produces) || (weighs && scope == Scope::Own && ends != Ends::InTime)
     }
 
     /// Returns whether this kind has no effect.

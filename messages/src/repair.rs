@@ -13,6 +13,8 @@ pub enum Repair {
     Readmit(MemberId),
     /// Give a silent voter's vote to a learner, in one joint change. The voter becomes a learner.
     Swap { old: MemberId, new: MemberId },
+    /// Like `Swap`, for a voter that replies: it is sick, or holds the vote of a preferred member.
+    Relieve { old: MemberId, new: MemberId },
     /// Remove a silent learner.
     Forget(MemberId),
 }

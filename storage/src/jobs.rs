@@ -374,6 +374,8 @@ impl JobRunner {
                         false => Err(StoreError::reopened()),
                     }
                 });
+                let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
+                runner.counters.last_fsync_nanos.store(nanos, Ordering::Relaxed);
                 *lock(&runner.counters.busy_since) = None;
                 lock(&runner.queue).sync_pending = false;
                 runner.finish(group, &result);

@@ -18,7 +18,7 @@ pub struct Stats {
     pub jobs: u64,
     /// Number of jobs currently queued.
     pub queue_length: u64,
-    /// Duration of the last sync. Zero in simulations (`Completion::Inline`), which do not measure syncs.
+    /// Duration of the last sync. In simulations (`Completion::Inline`), only a simulated delay counts.
     pub last_fsync: Duration,
     /// Time spent writing groups that contain log entries.
     pub append: Duration,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use actix::Message;
+use baton_messages::reason::{Effect, Ends, Kind};
 
 /// Lower bound for the time without a message after which a member is silent.
 pub const MIN_SILENCE: Duration = Duration::from_secs(1);
@@ -14,7 +15,11 @@ pub const CAUGHT_UP_DA_LAG: u64 = 3;
 /// its disk was rolled back.
 pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 
-/// A component or precondition whose failure makes this node ineligible.
+/// Begins the text of [`Kind::Majority`]. Release fef9ebf8 recognises that reason by these words.
+#[doc(hidden)]
+pub const NEEDS_LEADER: &str = "if the leader fails, ";
+
+/// A component or precondition whose failure makes this node ineligible. Each stands for a [`Kind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     /// Raft and its store.
@@ -70,22 +75,28 @@ impl Part {
     /// Returns the label used in logs, metrics and status output.
     #[must_use]
     pub const fn name(self) -> &'static str {
+        self.kind().name()
+    }
+
+    /// Returns the kind of this component's reasons.
+    #[must_use]
+    pub const fn kind(self) -> Kind {
         match self {
-            Self::Raft => "raft",
-            Self::Engine => "engine",
-            Self::Execution => "execution",
-            Self::Disk => "disk",
-            Self::Storage => "storage",
-            Self::Bodies => "bodies",
-            Self::Takeover => "takeover",
-            Self::Signer => "signer",
-            Self::Guard => "guard",
-            Self::Key => "key",
-            Self::Progress => "progress",
-            Self::Settings => "settings",
-            Self::Rules => "rules",
-            Self::Witness => "witness",
-            Self::Vote => "vote",
+            Self::Raft => Kind::Raft,
+            Self::Engine => Kind::Engine,
+            Self::Execution => Kind::Execution,
+            Self::Disk => Kind::Disk,
+            Self::Storage => Kind::Storage,
+            Self::Bodies => Kind::Bodies,
+            Self::Takeover => Kind::Takeover,
+            Self::Signer => Kind::Signer,
+            Self::Guard => Kind::Guard,
+            Self::Key => Kind::Key,
+            Self::Progress => Kind::Progress,
+            Self::Settings => Kind::Settings,
+            Self::Rules => Kind::Rules,
+            Self::Witness => Kind::Witness,
+            Self::Vote => Kind::Vote,
         }
     }
 
@@ -101,7 +112,7 @@ impl Part {
     /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
     #[must_use]
     pub const fn ends_grant(self) -> bool {
-        !matches!(self, Self::Guard | Self::Key | Self::Progress | Self::Settings | Self::Vote)
+        self.kind().has(Effect::Stops)
     }
 }
 
@@ -111,14 +122,14 @@ impl Part {
 /// differing settings is not preferred as leader, but can still take over (hazard D11). So can a member with a deadline.
 #[must_use]
 pub fn is_advisory(reason: &str) -> bool {
-    Part::of_reason(reason) == Some(Part::Settings) || Check::of_reason(reason) == Some(Check::Deadline)
+    !Kind::of(reason).is_obstacle()
 }
 
 /// Returns whether an ineligibility reason usually lasts until something is repaired, unlike a lag.
 #[must_use]
 pub fn needs_repair(reason: &str) -> bool {
-    matches!(Part::of_reason(reason), Some(Part::Engine | Part::Disk | Part::Signer | Part::Key))
-        || matches!(Check::of_reason(reason), Some(Check::Connections | Check::Da))
+    let kind = Kind::of(reason);
+    kind.is_obstacle() && kind.row().ends == Ends::OnRepair
 }
 
 /// A periodic test of something that a takeover needs, but that a follower does not use (ADR 60).
@@ -139,10 +150,16 @@ impl Check {
     /// Returns the label with which the check's reasons begin.
     #[must_use]
     pub const fn name(self) -> &'static str {
+        self.kind().name()
+    }
+
+    /// Returns the kind of this check's reasons.
+    #[must_use]
+    pub const fn kind(self) -> Kind {
         match self {
-            Self::Connections => "connections",
-            Self::Da => "da",
-            Self::Deadline => "deadline",
+            Self::Connections => Kind::Connections,
+            Self::Da => Kind::Da,
+            Self::Deadline => Kind::Deadline,
         }
     }
 

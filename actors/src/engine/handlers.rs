@@ -71,7 +71,7 @@ impl Handler<BuildBlock> for Engine {
                 this.begin_finishing_build(ctx);
             }
         };
-        self.queue_call(ctx, "build_block", no_lookup, call, end)
+        self.queue_call(ctx, super::BUILD, no_lookup, call, end)
     }
 }
 

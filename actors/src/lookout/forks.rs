@@ -5,6 +5,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, WrapFuture};
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::follow::ForkFound;
+use baton_messages::reason::Kind;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{HeaderSeen, MemberTip, TipDoubted};
 use baton_messages::types::{Hash, Height};
@@ -13,6 +14,7 @@ use tracing::{error, warn};
 
 use super::Lookout;
 
+const GUIDE: &str = "docs/operate/failures.md#the-key-signed-two-blocks";
 /// Duration of an alert. Further forks in that time leave no evidence, so that a thief cannot flood the store.
 const ALERT_FOR: Duration = Duration::from_secs(3_600);
 /// Maximum number of headers that wait for the chain to reach their height.
@@ -72,23 +74,32 @@ impl Lookout {
         if self.suspects.len() > MAX_SUSPECTS {
             self.suspects.pop_last();
         }
-        self.setup.metrics.forked.set(i64::from(self.is_alerting()));
+        self.publish_fork();
+    }
+
+    /// Updates the metric and the reason.
+    fn publish_fork(&self) {
+        let Some((_, height)) = self.forked_at else { return };
+        let text =
+            self.is_alerting().then(|| format!("the key signed two blocks of height {height}; see {GUIDE}"));
+        self.setup.metrics.forked.set(i64::from(text.is_some()));
+        // If the mailbox is full, the next round repeats the reason.
+        let _ = self.links.fork.try_send(Kind::Fork.found(text));
     }
 
     fn is_alerting(&self) -> bool {
-        self.forked_at.is_some_and(|at| self.world.wall() < at.plus(ALERT_FOR))
+        self.forked_at.is_some_and(|(at, _)| self.world.wall() < at.plus(ALERT_FOR))
     }
 
     /// Reports a fork, and returns its description.
     fn alert(&mut self, height: Height, other: Hash, source: &str) -> String {
         let own = self.reader.hash(height).ok().flatten().unwrap_or_default();
         let reason = format!(
-            "the chain has forked: block {height} is {own} here, but {source} has {other}; see \
-             docs/operate/failures.md#the-key-signed-two-blocks"
+            "the chain has forked: block {height} is {own} here, but {source} has {other}; see {GUIDE}"
         );
         error!("{reason}");
-        self.forked_at = Some(self.world.wall());
-        self.setup.metrics.forked.set(1);
+        self.forked_at = Some((self.world.wall(), height));
+        self.publish_fork();
         if let Some(journal) = &self.setup.forks {
             journal.do_send(ForkFound { height, reason: reason.clone() });
         }

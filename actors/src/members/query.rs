@@ -8,6 +8,7 @@ use baton_messages::tips::TipReport;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::reasons::TypedStatus;
 use super::wire::{self, Request};
 
 /// The first variant index that [`Request`] does not use. A query follows it.
@@ -24,6 +25,10 @@ pub(crate) enum Query {
     Evidence,
     /// Requests the id of the receiver's DA network, if the chain may use it.
     DaNetwork,
+    /// A status report, which [`Inquiry::decode`] converts to [`Request::Condition`].
+    Status(Box<TypedStatus>),
+    /// Requests the receiver's `StepTimes`.
+    StepTimes,
 }
 
 /// Anything that a member can send.
@@ -63,7 +68,10 @@ impl Inquiry {
     /// Reverses `encode`. Fails if the bytes are neither a request nor a query.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         if codec::decode_first(bytes) == Ok(QUERY_TAG) {
-            return codec::decode::<(u8, Query)>(bytes).map(|(_, query)| query.into());
+            return codec::decode::<(u8, Query)>(bytes).map(|(_, query)| match query {
+                Query::Status(status) => wire::bounded(Request::Condition((*status).into())).into(),
+                query => query.into(),
+            });
         }
         wire::request(bytes).map(Self::from).or_else(|error| match codec::decode(bytes) {
             Ok((Request::Reserved, report)) => Ok(Query::Tip(report).into()),

@@ -10,6 +10,7 @@ use baton_messages::cluster::{
 use baton_messages::codec;
 use baton_messages::hint::BuildHint;
 use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
+use baton_messages::pace::StepTimes;
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
 use baton_messages::sequencer::Receipt;
@@ -64,6 +65,9 @@ questions! {
     status(report: Condition, is_typed: bool) -> Option<(Denial, String)> =
         Urgent(if is_typed { Request::Status(report.clone(), report.space) } else { Request::Condition(report) }),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
+    typed_status(report: Condition) -> Option<(Denial, String)> = Urgent(Query::Status(Box::new(report.into()))),
+        Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
+    step_times() -> Option<StepTimes> = Urgent(Query::StepTimes), Answer::App(it) => codec::decode(&it).ok();
     pre_vote(cluster: Uuid, ballot: Ballot) -> bool =
         Urgent(Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) })),
         Answer::Vote { granted, .. } => granted;

@@ -15,6 +15,7 @@ pub(crate) mod keys;
 pub(crate) mod peer_addresses;
 pub(crate) mod reporting;
 pub(crate) mod snapshots;
+pub(crate) mod step_times;
 pub(crate) mod timing;
 pub(crate) mod tips;
 
@@ -26,6 +27,7 @@ use baton_messages::app_calls::AppHandler;
 use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
 use baton_messages::da::GetDaHead;
 use baton_messages::hint::HintShared;
+use baton_messages::pace::{GetStepTimes, StepTimed};
 use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
@@ -64,6 +66,8 @@ pub(crate) struct Registered {
     pub(crate) clock: OnceLock<World>,
     pub(crate) tips: OnceLock<Recipient<MemberTip>>,
     pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,
+    pub(crate) step_times: OnceLock<Recipient<GetStepTimes>>,
+    pub(crate) timed: OnceLock<Recipient<StepTimed>>,
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
 }

@@ -294,6 +294,11 @@ impl ClusterState {
         self.state().conditions.get(&member).map(|(report, _)| report.command_version)
     }
 
+    /// Returns the boot counter in a member's latest status report.
+    pub(crate) fn reported_boot(&self, member: MemberId) -> Option<u64> {
+        self.state().conditions.get(&member).map(|(report, _)| report.boot)
+    }
+
     /// Returns whether this node has reported that it is shutting down.
     pub(crate) fn is_closing(&self) -> bool {
         self.is_stopping(self.id())

@@ -31,6 +31,7 @@ use uuid::Uuid;
 
 use super::denial::Denial;
 use super::legacy;
+use super::reasons::from_old_form;
 pub use consensus::{
     Append, Appended, Ballot, Call, Commit, Content, RaftCall, ReadReport, Record, TransferRefusal, entry_of,
     head_bytes, record_of,
@@ -292,13 +293,21 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 ///
 /// Returns an error if the bytes are not a valid request.
 pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
-    let mut request = match codec::decode(bytes)? {
-        Request::Status(condition, space) => Request::Condition(Condition { space, ..condition }),
-        Request::Condition(condition) => {
-            Request::Condition(Condition { space: legacy::disk_space(&condition.reasons), ..condition })
+    let request = match codec::decode(bytes)? {
+        Request::Status(condition, space) => {
+            Request::Condition(Condition { space, ..from_old_form(condition) })
         }
+        Request::Condition(condition) => Request::Condition(Condition {
+            space: legacy::disk_space(&condition.reasons),
+            ..from_old_form(condition)
+        }),
         other => other,
     };
+    Ok(bounded(request))
+}
+
+/// Truncates a request's oversized fields.
+pub(super) fn bounded(mut request: Request) -> Request {
     if let Request::Report(report) = &mut request {
         report.shorten();
     }
@@ -315,7 +324,7 @@ pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
             reason.truncate(end);
         }
     }
-    Ok(request)
+    request
 }
 
 /// Decodes a reply.

@@ -64,8 +64,19 @@ async fn prepare(
         return Err(ChangeError::Version { current, expected });
     }
     let situation = Situation { holds, ..situation(shared, &view) };
+    let keeps_spare = returns_vote(shared, &situation, change);
     let change = situation.plan(change, force, identified.as_ref())?;
-    Ok(Prepared { raft, view, change })
+    Ok(Prepared { raft, view, change: change.map(|it| Change { retain: it.retain || keeps_spare, ..it }) })
+}
+
+/// Returns whether a change gives the vote of a running spare to a preferred member. The spare then stays a learner.
+fn returns_vote(shared: &ClusterState, situation: &Situation, change: &MemberChange) -> bool {
+    let (MemberChange::Replace { old, new }, Some(roster)) = (change, shared.reader().roster()) else {
+        return false;
+    };
+    let runs =
+        situation.membership.nodes().any(|(id, it)| it.name == *old && situation.reachable.contains(id));
+    runs && roster.repair_after.is_some() && roster.names(old) && roster.priority(new) > roster.priority(old)
 }
 
 /// Returns the membership that a change would produce, without changing anything.
@@ -80,9 +91,17 @@ pub(crate) async fn plan(
     let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
     let prepared = prepare(shared, &message.change, message.version, message.force, None).await?;
     let before = names(prepared.view.membership_config.membership());
-    let after = match prepared.change {
-        Some(_) => membership::after(&before, &message.change),
-        None => before.clone(),
+    let after = match (prepared.change, &message.change) {
+        (Some(Change { retain: true, .. }), MemberChange::Replace { old, .. })
+            if before.voters.contains(old) =>
+        {
+            membership::after(
+                &membership::after(&before, &message.change),
+                &MemberChange::Demote(old.clone()),
+            )
+        }
+        (Some(_), change) => membership::after(&before, change),
+        (None, _) => before.clone(),
     };
     Ok(PlannedChange { version: shared::version(&prepared.view), before, after })
 }

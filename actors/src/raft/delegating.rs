@@ -12,6 +12,7 @@ use baton_messages::da_network::DaNetworkSeen;
 use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
+use baton_messages::pace::{GetStepTimes, StepTimed, SurveyStepTimes};
 use baton_messages::relay::SendToLeader;
 use baton_messages::repair::RepairMembers;
 use baton_messages::report::DaReport;
@@ -25,7 +26,7 @@ use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
     app_calls, blocks, clocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
-    reporting, snapshots, timing, tips,
+    reporting, snapshots, step_times, timing, tips,
 };
 use crate::world::World;
 
@@ -80,6 +81,7 @@ delegate! { async:
     MeasureTiming => |services, it| timing::run(services, it.duration);
     ReadClocks => |shared, _| clocks::collect(&shared);
     SurveyKeys => |services, _| keys::survey(&services);
+    SurveyStepTimes => |shared, _| step_times::survey(&shared);
     SurveyTips => |shared, it| tips::survey(&shared, it.own);
 }
 
@@ -126,6 +128,14 @@ impl Raft {
             self.services.registered.evidence.get_or_init(|| evidence);
             self.shared.check_resume.get_or_init(|| check_resume);
         }
+        self
+    }
+
+    /// Enables reporting this node's times to other members, and its round trips to `timed`.
+    #[must_use]
+    pub fn serving_times(self, times: Recipient<GetStepTimes>, timed: Recipient<StepTimed>) -> Self {
+        self.services.registered.step_times.get_or_init(|| times);
+        self.services.registered.timed.get_or_init(|| timed);
         self
     }
 

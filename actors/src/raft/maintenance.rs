@@ -21,6 +21,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, MembershipDenialChanged};
 use baton_messages::command::{Command, ROSTER_VERSION, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::pace::Step;
 use baton_messages::types::{MemberId, Term};
 use baton_ports::health::NOT_A_VOTER;
 use baton_storage::raft_types::TypeConfig;
@@ -32,13 +33,14 @@ use tracing::{debug, info, warn};
 use super::joining;
 use super::report_pace::{ReportPace, SentReport};
 use super::retention::{self, Holder, Limits, Situation};
+use super::round_trips::RoundTrips;
 use super::{Raft, change};
 use crate::members::admit::Denial;
 use crate::members::legacy;
-use crate::members::question;
 use crate::members::services::reporting;
 use crate::members::shared::View;
 use crate::members::transport::CallError;
+use crate::members::{question, reasons};
 
 /// Age at which a status report is ignored, in heartbeat intervals.
 const REPORT_MAX_AGE_BEATS: u32 = 100;
@@ -52,6 +54,9 @@ const ROLE_LOG: &str = "baton_actors::supervisor::handlers";
 pub(crate) struct Maintenance {
     beats: u32,
     pace: ReportPace,
+    round_trips: RoundTrips,
+    /// The members that deny typed reasons, each with its boot counter. A restart may be an upgrade.
+    untyped: BTreeMap<MemberId, Option<u64>>,
     activating: bool,
     /// Whether an address update to the leader is in flight.
     announcing: bool,
@@ -94,6 +99,9 @@ impl Raft {
             self.begin_purge(&view, ctx);
             self.begin_announcing(&view, ctx);
             reporting::repeat_trouble(&self.services, &view);
+            if let Some(took) = self.maintenance.round_trips.take(membership.voter_ids()) {
+                Step::Link.report(took, self.services.registered.timed.get());
+            }
             let leads = view.state == ServerState::Leader;
             let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);
             if leads && self.notified_term == Some(Term(view.current_term)) && unfinished {
@@ -237,6 +245,9 @@ impl Raft {
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
         self.maintenance.reverted.retain(|id, _| membership.get_node(id).is_some());
+        self.maintenance
+            .untyped
+            .retain(|id, boot| membership.get_node(id).is_some() && *boot == self.shared.reported_boot(*id));
         self.maintenance.pace.retain(|id| membership.get_node(&id).is_some());
         self.full = match self.shared.any_disk_is_full() {
             true => {
@@ -269,11 +280,16 @@ impl Raft {
             let (shared, member, id) = (self.shared.clone(), member.clone(), *id);
             let is_typed = self.shared.reader().command_version() >= SHARED_VERSION;
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
-            let question = question::status(condition.clone(), is_typed).within(within);
+            let has_kinds = reasons::needs_types(&condition) && !self.maintenance.untyped.contains_key(&id);
+            let question = match has_kinds {
+                true => question::typed_status(condition.clone()).within(within),
+                false => question::status(reasons::to_old_form(condition.clone()), is_typed).within(within),
+            };
             // No retry is needed, because the next report supersedes this one.
             let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
                 this.reports_in_flight.remove(&id);
+                this.observe_status_reply(id, report.at.elapsed(), answer.as_ref().err());
                 this.maintenance.pace.on_reply(id, report, matches!(answer, Ok(None)));
                 this.on_status_reply(id, &name, answer);
             }));
@@ -282,6 +298,21 @@ impl Raft {
 }
 
 impl Raft {
+    /// Records what a reply shows about the link and about the member's release.
+    fn observe_status_reply(&mut self, id: MemberId, took: Duration, error: Option<&CallError>) {
+        match error {
+            None => self.maintenance.round_trips.record(id, took),
+            // The link is slow, not broken, if the member's own reports arrive.
+            Some(CallError::TimedOut(_)) if self.shared.report_age(id).is_some_and(|age| age < took * 2) => {
+                self.maintenance.round_trips.record(id, took);
+            }
+            Some(CallError::Denied(reason)) if legacy::denial(reason) == Some(Denial::Malformed) => {
+                self.maintenance.untyped.insert(id, self.shared.reported_boot(id));
+            }
+            Some(_) => {}
+        }
+    }
+
     fn on_status_reply(
         &mut self,
         id: MemberId,

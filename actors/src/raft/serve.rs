@@ -21,7 +21,7 @@ use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::query::{Inquiry, Query};
 use crate::members::services::{
     Services, app_calls, blocks, clocks, da_heads, da_networks, forwarding, hints, history, keys, reporting,
-    snapshots, timing, tips,
+    snapshots, step_times, timing, tips,
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
@@ -119,6 +119,8 @@ async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Res
             wire::encode(&tips::compare(services, &caller.name, caller_status, report).await?)
         }
         Query::DaNetwork => wire::encode(&da_networks::answer(services).await),
+        Query::StepTimes => wire::encode(&step_times::answer(services).await?),
+        Query::Status(_) => return Err(malformed("a status report is decoded as a request")),
         Query::Evidence => wire::encode(&tips::evidence(services).await?),
     }))
 }

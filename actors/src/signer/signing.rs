@@ -8,6 +8,7 @@ use std::sync::Arc;
 use actix::fut::wrap_future;
 use actix::{ActorFutureExt, ActorResponse, AsyncContext, Context, Handler, WrapFuture};
 use baton_messages::chain::Block;
+use baton_messages::pace::Step;
 use baton_messages::signer::{SignAgain, SignData, SignEnvelope, SignError, SignHeader};
 use baton_messages::types::{Grant, Hash, Height};
 use bytes::Bytes;
@@ -70,7 +71,10 @@ impl Signer {
             if let Some(availability) = &mut this.keys[key].availability {
                 this.metrics.external.observe(requested.elapsed().as_secs_f64());
                 match &signed {
-                    Ok(_) if urgency == Urgency::Header => availability.header_signed(requested),
+                    Ok(_) if urgency == Urgency::Header => {
+                        availability.header_signed(requested);
+                        Step::Signer.report(requested.elapsed(), this.timed.as_ref());
+                    }
                     Ok(_) => {}
                     // An outage is no refusal: it ends without an operator, and the caller retries.
                     Err(failure) => {
@@ -137,7 +141,10 @@ impl Signer {
     fn end_probe(&mut self, key: usize, requested: Instant, signed: Result<Bytes, KeyFailure>) {
         let Some(availability) = &mut self.keys[key].availability else { return };
         match signed {
-            Ok(_) => availability.probe_signed(requested, Instant::now()),
+            Ok(_) => {
+                availability.probe_signed(requested, Instant::now());
+                Step::Signer.report(requested.elapsed(), self.timed.as_ref());
+            }
             Err(failure) => {
                 availability.failed(failure.to_string());
                 self.metrics.external_failures.inc();

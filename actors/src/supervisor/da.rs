@@ -1,20 +1,18 @@
-//! Hands off leadership when the leader cannot reach DA but another member can.
+//! Finds out whether this member is the cause when blocks do not reach DA.
 //!
 //! Each member has its own DA connection, often through its own DA node, and only the leader posts blocks.
 //! The watchdog for overdue blocks does not detect a DA outage, because no block is due while production
 //! waits for DA.
 //!
 //! In a *DA stall*, the leader's DA submissions fail, or its production waits for DA. When a stall exceeds a
-//! time limit, the leader polls the members for their DA heights. It hands off to a member in any of three
-//! cases:
+//! time limit, the leader polls the members for their DA heights. The result is a reason for the policy:
 //!
-//! - The member's DA layer responds, and the leader's does not.
-//! - The member's DA layer is well ahead of the leader's.
-//! - DA makes blocks, but takes none from the leader, and the member has not had its turn in this stall. The cause
-//!   may be the leader's account or token, and only a submission tests another member's.
+//! - `DaNode`: another member's DA node responds while this one's does not, or is well ahead. The polls continue
+//!   after a hand-over, until that ends.
+//! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, and only
+//!   a submission tests another member's. It becomes `Unproven` once a successor has posted.
 //!
-//! If the outage affects all members, the leader stays (hazards L3, S5). DA health does not affect
-//! a leader's eligibility, so it keeps its grant throughout.
+//! An outage that affects all members gives no reason, so the leader stays (hazards L3, S5).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,44 +20,54 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::types::{DaHeight, Grant, Height, MemberId};
-use tracing::{debug, info};
+use baton_messages::reason::Kind;
+use baton_messages::types::{DaHeight, Height, MemberId};
+use tracing::debug;
 
 use super::Supervisor;
-use super::handoff::Why;
 use super::peers::{Moment, Unfit};
 
 /// Number of DA blocks by which the heights of healthy DA nodes may differ. The nodes follow the same
 /// network, but their heights can differ because they are not polled at the same instant.
 const DA_HEIGHT_TOLERANCE: u64 = 10;
 
-/// Number of stall limits after which every member gets another turn, because its account may have been funded.
-const TURNS_EVERY: u32 = 30;
+/// Number of stall limits after which a refused member gets another turn, because its account may have been funded.
+const REFUSAL_MEMORY_LIMITS: u32 = 30;
+
+const REFUSED: &str = "DA took no blocks from this member: check its account and its token";
 
 /// Number of stall limits after an outage in which the submitter may wait for its last submission, which is no refusal.
 const AFTER_OUTAGE: u32 = 5;
 
-/// The members that have led since a block last reached DA. Every member keeps this list, so leadership does not
-/// circle.
+/// This node's observations since a block last reached DA.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+struct Stall {
     included: Height,
     since: Moment,
-    led: BTreeSet<MemberId>,
     /// This node's DA height at the last poll.
     head: Option<DaHeight>,
     /// The last time at which DA was unreachable in this stall.
     away_at: Option<Moment>,
 }
 
-impl Turns {
-    fn observe(&mut self, included: Height, leader: Option<MemberId>, now: Moment, limit: Duration) {
-        if included != self.included || now.saturating_sub(self.since) >= limit * TURNS_EVERY {
-            *self = Self { included, since: now, ..Self::default() };
-        }
-        self.led.extend(leader);
-    }
+/// The state behind this node's DA reasons.
+#[derive(Debug, Default)]
+pub(super) struct Posting {
+    stall: Stall,
+    /// The last time at which DA refused this node.
+    refused_at: Moment,
+    /// The members that could do better according to the last poll, while this node has a reason.
+    better: Option<BTreeSet<MemberId>>,
+}
 
+impl Posting {
+    /// Returns whether a member shares this node's problem, although it may not report that.
+    pub(super) fn is_no_better(&self, member: MemberId) -> bool {
+        self.better.as_ref().is_some_and(|better| !better.contains(&member))
+    }
+}
+
+impl Stall {
     /// Returns whether DA has advanced since the last poll, although it has taken no block for `limit`.
     fn is_refused(&mut self, head: Option<DaHeight>, now: Moment, limit: Duration) -> bool {
         let last = std::mem::replace(&mut self.head, head);
@@ -141,67 +149,69 @@ impl Supervisor {
         self.da_trouble.is_some() || is_held_up
     }
 
-    pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
+    fn has(&self, kind: Kind) -> bool {
+        !self.plan.texts(kind).is_empty()
+    }
+
+    /// Ends a refusal once a block has reached DA, or the account has had time to be funded.
+    fn review_refusal(&mut self, ctx: &mut Context<Self>) {
         let (included, now) = (self.sources.reader.da_progress().included, self.now());
-        self.turns.observe(included, self.leader, now, self.config.da_limit);
-        let Some(grant) = self.plan.grant() else {
-            self.da.look(self.now(), false);
-            return;
-        };
-        let may = !self.lease_lapsed() && !self.closing && self.hand_over.is_none();
+        if included != self.posting.stall.included {
+            self.posting.stall = Stall { included, since: now, ..Stall::default() };
+            if self.has(Kind::Refused) && self.leads().is_none() {
+                self.found(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
+            }
+            self.found(Kind::Refused, None, ctx);
+        }
+        if now >= self.posting.refused_at + self.config.da_limit * REFUSAL_MEMORY_LIMITS {
+            self.found(Kind::Refused, None, ctx);
+            self.found(Kind::Unproven, None, ctx);
+        }
+    }
+
+    pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
+        self.review_refusal(ctx);
+        if !self.has(Kind::DaNode) && !self.has(Kind::Refused) {
+            self.posting.better = None;
+        }
+        let may =
+            self.plan.grant().is_some() && !self.lease_lapsed() && !self.closing && self.hand_over.is_none();
         let has_others = self.peers.own().is_some() && !self.peers.is_sole_voter();
-        if !self.da.look(self.now(), may && has_others && self.waits_for_da()) {
+        let waits = (may && has_others && self.waits_for_da()) || self.has(Kind::DaNode);
+        if !self.da.look(self.now(), waits) {
             return;
         }
         self.metrics.da_questions.inc();
         let poll = self.links.cluster.ask_da.send(CollectDaHeads).timeout(self.config.reply_within * 2);
-        ctx.spawn(poll.into_actor(self).map(move |heads, this, ctx| this.end_da_poll(grant, heads, ctx)));
+        ctx.spawn(poll.into_actor(self).map(|heads, this, ctx| this.end_da_poll(heads, ctx)));
     }
 
     fn end_da_poll(
         &mut self,
-        grant: Grant,
         heads: Result<BTreeMap<MemberId, DaHeight>, MailboxError>,
         ctx: &mut Context<Self>,
     ) {
         self.da.answered();
         let now = self.now();
-        let is_over = self.plan.grant() != Some(grant) || self.hand_over.is_some() || self.closing;
-        if is_over || !self.da.is_in_trouble(now) {
-            return;
-        }
-        let heads = match heads {
+        let mut heads = match heads {
+            _ if !self.da.is_in_trouble(now) => return,
             Ok(heads) => heads,
             Err(error) => return debug!(%error, "raft has not reported the DA heights of the other members"),
         };
-        let own = heads.get(&self.sources.member).copied();
-        let within = self.config.times.election_max;
-        let is_refused = self.turns.is_refused(own, now, self.config.da_limit) && self.da_trouble.is_some();
-        let is_better = |id: MemberId| {
-            if self.peers.is_cooling(id, now) {
-                return Err(Unfit::Cooling);
-            }
-            let has_turn = is_refused && !self.turns.led.contains(&id);
-            check_better_da(own.filter(|_| !has_turn), heads.get(&id).copied())
-        };
-        match self.peers.best_of(&self.position(), self.settings(), now, within, is_better) {
-            Ok(to) => {
-                info!(
-                    to = %self.peers.name(to),
-                    "this node's DA layer accepts no blocks: handing leadership to a member whose DA layer responds"
-                );
-                if let Err(error) = self.begin_hand_over(Some(to), Why::Da, ctx) {
-                    debug!(%error, "hand-off not started");
-                }
-            }
-            Err(reason) if self.da_log.should_log(&reason) => {
-                info!(
-                    reason,
-                    "DA accepts no blocks, and no other member has a better DA layer: this node keeps leading"
-                );
-            }
-            Err(_) => {}
+        let own = heads.remove(&self.sources.member);
+        let is_refused =
+            self.posting.stall.is_refused(own, now, self.config.da_limit) && self.da_trouble.is_some();
+        let is_ahead = |head: &DaHeight| check_better_da(own, Some(*head)).is_ok();
+        let lags = heads.values().any(is_ahead);
+        debug!(?own, ?heads, is_refused, "compared the DA heights");
+        heads.retain(|_, head| !lags || is_ahead(head));
+        self.posting.better = Some(heads.into_keys().collect());
+        if is_refused && !lags {
+            self.posting.refused_at = now;
+            self.found(Kind::Refused, Some(REFUSED.to_owned()), ctx);
         }
+        let problem = if own.is_some() { "is behind another member's" } else { "does not respond" };
+        self.found(Kind::DaNode, lags.then(|| format!("this member's DA node {problem}")), ctx);
     }
 }
 
@@ -230,7 +240,7 @@ mod tests {
 
     #[test]
     fn one_missed_head_only_delays_the_next_turn() {
-        let (mut turns, limit) = (Turns::default(), at(1_000));
+        let (mut turns, limit) = (Stall::default(), at(1_000));
         assert!(!turns.is_refused(None, at(1_000), limit));
         let first =
             (2..30).find(|second| turns.is_refused(Some(DaHeight(*second)), at(second * 1_000), limit));

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use baton_messages::reason::Ends;
+
 use super::peers::Moment;
 use super::plan::Part;
 
@@ -59,25 +61,9 @@ impl EligibilityLog {
         if lasting.is_subset(&self.logged) {
             return None;
         }
-        let by_itself = lasting.iter().all(|part| resolves_by_itself(*part));
+        let by_itself = lasting.iter().all(|part| part.kind().row().ends == Ends::ByItself);
         self.logged = lasting;
         Some(EligibilityChange::Unfit { by_itself })
-    }
-}
-
-/// Returns whether a problem with this component resolves without an operator.
-const fn resolves_by_itself(part: Part) -> bool {
-    match part {
-        Part::Execution | Part::Bodies | Part::Takeover | Part::Settings | Part::Witness | Part::Raft => true,
-        Part::Engine
-        | Part::Disk
-        | Part::Storage
-        | Part::Signer
-        | Part::Guard
-        | Part::Key
-        | Part::Progress
-        | Part::Rules
-        | Part::Vote => false,
     }
 }
 

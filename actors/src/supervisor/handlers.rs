@@ -96,6 +96,9 @@ impl Handler<LeadershipChanged> for Supervisor {
         if self.last_seen != Some((message.term, message.role)) {
             self.last_seen = Some((message.term, message.role));
             self.metrics.leadership_changes.inc();
+            if message.role == Role::Leader {
+                self.forget_last_term(ctx);
+            }
         }
         self.log_leader(&message);
         self.metrics.leader.set(i64::from(message.role == Role::Leader));
@@ -196,6 +199,7 @@ impl Handler<RaftHealthChanged> for Supervisor {
         // A restarted openraft instance has lost the last `Campaign` setting, so it must be sent again.
         self.gate.forget();
         self.health(Part::Raft, message.trouble, ctx);
+        self.review_election();
     }
 }
 
@@ -277,7 +281,7 @@ impl Handler<MembersChanged> for Supervisor {
             true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
             false => info!(version = message.version.0, voters, learners, "membership"),
         }
-        self.roster.members = message.clone();
+        self.roster.members_changed(&message);
         self.peers.changed(message);
         self.metrics.heard.clear();
         self.review_settings(ctx);
@@ -362,7 +366,7 @@ impl Supervisor {
             return Ok(());
         }
         let (now, within) = (self.now(), self.config.times.election_max * 2);
-        let eligible = self.plan.reasons().is_empty();
+        let eligible = self.plan.parts().next().is_none();
         self.peers.can_spare_own(&self.position(), self.settings(), eligible, now, within)
     }
 }
@@ -422,7 +426,7 @@ impl Handler<GetSupervisorView> for Supervisor {
     type Result = MessageResult<GetSupervisorView>;
 
     fn handle(&mut self, _: GetSupervisorView, _: &mut Context<Self>) -> Self::Result {
-        let caretaker = self.unfit_since.is_some() && self.plan.grant().is_none();
+        let caretaker = self.unfit_since.is_some() && self.harm().is_grave() && self.plan.grant().is_none();
         let waits = self.plan.waiting_for().map(|halt| halt.to_string());
         let work = self.work.filter(Work::is_overdue).map(|work| work.to_string());
         let pause = match self.plan.grant() {
@@ -439,7 +443,7 @@ impl Handler<GetSupervisorView> for Supervisor {
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
-            eligibility: Eligibility { reasons: self.verdict() },
+            eligibility: Eligibility { reasons: self.reasons() },
             pause,
             paused: self.plan.pause().map(str::to_owned),
             lease_lapsed: self.lease_lapsed(),

@@ -7,6 +7,7 @@ use baton_messages::cluster::{
     Campaign, HandOffError, HandedOff, Heartbeats, StartElection, TransferError, TransferLeadership,
 };
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::reason::{Effect, Kind};
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{Failover, StopProducing};
 use baton_messages::types::{MemberId, Term};
@@ -16,6 +17,7 @@ use super::handoff::{Action, HandOver, View, Why};
 use super::metrics::ByOutcome;
 use super::peers::Unfit;
 use super::plan::{Halt, Part};
+use super::policy::Harm;
 use super::timeline::{Cause, Ended};
 use super::watchdog::{ABDICATION_PAUSE, Scene, others_can_elect};
 use super::{Supervisor, election};
@@ -29,7 +31,7 @@ impl Supervisor {
         let view = election::View {
             now: self.now(),
             peers: &self.peers,
-            eligible: self.reasons().is_empty(),
+            eligible: self.is_in_order(),
             // A sole voter's election replaces no other member's entries.
             closing: self.closing || (self.doubt.abstains && !self.peers.is_sole_voter()),
             role,
@@ -68,18 +70,6 @@ impl Supervisor {
         Ok(term)
     }
 
-    /// Checks that `to` can take over, or selects the best voter if `to` is `None`.
-    pub(super) fn choose_target(&self, to: Option<MemberId>, why: Why) -> Result<MemberId, HandOffError> {
-        let fit = match to {
-            Some(to) => {
-                let fit = self.fit(to, why);
-                fit.map(|()| to).map_err(|reason| format!("{}: {reason}", self.peers.name(to)))
-            }
-            None => self.best(why),
-        };
-        fit.map_err(HandOffError::NoTarget)
-    }
-
     /// Starts a hand-off to `to`, or to the best available voter if `to` is `None`.
     pub(super) fn begin_hand_over(
         &mut self,
@@ -96,10 +86,10 @@ impl Supervisor {
         };
         let name = self.peers.name(to);
         match why {
-            Why::Unfit => {
+            Why::Unfit | Why::Da => {
                 info!(to = %name, term = term.0, reasons = %self.plan.reasons().join("; "), "handing leadership over")
             }
-            Why::Operator | Why::Shutdown | Why::Da => {
+            Why::Operator | Why::Shutdown => {
                 info!(to = %name, term = term.0, why = why.name(), "handing leadership over");
             }
         }
@@ -108,38 +98,6 @@ impl Supervisor {
         self.hand_over = Some(HandOver::new((to, name), term, why, times, now, within));
         self.review_hand_over(ctx);
         Ok(())
-    }
-
-    /// Returns whether a member with different settings is an acceptable hand-off target as a last resort.
-    ///
-    /// Such a member is acceptable in two cases:
-    ///
-    /// - This node is shutting down. The member is then elected anyway once this node has stopped.
-    /// - This leader produces no blocks. The chain then stays halted until another member leads.
-    fn takes_other_settings(&self, why: Why) -> bool {
-        match why {
-            Why::Shutdown => true,
-            Why::Unfit => self.plan.grant().is_none() || self.stall.is_in_trouble(),
-            Why::Operator | Why::Da => false,
-        }
-    }
-
-    /// Selects the hand-off target, or returns the reason why each voter cannot take over.
-    pub(super) fn best(&self, why: Why) -> Result<MemberId, String> {
-        let (now, within, position) = (self.now(), self.config.times.election_max, self.position());
-        let best = self.peers.best(&position, self.settings(), now, within);
-        best.or_else(|reasons| {
-            let other = self.peers.best_with_other_settings(&position, now, within);
-            other.filter(|_| self.takes_other_settings(why)).ok_or(reasons)
-        })
-    }
-
-    /// Checks whether a member can take over leadership.
-    fn fit(&self, to: MemberId, why: Why) -> Result<(), Unfit> {
-        let (now, within) = (self.now(), self.config.times.election_max);
-        let fit = self.peers.fitness(to, self.settings(), now, within);
-        let other = self.takes_other_settings(why) && self.peers.but_for_settings(to, now, within).is_some();
-        if other { Ok(()) } else { fit }
     }
 
     pub(super) fn review_hand_over(&mut self, ctx: &mut Context<Self>) {
@@ -277,19 +235,19 @@ impl Supervisor {
         self.end_shutdown(ctx);
     }
 
-    /// Handles a leader that is not eligible (P6, hazard L3).
+    /// Handles a leader whose reasons have effects (P6, hazard L3).
     ///
-    /// The leader hands off to an eligible member. If no hand-off is possible, the leader can pause its
+    /// The leader hands off to the policy's choice. If no hand-off is possible, the leader can pause its
     /// heartbeats to cause an election. It does so only if an election could help, and otherwise remains
     /// leader.
     pub(super) fn review_fitness(&mut self, ctx: &mut Context<Self>) {
-        let now = self.now();
+        let (now, harm) = (self.now(), self.harm());
         let unfit = self.leads().is_some()
-            && !self.plan.reasons().is_empty()
+            && harm != Harm::NONE
             && !self.closing
             && self.peers.own().is_some()
             && !self.peers.is_sole_voter();
-        self.metrics.caretaker.set(i64::from(unfit && self.plan.grant().is_none()));
+        self.metrics.caretaker.set(i64::from(unfit && harm.is_grave() && self.plan.grant().is_none()));
         if !unfit {
             self.unfit_since = None;
             self.waits_for = None;
@@ -299,30 +257,27 @@ impl Supervisor {
         let since = *self.unfit_since.get_or_insert(now);
         // If execution is the only problem, the engine may just not have reported its height yet. Likewise,
         // the confirmation of a new leader's rules or tip may be on its way. Wait briefly before handing off.
-        let is_starting =
-            self.plan.parts().all(|part| matches!(part, Part::Execution | Part::Rules | Part::Takeover));
+        let is_starting = harm.is_grave()
+            && self.plan.parts().all(|part| matches!(part, Part::Execution | Part::Rules | Part::Takeover));
         let patience = if is_starting { self.config.times.election_max } else { Default::default() };
         if self.hand_over.is_some() || now.saturating_sub(since) < patience {
             return;
         }
-        let only_progress = self.plan.parts().all(|part| part == Part::Progress);
-        let obstacle = match self.best(Why::Unfit) {
+        let why = if harm.has(Effect::Posts) && !harm.is_grave() && !harm.has(Effect::Pace) {
+            Why::Da
+        } else {
+            Why::Unfit
+        };
+        let obstacle = match self.best(why) {
             Err(reason) => Some(reason),
             // Never start a second transfer in the same term (F1).
             Ok(_) if self.plan.is_given_away() => Some("a hand-off in this term has failed".to_owned()),
             Ok(to) if self.peers.is_cooling(to, now) => {
                 Some(format!("{}: {}", self.peers.name(to), Unfit::Cooling))
             }
-            Ok(_) if !self.abdication.may(now, !only_progress) => {
-                self.waits_for = Some("this node handed over leadership a moment ago".to_owned());
-                return;
-            }
             Ok(to) => {
-                self.metrics.abdicates(self.plan.parts());
-                if only_progress {
-                    self.abdication.begun(now);
-                }
-                if let Err(error) = self.begin_hand_over(Some(to), Why::Unfit, ctx) {
+                self.metrics.abdicates(self.kinds());
+                if let Err(error) = self.begin_hand_over(Some(to), why, ctx) {
                     debug!(%error, "hand-off not started");
                 }
                 None
@@ -333,7 +288,7 @@ impl Supervisor {
             None => self.obstacle_log.is_over(),
             // Do not warn yet, because other members may still be starting.
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
-            Some(_) if self.differs_in_settings_only() => {}
+            Some(_) if !harm.is_grave() => {}
             Some(reason) if self.obstacle_log.should_log(reason) => {
                 warn!("this leader is not eligible, and no other member can take over: {reason}");
             }
@@ -346,10 +301,12 @@ impl Supervisor {
     fn review_silence(&mut self, transfer_is_vain: bool) {
         let (now, times) = (self.now(), self.config.times);
         let hangs = self.storage.is_in_trouble();
+        // A slow disk or link can make every hand-off fail.
+        let is_late = self.stall.is_in_trouble() || self.harm().has(Effect::Pace);
         let scene = Scene {
             leads: self.leads().is_some() && !self.peers.is_sole_voter(),
             hangs,
-            stalls: self.stall.is_in_trouble(),
+            stalls: is_late && self.leads().is_some() && self.best(Why::Unfit).is_ok(),
             transfer_is_vain,
             others_can: others_can_elect(&self.peers, now, times, hangs),
             misses_somebody: self.plan.grant().is_none()
@@ -362,7 +319,7 @@ impl Supervisor {
             false => {
                 let reasons = self.plan.reasons().join("; ");
                 warn!(%reasons, "this leader produces no blocks: pausing heartbeats so that another member is elected");
-                self.metrics.abdicates(self.plan.parts());
+                self.metrics.abdicates(self.kinds());
             }
         }
         self.metrics.silent.set(i64::from(!enabled));
@@ -393,11 +350,8 @@ impl Supervisor {
                 Err(_) => (None, Some("the signer does not respond".to_owned())),
             };
             let refusal = refusal.filter(|_| !planted(Mutation::LeadWithoutGuard));
-            for (part, trouble) in [(Part::Guard, refusal), (Part::Key, key)] {
-                if this.plan.trouble(part) != trouble.as_deref() {
-                    this.health(part, trouble, ctx);
-                }
-            }
+            this.found(Kind::Guard, refusal, ctx);
+            this.found(Kind::Key, key, ctx);
         }));
     }
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use baton_messages::reason::Kind;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 
-use super::plan::Part;
 use super::timeline::Ended;
 
 crate::metrics! {
@@ -30,7 +30,7 @@ crate::metrics! {
             pub stops: Counter => "stops", "Times the producers were stopped";
             pub slow_stops: Counter => "slow_stops", "Producers that did not stop in time";
             pub ineligible: Family<ByPart, Gauge>
-                => "ineligible", "1 for each part because of which this node cannot take over";
+                => "ineligible", "1 for each kind of reason why this node cannot or should not lead";
             pub rules_differ: Gauge => "rules_differ",
                 "1 while this node's rules or fork schedule differ from the cluster's, even before that matters";
             pub abdications: Family<ByPart, Counter> => "abdications",
@@ -97,17 +97,15 @@ impl Metrics {
         self.stages.get_or_create(&by).observe(ended.took.as_secs_f64());
     }
 
-    pub(super) fn in_trouble(&self, parts: impl Iterator<Item = Part>) {
-        let parts: Vec<Part> = parts.collect();
-        for part in Part::ALL {
-            let in_trouble = i64::from(parts.contains(&part));
-            self.ineligible.get_or_create(&ByPart { part: part.name() }).set(in_trouble);
+    pub(super) fn in_trouble(&self, kinds: &[Kind]) {
+        for kind in Kind::ALL.iter().filter(|kind| !kind.is_warning()) {
+            self.ineligible.get_or_create(&ByPart { part: kind.name() }).set(i64::from(kinds.contains(kind)));
         }
     }
 
-    pub(super) fn abdicates(&self, parts: impl Iterator<Item = Part>) {
-        for part in parts {
-            self.abdications.get_or_create(&ByPart { part: part.name() }).inc();
+    pub(super) fn abdicates(&self, kinds: impl Iterator<Item = Kind>) {
+        for kind in kinds.filter(|kind| !kind.is_warning()) {
+            self.abdications.get_or_create(&ByPart { part: kind.name() }).inc();
         }
     }
 

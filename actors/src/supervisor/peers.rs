@@ -1,15 +1,14 @@
-//! Tracks the other members' status reports (`Condition`) and selects hand-off targets.
+//! Tracks the other members' status reports (`Condition`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
-use baton_messages::command::SHARED_VERSION;
+use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
-use baton_ports::health::Check;
 
-use super::NEEDS_LEADER;
-use super::plan::{Part, is_advisory};
+use super::policy::{self, Leader, Wish};
+use super::standing::counts;
 use crate::tally::Tally;
 
 /// A point in time, measured from the start of the supervisor.
@@ -115,7 +114,7 @@ pub struct Peers {
     /// End of the cooldown for each target of a failed hand-off. Other voters are preferred until then.
     cooling: BTreeMap<MemberId, Moment>,
     /// Target of the most recent hand-off.
-    last_target: Option<MemberId>,
+    pub(super) last_target: Option<MemberId>,
     /// The priorities in the roster, by lower-case name.
     pub(super) priorities: BTreeMap<String, u8>,
 }
@@ -170,6 +169,12 @@ impl Peers {
     #[must_use]
     pub fn own(&self) -> Option<MemberId> {
         (!self.voters.is_empty()).then_some(self.own)
+    }
+
+    /// Returns all members, each with whether it votes.
+    pub(super) fn members(&self) -> impl Iterator<Item = (MemberId, &Member, bool)> {
+        let voters = self.voters.iter().map(|(id, member)| (*id, member, true));
+        voters.chain(self.learners.iter().map(|(id, member)| (*id, member, false)))
     }
 
     /// Returns whether this node is a voter.
@@ -300,16 +305,18 @@ impl Peers {
         if condition.closing {
             return Err(Unfit::Closing);
         }
+        if condition.has_ended {
+            return Err(Unfit::Unreachable);
+        }
+        if condition.witness {
+            return Err(Unfit::Witness);
+        }
         if cluster_config.is_some_and(|cluster| cluster != condition.config) {
             return Err(Unfit::Settings);
         }
-        // A member of an earlier version compares its settings with the leader's, even if the leader differs.
-        let has_cluster_settings = cluster_config.is_some() && condition.command_version < SHARED_VERSION;
-        let is_fit = !condition.witness && condition.reasons.iter().all(|it| it.contains(NEEDS_LEADER));
-        if is_fit || (has_cluster_settings && differs_in_settings_only(condition)) {
-            return Ok(());
-        }
-        Err(condition.reasons.first().cloned().map_or(Unfit::Witness, Unfit::Reported))
+        let refuses = |kind: Kind| kind.refuses_hand_off() && counts(kind, condition, cluster_config);
+        let refusal = condition.reasons.iter().find(|reason| refuses(Kind::of(reason)));
+        refusal.map_or(Ok(()), |reason| Err(Unfit::Reported(reason.clone())))
     }
 
     /// Returns another voter's status report if that voter is eligible apart from its settings.
@@ -319,7 +326,7 @@ impl Peers {
     #[must_use]
     pub fn but_for_settings(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
         let member = self.voters.get(&id).filter(|member| id != self.own && !member.witness);
-        member.and_then(|_| self.recent(id, now, within)).filter(|report| differs_in_settings_only(report))
+        member.and_then(|_| self.recent(id, now, within)).filter(|report| can_produce(report))
     }
 
     /// Returns the best voter among those that are eligible apart from their settings.
@@ -330,9 +337,8 @@ impl Peers {
         now: Moment,
         within: Duration,
     ) -> Option<MemberId> {
-        let fit = self.voters.keys().filter_map(|id| Some((*id, self.but_for_settings(*id, now, within)?)));
-        fit.min_by_key(|(id, report)| (self.is_cooling(*id, now), !position.is_matched_by(report), *id))
-            .map(|(id, _)| id)
+        let leader = Leader { wish: Wish::Stop, ..Leader::default() };
+        policy::decide(&leader, &self.standings(position, None, now, within)).successor
     }
 
     /// Checks whether the cluster can continue without this node (hazard F8).
@@ -361,8 +367,7 @@ impl Peers {
                 && !report.has_ended
                 && !is_lost_leader
                 && !report.silent
-                && !hangs(report)
-                && !Check::Connections.is_among(&report.reasons)
+                && !report.kinds().any(|kind| kind.has(Effect::Votes))
                 && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
         let left = self.recent_voters(now, within).filter(is_available).count();
@@ -370,27 +375,20 @@ impl Peers {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
         let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
-        let has_successor = others.any(|report| report.reasons.iter().all(|reason| is_advisory(reason)));
-        let stands_alone = |id| self.needs_leader(id).map_or(Ok(()), |it| Err(Unfit::Reported(it.clone())));
+        let has_successor = others.any(|report| !report.kinds().any(Kind::is_obstacle));
+        let stands_alone = |id| {
+            let mut reasons = self.reports.get(&id).into_iter().flat_map(|it| &it.condition.reasons);
+            reasons
+                .find(|it| Kind::of(it).has(Effect::Votes))
+                .map_or(Ok(()), |it| Err(Unfit::Reported(it.clone())))
+        };
         match self.best_of(position, cluster_config, now, within, stands_alone) {
             Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
             Ok(_) | Err(_) => Ok(()),
         }
     }
 
-    /// Returns the reason why a member has a majority only while the leader runs.
-    fn needs_leader(&self, id: MemberId) -> Option<&String> {
-        self.reports.get(&id)?.condition.reasons.iter().find(|reason| reason.contains(NEEDS_LEADER))
-    }
-
-    /// Selects the best hand-off target (hazard S5).
-    ///
-    /// The criteria, in order of priority, are:
-    ///
-    /// 1. No hand-off to the voter has failed recently, and it has a majority without this node.
-    /// 2. The voter has the highest priority in the roster, and is not far behind.
-    /// 3. The voter is caught up.
-    /// 4. The voter is next in round-robin order.
+    /// Selects the target of an operator's hand-off, in the order of the policy (hazard S5).
     ///
     /// # Errors
     ///
@@ -418,27 +416,20 @@ impl Peers {
         within: Duration,
         also: impl Fn(MemberId) -> Result<(), Unfit>,
     ) -> Result<MemberId, String> {
-        let mut reasons = Vec::new();
-        let mut fit = Vec::new();
-        for id in self.voters.keys().filter(|id| **id != self.own) {
-            match self.fitness(*id, cluster_config, now, within).and_then(|()| also(*id)) {
-                Ok(()) => fit.push(*id),
-                Err(reason) => reasons.push(format!("{}: {reason}", self.name(*id))),
-            }
-        }
-        let in_turn = |id: MemberId| (self.last_target.is_some_and(|last| id <= last), id);
-        let order = |id: &MemberId| {
-            let doubts = (self.is_cooling(*id, now), self.needs_leader(*id).is_some());
-            let behind = !self.recent(*id, now, within).is_some_and(|report| position.is_matched_by(report));
-            let is_near = self.recent(*id, now, within).is_some_and(|report| position.is_near(report));
-            let priority = self.priorities.get(&self.name(*id).to_lowercase()).filter(|_| is_near);
-            (doubts, std::cmp::Reverse(priority.copied().unwrap_or(0)), behind, in_turn(*id))
-        };
-        match fit.into_iter().min_by_key(order) {
-            Some(best) => Ok(best),
-            None if reasons.is_empty() => Err(NO_OTHER_VOTER.to_owned()),
-            None => Err(reasons.join("; ")),
-        }
+        let mut others = self.standings(position, cluster_config, now, within);
+        others.retain(|it| it.takes_hand_off && also(it.id).is_ok());
+        let best = policy::decide(&Leader { wish: Wish::Leave, ..Leader::default() }, &others).successor;
+        best.ok_or_else(|| {
+            self.explain(|id| self.fitness(id, cluster_config, now, within).and_then(|()| also(id)))
+        })
+    }
+
+    /// Lists the reason why each other voter fails a check.
+    pub(super) fn explain(&self, check: impl Fn(MemberId) -> Result<(), Unfit>) -> String {
+        let others = self.voters.keys().filter(|id| **id != self.own);
+        let reasons: Vec<_> =
+            others.filter_map(|id| Some(format!("{}: {}", self.name(*id), check(*id).err()?))).collect();
+        if reasons.is_empty() { NO_OTHER_VOTER.to_owned() } else { reasons.join("; ") }
     }
 
     /// Records the target of a new hand-off, for round-robin selection.
@@ -462,21 +453,26 @@ impl Peers {
 /// or two heartbeat intervals.
 const MAX_CAUGHT_UP_LAG: u64 = 64;
 
-/// Returns whether a member is eligible apart from its settings and its periodic checks. It is a last resort.
+/// Returns whether a member can produce blocks, if only as a last resort.
 #[must_use]
-pub fn differs_in_settings_only(condition: &Condition) -> bool {
-    let can_produce = |reason: &String| is_advisory(reason) || Check::of_reason(reason).is_some();
-    !condition.witness && !condition.closing && condition.reasons.iter().all(can_produce)
+pub fn can_produce(condition: &Condition) -> bool {
+    let is_absent = condition.closing || condition.has_ended;
+    !condition.witness && !is_absent && !condition.kinds().any(|kind| kind.has(Effect::Produces))
 }
+
+#[doc(hidden)]
+pub use self::can_produce as differs_in_settings_only;
 
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.
 #[must_use]
 pub fn hangs(condition: &Condition) -> bool {
-    condition.reasons.iter().any(|reason| Part::of_reason(reason) == Some(Part::Storage))
+    condition.kinds().any(|kind| kind == Kind::Storage)
 }
 
 #[cfg(test)]
 pub(super) mod tests {
+    use baton_messages::command::SHARED_VERSION;
+
     use super::*;
 
     pub const WITHIN: Duration = Duration::from_millis(150);

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::reason::{Effect, Kind, Reason};
 use baton_messages::types::{Grant, Height, Role, Term};
 pub use baton_ports::health::{Part, is_advisory};
 
@@ -72,6 +73,12 @@ pub enum Action {
 /// it has executed all blocks.
 const BACKLOG_TO_STOP: u64 = 2;
 
+/// Returns the component that stands for a kind. A later kind that ends the grant counts as its fallback.
+pub(super) fn part_of(kind: Kind) -> Option<Part> {
+    let kind = kind.row().fallback.filter(|_| kind.has(Effect::Stops)).unwrap_or(kind);
+    Part::ALL.into_iter().find(|part| part.kind() == kind)
+}
+
 /// The current grant and the state that determines it.
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -81,7 +88,7 @@ pub struct Plan {
     tip: Height,
     executed: Option<Height>,
     lagging: bool,
-    troubles: BTreeMap<Part, String>,
+    troubles: BTreeMap<Kind, Vec<String>>,
     /// Reason for the operator's pause, if any.
     ///
     /// A pause does not make the node ineligible and does not end the grant. The producers must keep running,
@@ -138,7 +145,11 @@ impl Plan {
     /// Returns the reported problem of a component, if any.
     #[must_use]
     pub fn trouble(&self, part: Part) -> Option<&str> {
-        self.troubles.get(&part).map(String::as_str)
+        self.texts(part.kind()).first().map(String::as_str)
+    }
+
+    pub(super) fn texts(&self, kind: Kind) -> &[String] {
+        self.troubles.get(&kind).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the reason for the operator's cluster-wide pause, if any.
@@ -150,31 +161,36 @@ impl Plan {
     /// Returns the unhealthy components. Unlike the texts from `reasons`, the result stays constant while the
     /// same problems last.
     pub fn parts(&self) -> impl Iterator<Item = Part> + '_ {
-        let waits =
-            (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Part::Execution);
-        self.troubles.keys().copied().chain(waits.then_some(Part::Execution))
+        self.kinds().filter_map(part_of)
     }
 
-    /// Returns all reasons why this node is ineligible. The list is empty if it is eligible.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> + '_ {
+        let waits =
+            (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Kind::Execution);
+        self.troubles.keys().copied().chain(waits.then_some(Kind::Execution))
+    }
+
+    /// Returns this node's reasons, without the warnings.
     #[must_use]
     pub fn reasons(&self) -> Vec<String> {
-        self.all_troubles().map(|(part, trouble)| Halt::Trouble { part, trouble }.to_string()).collect()
+        self.all_reasons().filter(|it| !it.kind.is_warning()).map(|it| it.to_string()).collect()
     }
 
-    fn all_troubles(&self) -> impl Iterator<Item = (Part, String)> + '_ {
-        let troubles = self.troubles.iter().map(|(part, trouble)| (*part, trouble.clone()));
+    pub(super) fn all_reasons(&self) -> impl Iterator<Item = Reason> + '_ {
+        let troubles =
+            self.troubles.iter().flat_map(|(kind, texts)| texts.iter().map(|text| kind.because(text)));
         let execution = match self.executed {
             None => Some("the engine has not reported its height yet".to_owned()),
             Some(executed) if self.lagging => Some(format!("executed {executed} of {}", self.tip)),
             Some(_) => None,
         };
-        troubles.chain(execution.map(|trouble| (Part::Execution, trouble)))
+        troubles.chain(execution.map(|trouble| Kind::Execution.because(trouble)))
     }
 
     /// Returns the first health problem that rules out a grant.
     fn obstacle(&self) -> Option<Halt> {
-        let (part, trouble) = self.all_troubles().find(|(part, _)| part.ends_grant())?;
-        Some(Halt::Trouble { part, trouble })
+        let reason = self.all_reasons().find(|reason| reason.kind.has(Effect::Stops))?;
+        Some(Halt::Trouble { part: part_of(reason.kind).unwrap_or(Part::Takeover), trouble: reason.text })
     }
 
     /// Returns the reason why this node produces no blocks: an unmet requirement for a grant, or an
@@ -285,17 +301,22 @@ impl Plan {
 
     /// Records a component's problem, or its recovery if `trouble` is `None`.
     pub fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
-        match trouble {
-            Some(trouble) => self.troubles.insert(part, trouble),
-            None => self.troubles.remove(&part),
+        self.found(part.kind(), Vec::from_iter(trouble))
+    }
+
+    /// Replaces the reasons of one kind.
+    pub(super) fn found(&mut self, kind: Kind, texts: Vec<String>) -> Vec<Action> {
+        match texts.is_empty() {
+            false => self.troubles.insert(kind, texts),
+            true => self.troubles.remove(&kind),
         };
         self.decide()
     }
 
     /// Updates the text of an existing problem, such as a count, without re-evaluating the grant.
     pub fn describe(&mut self, part: Part, trouble: &str) {
-        if let Some(known) = self.troubles.get_mut(&part) {
-            trouble.clone_into(known);
+        if let Some(known) = self.troubles.get_mut(&part.kind()) {
+            *known = vec![trouble.to_owned()];
         }
     }
 

@@ -3,11 +3,10 @@
 //! The cluster's settings are the record in the log. Until there is one, they are the majority's, and without a
 //! majority the leader's; only their hash is known then. Any difference is advisory (`Part::Settings`). A
 //! difference in the rules ends the grant once it can affect a block (`Part::Rules`).
-//!
-//! A wrong clock counts as a differing setting, because members of every version treat that reason as advisory.
 
 use actix::{Context, Handler};
 use baton_messages::clock::ClockHealthChanged;
+use baton_messages::reason::Kind;
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::types::{Hash, Height, Timestamp};
 use tracing::{info, warn};
@@ -109,8 +108,7 @@ impl Supervisor {
             begins_chain: self.leader == Some(self.sources.member) && tip.height == Height(0),
         };
         let rules = scene.rules_trouble(tip.height.next(), (self.sources.now)().max(tip.time));
-        let (settings, conflict) =
-            (scene.settings_trouble().or_else(|| self.clock_trouble.clone()), scene.conflict());
+        let (settings, conflict) = (scene.settings_trouble(), scene.conflict());
         if conflict != self.conflict {
             match &conflict {
                 // A rule that is scheduled by height has no time. `Part::Rules` reports it once it affects a block.
@@ -132,11 +130,8 @@ impl Supervisor {
             self.metrics.rules_differ.set(i64::from(conflict.is_some()));
             self.conflict = conflict;
         }
-        for (part, trouble) in [(Part::Rules, rules), (Part::Settings, settings)] {
-            if self.plan.trouble(part) != trouble.as_deref() {
-                self.health(part, trouble, ctx);
-            }
-        }
+        self.found(Kind::Rules, rules, ctx);
+        self.found(Kind::Settings, settings, ctx);
     }
 }
 
@@ -144,8 +139,9 @@ impl Handler<ClockHealthChanged> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, message: ClockHealthChanged, ctx: &mut Context<Self>) {
-        self.clock_trouble = message.trouble;
-        self.review_settings(ctx);
+        if !self.config.witness {
+            self.found(Kind::Clock, message.trouble, ctx);
+        }
     }
 }
 

@@ -4,47 +4,95 @@
 //! interface for operators use this one list of reasons.
 
 use actix::{Context, Handler};
-use baton_messages::reason::ReasonsFound;
-use baton_ports::health::{Check, Checked};
-use tracing::{info, warn};
+use baton_messages::reason::{Effect, Kind, Reason, ReasonsFound};
+use baton_ports::health::Checked;
+use tracing::{debug, info, warn};
 
+use super::peers::can_produce;
+use super::plan::part_of;
 use super::{MAX_REASON_BYTES, Supervisor};
 
+/// Number of stall limits after which a member that has stalled gets another turn, although no block has followed.
+const STALL_MEMORY_LIMITS: u32 = 10;
+
 impl Supervisor {
-    /// Returns the reasons why this member could not take over now.
+    /// Returns this member's reasons, with the warnings last.
     pub(super) fn reasons(&self) -> Vec<String> {
-        let mut reasons = self.plan.reasons();
-        reasons.extend_from_slice(self.found_by(Check::Connections));
-        // A leader without DA is better than none, and has a hand-off rule of its own.
-        let mut voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
-        if self.leads().is_none() && voters.any(|voter| voter.is_eligible() && !voter.has_ended) {
-            reasons.extend_from_slice(self.found_by(Check::Da));
+        let mut reasons: Vec<_> =
+            self.plan.all_reasons().filter(|reason| self.applies(reason.kind)).collect();
+        reasons.sort_by_key(|reason| reason.kind.is_warning());
+        reasons.iter().map(Reason::to_string).collect()
+    }
+
+    pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> + '_ {
+        self.plan.kinds().filter(|kind| self.applies(*kind))
+    }
+
+    /// Returns whether this member has no reason with an effect.
+    pub(super) fn is_in_order(&self) -> bool {
+        self.kinds().all(Kind::is_warning)
+    }
+
+    /// The check of DA counts only on a follower, because a leader's submissions are the better test. It also needs a
+    /// voter that could do better, because a leader without DA is better than none.
+    fn applies(&self, kind: Kind) -> bool {
+        kind != Kind::Da || {
+            let mut voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
+            let is_no_better = |kind: Kind| kind == Kind::Da || kind.has(Effect::TakesOver);
+            self.leads().is_none() && voters.any(|it| can_produce(it) && !it.kinds().any(is_no_better))
         }
-        reasons
     }
 
-    /// Adds the near deadlines. Status reports omit them, because earlier versions take any reason as an obstacle.
-    pub(super) fn verdict(&self) -> Vec<String> {
-        [&self.reasons()[..], self.found_by(Check::Deadline)].concat()
-    }
-
-    fn found_by(&self, check: Check) -> &[String] {
-        self.checks.get(&check).map_or(&[], Vec::as_slice)
-    }
-}
-
-impl Handler<Checked> for Supervisor {
-    type Result = ();
-
-    fn handle(&mut self, Checked { check, reasons, .. }: Checked, ctx: &mut Context<Self>) {
-        match (self.found_by(check), &reasons[..]) {
-            _ if check == Check::Deadline => {}
-            ([], [reason, ..]) => warn!("this node cannot take over leadership: {reason}"),
-            ([_, ..], []) => info!(check = check.name(), "the check passes again"),
-            _ => {}
+    /// Replaces this node's reasons of one kind, and acts on a change.
+    pub(super) fn found(
+        &mut self,
+        kind: Kind,
+        texts: impl IntoIterator<Item = String>,
+        ctx: &mut Context<Self>,
+    ) {
+        let texts: Vec<_> = texts.into_iter().collect();
+        let (before, name) = (self.plan.texts(kind), kind.name());
+        // The problems of parts are logged once they last, and warnings by their sources.
+        let is_news = part_of(kind).is_none() && !kind.is_warning();
+        match (before, &texts[..]) {
+            (before, now) if before == now => return,
+            ([], [text, ..]) if is_news => warn!("this node should not lead: {name}: {text}"),
+            (_, []) if is_news => info!(kind = name, "a reason has ended"),
+            _ => debug!(kind = name, ?texts, "the reasons have changed"),
         }
-        self.checks.insert(check, reasons);
+        let actions = self.plan.found(kind, texts);
+        self.export_kinds();
+        self.act(actions, ctx);
         self.review(ctx);
+    }
+
+    pub(super) fn export_kinds(&mut self) {
+        let kinds: Vec<_> = self.kinds().collect();
+        if self.exported.as_ref() != Some(&kinds) {
+            self.metrics.in_trouble(&kinds);
+            self.exported = Some(kinds);
+        }
+    }
+
+    /// Reports an earlier stall until the chain grows, so that a cause that stops every leader moves the lead only once
+    /// to each member.
+    pub(super) fn remember_stall(&mut self, ctx: &mut Context<Self>) {
+        let (tip, now, stalls) = (self.plan.tip(), self.now(), self.stall.is_in_trouble());
+        let memory = self.config.stalled_after * STALL_MEMORY_LIMITS;
+        self.stalled_at = match self.leads() {
+            Some(_) => stalls.then_some((tip, now)),
+            None => self.stalled_at.filter(|(height, at)| *height == tip && now < *at + memory),
+        };
+        let text = self.stalled_at.filter(|_| !stalls).map(|_| format!("it produced no block after {tip}"));
+        self.found(Kind::Stalled, text, ctx);
+    }
+
+    /// Drops what this node's last term has shown, because a new term tests it again.
+    pub(super) fn forget_last_term(&mut self, ctx: &mut Context<Self>) {
+        self.posting = Default::default();
+        for kind in [Kind::Stalled, Kind::DaNode, Kind::Refused, Kind::Unproven] {
+            self.found(kind, None, ctx);
+        }
     }
 }
 
@@ -52,10 +100,15 @@ impl Handler<ReasonsFound> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, ReasonsFound { kind, texts, .. }: ReasonsFound, ctx: &mut Context<Self>) {
-        let part = kind.row().fallback.and_then(|kind| super::Part::of_reason(kind.name()));
-        if let Some(part) = part {
-            self.health(part, texts.into_iter().next(), ctx);
-        }
+        self.found(kind, texts, ctx);
+    }
+}
+
+impl Handler<Checked> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, Checked { check, reasons, .. }: Checked, ctx: &mut Context<Self>) {
+        self.found(check.kind(), reasons.iter().map(|reason| Reason::decode(reason).text), ctx);
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::Height;
 
-use super::peers::{Moment, Peers, Times, differs_in_settings_only, hangs};
+use super::peers::{Moment, Peers, Times, can_produce, hangs};
 
 /// A stall, with the limit that it exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -143,14 +143,15 @@ impl StallWatch {
     }
 }
 
-/// Rate limit for hand-offs caused by stalled production.
+/// Rate limit for hand-offs caused by stalled production. The supervisor reports `Kind::Stalled` instead.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct Abdication {
     pause: Duration,
     last: Option<Moment>,
 }
 
-/// Minimum interval between hand-offs for stalled production, in maximum election timeouts.
+/// Pause after a stall, a failed hand-off or paused heartbeats, in maximum election timeouts.
 pub const ABDICATION_PAUSE: u32 = 10;
 
 impl Abdication {
@@ -286,7 +287,7 @@ pub fn others_can_elect(peers: &Peers, now: Moment, times: Times, own_disk_hangs
         .recent_voters(now, times.election_max)
         .filter(|report| !hangs(report) && !report.closing && !report.silent)
         .collect();
-    let better = own_disk_hangs || able.iter().any(|report| differs_in_settings_only(report));
+    let better = own_disk_hangs || able.iter().any(|report| can_produce(report));
     better && able.len() >= peers.quorum()
 }
 

@@ -207,6 +207,7 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     if let Some(da) = &da {
         actix_rt::spawn(namespaces::signpost::post(config.files.clone(), store.clone(), da.clone()));
     }
+    let pricing = da.as_ref().map(|da| da.pricing()).unwrap_or_default();
     let spending = da.map(|da| spending::start(&mut outside, da, executed.clone()));
     let admin_metrics = admin::Metrics::default();
     let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;
@@ -217,10 +218,11 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let (node, extra) = wiring.start_with_extras(extras);
     outside.meter.0 = extra.da_limit;
     outside.member = Some(checks::Member {
-        checked: extra.checked,
+        reasons: extra.reasons,
         cluster: node.cluster.view.clone(),
         certificate: certificate_expiry.clone(),
         da_head: node.da.head.clone(),
+        pricing,
         spending: spending.clone(),
         reader: store.reader(),
         world: world.clone(),

@@ -13,7 +13,6 @@ pub mod checkpoint;
 pub mod client;
 mod commands;
 mod fenced;
-mod forks;
 pub mod history;
 mod idempotency;
 pub mod keys;

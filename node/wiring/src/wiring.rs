@@ -42,6 +42,7 @@ use baton_messages::engine::{GetNextProposer, Prune};
 use baton_messages::history::{CompareHistory, GetHistoryView};
 use baton_messages::raft::BlocksApplied;
 use baton_messages::reads::GetReadsView;
+use baton_messages::reason::ReasonsFound;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::{CheckQueued, PostEach};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
@@ -246,6 +247,8 @@ pub struct ExtraPorts {
     pub archive: Option<Recipient<GetArchiveView>>,
     /// Takes the results of the periodic checks.
     pub checked: Recipient<supervisor::Checked>,
+    /// Takes reasons of any kind.
+    pub reasons: Recipient<ReasonsFound>,
     /// Reports whether DA limits blocks; `None` on a witness.
     pub da_limit: Option<Recipient<GetDaLimit>>,
 }

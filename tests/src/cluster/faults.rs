@@ -8,8 +8,8 @@ use baton_actors::raft::Bootstrap;
 use baton_actors::signer::guard::Guard;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::supervisor::ByPart;
-use baton_actors::supervisor::plan::Part;
 use baton_messages::cluster::DiskSpace;
+use baton_messages::reason::Kind;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};
 use baton_messages::types::{Height, MemberId, Term};
 use baton_storage::memory::Disk;
@@ -295,7 +295,7 @@ impl Cluster {
     pub(crate) fn is_eligible(&self, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;
-        !Part::ALL.into_iter().any(|part| {
+        !Kind::ALL.iter().filter(|kind| kind.refuses_hand_off()).any(|part| {
             let gauge = ineligible.get(&ByPart { part: part.name() });
             // A part is one condition of eligibility, such as a healthy disk. A missing gauge means that the
             // supervisor has not yet assessed this part.

@@ -26,11 +26,12 @@ impl Situation {
             }
             Repair::Readmit(id) => return self.add(&member(id)?.name, &member(id)?.address, found, Some(id)),
             Repair::Forget(id) => ChangeMembers::RemoveNodes([id].into()),
-            Repair::Swap { old, new } => {
+            Repair::Swap { old, new } | Repair::Relieve { old, new } => {
                 let swap = |voters: &mut BTreeSet<MemberId>| {
                     voters.remove(&old);
                     voters.insert(new);
                 };
+                self.not_the_leader(old, &member(old)?.name)?;
                 self.check_caught_up(new, &member(new)?.name, false)?;
                 self.keeps_quorum(swap, false)?;
                 self.keeps_bodies(swap)?;

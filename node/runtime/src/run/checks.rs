@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use actix_rt::Arbiter;
 use baton_actors::world::World;
-use baton_ports::health::Check;
+use baton_messages::reason;
 use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
 use futures::future::{OptionFuture, join_all};
 use tokio::time::sleep;
@@ -110,11 +110,11 @@ impl Checks {
                     .or(funds.filter(|_| spending.balance_unknown.is_some()));
             }
             all.extend(funds.clone());
-            let mut near = metrics.list.update(all, now);
-            near.extend(self.failing.borrow().values().flatten().cloned());
+            let near = metrics.list.update(all, now);
             metrics.unreadable.set(i64::try_from(self.failing.borrow().len()).unwrap_or(i64::MAX));
             if let Some(member) = member {
-                member.report(Check::Deadline, near);
+                member.report(reason::Kind::Deadline, near);
+                member.report(reason::Kind::Files, self.failing.borrow().values().flatten().cloned());
             }
             sleep(TICK).await;
         }

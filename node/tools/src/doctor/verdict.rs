@@ -2,6 +2,7 @@
 //!
 //! These findings are only warnings, because `install.sh` must be able to install the repair.
 
+use baton_messages::reason::{Kind, Reason, Scope};
 use baton_runtime::deadlines::sources;
 use baton_web::deadlines::Deadlines;
 use futures::future::join_all;
@@ -14,6 +15,7 @@ use crate::admin::status::behind;
 use crate::config::Config;
 
 const DEADLINE: &str = "deadline";
+const REASONS: &str = "see docs/reference/reasons.md";
 const REMEDY: &str = "see \"Deadlines\" in docs/operate/monitor.md";
 
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
@@ -38,10 +40,18 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
             None => Finding::ok("takeover", "the running node is ready for a failover"),
         });
-        // Only a running node has forecasts, and knows the credentials that it has loaded.
-        let notes = status.members.iter().flat_map(|line| &line.notes);
-        let running =
-            Vec::from_iter(notes.filter_map(|note| note.strip_prefix("deadline: ")).map(str::to_owned));
+        let mut running = vec![];
+        for line in &status.members {
+            let is_own = Some(&line.id) == status.member_id.as_ref();
+            for note in line.notes.iter().map(|note| Reason::decode(note)) {
+                match note.kind {
+                    kind if !is_own && kind.row().scope == Scope::Own => {}
+                    // Only a running node has forecasts, and knows the credentials that it has loaded.
+                    Kind::Deadline | Kind::Files => running.push(note.text),
+                    _ => findings.push(Finding::warning("reason", format!("{}: {note}", line.name), REASONS)),
+                }
+            }
+        }
         if !running.is_empty() {
             near = running;
         }

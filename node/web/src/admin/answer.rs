@@ -8,6 +8,7 @@ use baton_messages::cluster::{
     ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop, Repost, Resume,
 };
 use baton_messages::history::CompareHistory;
+use baton_messages::reason;
 use baton_messages::settings::AdoptSettings;
 use baton_messages::snapshot::TakeSnapshot;
 use baton_messages::status::{GetNodeStatus, NodeChanged};
@@ -22,7 +23,6 @@ use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
-use crate::deadlines::UNUSABLE_FILES;
 use crate::logging;
 use crate::pool::PoolGauges;
 use crate::spending::SpendingFeed;
@@ -154,11 +154,9 @@ impl AdminService {
                 let mut status =
                     Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
                 for line in status.members.iter_mut().filter(|line| roster.revokes(&line.name)) {
-                    line.reasons.push("connections: the roster revokes its name".to_owned());
+                    line.reasons
+                        .push(reason::Kind::Connections.because("the roster revokes its name").to_string());
                     line.eligible = Some(false);
-                }
-                if let Some(Keys { reader, .. }) = &self.links.keys {
-                    super::forks::note(&mut status, &reader.evidence(), reader.tip().time);
                 }
                 Ok(Answer::Status(Box::new(status)))
             }
@@ -267,7 +265,7 @@ impl AdminService {
         let found =
             ask("the status board", &self.links.node_status, GetNodeStatus, self.patience.look).await?;
         let mut reasons = found.supervisor.iter().flat_map(|view| &view.eligibility.reasons);
-        let unusable = reasons.find(|reason| reason.ends_with(UNUSABLE_FILES));
+        let unusable = reasons.find(|it| reason::Kind::of(it) == reason::Kind::Files);
         unusable.map_or(Ok(()), |reason| Err(Refusal::new(Kind::Refused, reason.clone())))
     }
 

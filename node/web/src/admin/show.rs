@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use baton_messages::reason::Kind;
 use baton_messages::types::Role;
-use baton_ports::health;
 
 use crate::admin::history;
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
@@ -172,7 +172,7 @@ fn notes(status: &Status) -> Vec<Note> {
     }
     for line in &status.members {
         for note in line.notes.iter().cloned() {
-            if health::Part::of_reason(&note).is_none() {
+            if Kind::of(&note).is_warning() {
                 notes.push(Note::Warning { node: line.name.clone(), warning: note });
             } else if line.reasons.is_empty() {
                 notes.push(Note::Advisory { node: line.name.clone(), notes: note });
@@ -187,7 +187,7 @@ fn notes(status: &Status) -> Vec<Note> {
     match status.spare_voters {
         // A member that was removed from the cluster receives no heartbeats, so it sees no quorum. Omit the
         // quorum warning, because `status.reasons` already reports the removal.
-        None if status.reasons.iter().any(|reason| reason.contains(health::NOT_A_VOTER)) => {}
+        None if Kind::all_of(&status.reasons).any(|kind| kind == Kind::Vote) => {}
         None if voters > 0 => notes.push(Note::NoQuorum(voters)),
         Some(0) if voters == 2 => notes.push(Note::TwoVoters),
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
@@ -279,7 +279,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let mut status = status("n1", &node_status());
         status.spare_voters = None;
         assert_eq!(notes(&status), [Note::NoQuorum(2)]);
-        status.reasons = vec![format!("{}, says n2", health::NOT_A_VOTER)];
+        status.reasons = vec!["vote: removed, says n2".to_owned()];
         assert_eq!(notes(&status), []);
     }
 

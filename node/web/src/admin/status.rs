@@ -6,10 +6,11 @@ use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
+use baton_messages::reason::{Effect, Ends, Kind};
 use baton_messages::relay::Acknowledging;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
-use baton_ports::health::{Check, MIN_SILENCE, is_advisory, needs_repair};
+use baton_ports::health::{MIN_SILENCE, is_advisory};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
@@ -356,10 +357,13 @@ fn spare_voters(members: &[Line], silent_after_ms: u64) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
-    // Open connections keep a quorum alive, but a new leader needs new ones.
-    let connectable = reachable.clone().filter(|line| !Check::Connections.is_among(&line.reasons)).count();
+    // A voter can send reports although its disk hangs, or although a new leader could not connect to it.
+    let voting = reachable
+        .clone()
+        .filter(|line| !Kind::all_of(&line.reasons).any(|kind| kind.has(Effect::Votes)))
+        .count();
     let producers = reachable.clone().filter(|line| !line.witness && line.defect().is_none()).count();
-    (reachable.count() >= quorum).then(|| connectable.saturating_sub(quorum).min(producers.saturating_sub(1)))
+    (reachable.count() >= quorum).then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
 
 impl Line {
@@ -374,8 +378,11 @@ impl Line {
 
     /// Returns a reason why the member cannot take over until something is repaired.
     pub(super) fn defect(&self) -> Option<&String> {
-        let applies = |reason: &str| !self.witness || Check::of_reason(reason).is_some();
-        self.reasons.iter().find(|reason| needs_repair(reason) && applies(reason))
+        let is_defect = |kind: Kind| match self.witness {
+            true => kind.has(Effect::Votes),
+            false => matches!(kind.row().ends, Ends::OnRepair | Ends::OnRecovery),
+        };
+        self.reasons.iter().find(|reason| is_defect(Kind::of(reason)))
     }
 }
 

@@ -52,7 +52,8 @@ function concern(s) {
   if (s.cluster?.record_trouble) return 'The vote record gives no vote';
   if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
   if (s.da.limit_bytes_per_second) return 'DA limits blocks: users send more bytes than it takes';
-  return s.spending?.warning ?? (deadlineConcern(s) || poolConcern(s));
+  const notes = (s.cluster?.members ?? []).filter(answers).flatMap((one) => (one.notes ?? []).map((note) => `${one.name}: ${note}`));
+  return s.spending?.warning ?? (deadlineConcern(s) || notes[0] || poolConcern(s));
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */

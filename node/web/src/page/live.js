@@ -144,7 +144,7 @@ function cluster(s) {
       { text: member.height ?? '–' },
       behind || { text: member.lag === null ? '–' : '0' },
       { text: member.told_ms_ago === null ? 'never' : isHere ? 'now' : `${span(member.told_ms_ago)} ago` },
-      { text: reasons || (member.eligible ? 'eligible' : '–'), state: reasons ? 'failed' : member.eligible ? 'done' : '' },
+      { text: [reasons || (member.eligible ? 'eligible' : '–'), ...((isHere && member.notes) || [])].join('; '), state: reasons ? 'failed' : member.eligible ? 'done' : '' },
     ];
   }));
 }

@@ -11,10 +11,11 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::cluster::LeaderHint;
 use baton_messages::raft::RaftView;
+use baton_messages::reason::{Effect, Kind};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Member, MemberId, Role, Timestamp};
-use baton_ports::health::{Check, Part, is_advisory};
+use baton_ports::health::is_advisory;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::debug;
@@ -86,7 +87,7 @@ impl Condition {
 ///
 /// - Its store works and contains at least one block.
 /// - It is in contact with a leader and with a majority of the voters.
-/// - It is eligible, apart from its keys and the periodic checks. A cause that all members share, such as the
+/// - It has no reason with the effect `Serves`. A cause that all members share, such as the
 ///   outage of a signer, must not take them all out of service.
 /// - It has caught up since the last consistent read that timed out.
 ///
@@ -130,11 +131,10 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     };
     let unfit = &supervisor.eligibility.reasons;
     // A witness has no engine or key by design, so their absence does not affect its readiness.
-    let is_witness = unfit.iter().any(|reason| Part::of_reason(reason) == Some(Part::Witness));
-    let counts = |reason: &&String| match Part::of_reason(reason) {
-        Some(Part::Key) => false,
-        Some(Part::Witness | Part::Execution) => !is_witness,
-        Some(_) | None => !is_advisory(reason) && Check::of_reason(reason).is_none(),
+    let is_witness = Kind::all_of(unfit).any(|kind| kind == Kind::Witness);
+    let counts = |reason: &&String| {
+        let kind = Kind::of(reason);
+        kind.has(Effect::Serves) && !(is_witness && kind.is_normal_for_witness())
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {

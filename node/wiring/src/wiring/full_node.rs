@@ -76,6 +76,7 @@ impl Following {
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
             worked: None,
+            timed: None,
             forks: None,
         };
         let observer_ctx = context::<Observer>();

@@ -100,6 +100,7 @@ impl Wiring {
             threads: self.parts.threads,
             snapshots: self.parts.snapshots.clone(),
             history: history_ctx.address(),
+            timed: Some(port(&supervisor_ctx.address())),
             worked: Some(port(&supervisor_ctx.address())),
             forks: lookout_address.as_ref().map(port),
         };
@@ -123,6 +124,8 @@ impl Wiring {
         let producers = self.producers(&actors);
         let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
+        let supervisor =
+            supervisor.pacing(self.settings.executor.block_time, builder.store.clone(), port(&actors.raft));
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
@@ -158,11 +161,23 @@ impl Wiring {
         let node = self.node(&actors, &producers, &history);
         let served = ServedHistory { read: port(&history), view: port(&history) };
         let keys = actors.keys.clone();
-        let raft = self.into_raft(actors, reads_da).serving_history(served).serving_keys(keys);
+        let raft = self
+            .into_raft(actors, reads_da)
+            .serving_history(served)
+            .serving_keys(keys)
+            .serving_times(port(&supervisor), port(&supervisor));
         let lookout = lookout_address.as_ref();
         raft_ctx
             .run(raft.serving_tips(lookout.map(port)).with_lookout(lookout.map(|it| (port(it), port(it)))));
-        (node, ExtraPorts { archive, checked: port(&supervisor), da_limit: producers.da_limit })
+        (
+            node,
+            ExtraPorts {
+                archive,
+                checked: port(&supervisor),
+                reasons: port(&supervisor),
+                da_limit: producers.da_limit,
+            },
+        )
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
@@ -195,7 +210,7 @@ impl Wiring {
         );
         let reads = planned.map(|planned| planned.start(self, &raft, &engine.ports)).unwrap_or_default();
         let tracking = self.key_tracker_config(&key_limits);
-        let signer = self.signer.take().unwrap_or_else(|| self.start_signer());
+        let signer = self.signer.take().unwrap_or_else(|| self.start_signer(builder));
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
         let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
@@ -301,10 +316,13 @@ impl Wiring {
         started
     }
 
-    fn start_signer(&mut self) -> SignerPorts {
+    fn start_signer(&mut self, builder: &Builder) -> SignerPorts {
         let Some(parts) = self.parts.signer.take() else { return SignerPorts::of(&Absent.start()) };
-        let (config, progress) = (self.settings.signer.clone(), self.parts.progress);
-        SignerPorts::of(&start_blocking(self.parts.threads, move || Signer::open(config, parts, &progress)))
+        let (config, progress, timed) =
+            (self.settings.signer.clone(), self.parts.progress, builder.timed.clone());
+        SignerPorts::of(&start_blocking(self.parts.threads, move || {
+            Signer::open(config, parts, &progress).timed_by(timed)
+        }))
     }
 
     fn key_limits(&self) -> executor::KeyLimits {
@@ -388,6 +406,7 @@ impl Wiring {
         let links = lookout::Links {
             survey: port(&actors.raft),
             doubt: port(supervisor),
+            fork: port(supervisor),
             intake: port(sequencer),
             reads: actors.barrier.as_ref().map(port),
             integrity_stop: self.integrity_stop.clone(),

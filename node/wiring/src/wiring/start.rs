@@ -14,6 +14,7 @@ use baton_actors::patience::Patience;
 use baton_actors::syncer::{self, pruning, snapshots};
 use baton_actors::world::World;
 use baton_messages::engine::EngineWorked;
+use baton_messages::pace::StepTimed;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::tips::HeaderSeen;
@@ -35,6 +36,8 @@ pub(super) struct Builder {
     pub(super) history: Addr<History>,
     /// The supervisor, on a member.
     pub(super) worked: Option<Recipient<EngineWorked>>,
+    /// The supervisor, on a member.
+    pub(super) timed: Option<Recipient<StepTimed>>,
     /// The lookout, on a member.
     pub(super) forks: Option<Recipient<HeaderSeen>>,
 }
@@ -53,11 +56,12 @@ impl Builder {
         };
         let (plan, activity) = (self.snapshots.clone(), Activity::default());
         let patience = Patience::new(port(&Monitor::new(activity.clone(), self.worked.clone()).start()));
-        let own_patience = patience.clone();
+        let (own_patience, timed) = (patience.clone(), self.timed.clone());
         let engine = start_blocking(self.threads, move || {
             let mut execution = execution();
             execution.report_activity(activity);
-            let engine = Engine::new(execution, config, links, metrics).with_patience(own_patience);
+            let engine =
+                Engine::new(execution, config, links, metrics).with_patience(own_patience).timed_by(timed);
             match plan {
                 Some(plan) => engine.with_snapshots(plan),
                 None => engine,

@@ -38,11 +38,12 @@ fn a_leader_without_da_access_transfers_to_a_member_with_it() {
             "it made blocks until then"
         );
         let view = rig.view().await;
-        assert_eq!(
-            (view.eligibility.reasons.len(), view.caretaker),
-            (0, false),
-            "DA is no part of being fit"
-        );
+        assert_eq!(view.eligibility.reasons, ["da-node: this member's DA node does not respond"]);
+        assert!(!view.caretaker);
+        rig.supervisor.do_send(follows(2, 3));
+        *rig.da.borrow_mut() = da_heads(&[(1, 7), (3, 7)]);
+        rig.advance(7_000, &[fit(2), fit(3)]).await;
+        assert_eq!(rig.view().await.eligibility.reasons, [""; 0], "the reason ends with its cause");
     });
 }
 

@@ -1,6 +1,6 @@
 //! Tests how the periodic checks enter the verdict.
 
-use baton_actors::supervisor::{Check, NEEDS_LEADER};
+use baton_actors::supervisor::Check;
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn a_follower_without_da_is_eligible_if_no_other_voter_is() {
 fn voters_that_need_the_leader_allow_a_hand_off_but_no_stop() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
-        let others = [2, 3].map(|id| unfit(id, &format!("connections: {NEEDS_LEADER}x")));
+        let others = [2, 3].map(|id| unfit(id, "majority: x"));
         rig.advance(60, &others).await;
         assert!(rig.supervisor.send(PrepareStop { force: false }).await.unwrap().is_err());
         rig.hand_off(Some("n2"));

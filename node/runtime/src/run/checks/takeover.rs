@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::supervisor::NEEDS_LEADER;
 use baton_actors::world::World;
 use baton_messages::cluster::{ClusterView, GetCluster, MemberView};
 use baton_messages::da::GetDaHead;
-use baton_ports::health::{Check, Checked, MIN_SILENCE};
+use baton_messages::reason::{Kind, Reason, ReasonsFound};
+use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
+use baton_ports::health::{MIN_SILENCE, NEEDS_LEADER};
 use baton_storage::Reader;
 use baton_transport::inquiry::InquiryError;
 use baton_web::spending::SpendingFeed;
@@ -29,11 +30,12 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The parts of a member that the checks use.
 pub(in crate::run) struct Member {
-    pub checked: Recipient<Checked>,
+    pub reasons: Recipient<ReasonsFound>,
     pub cluster: Recipient<GetCluster>,
     /// Seconds until the transport's certificate expires.
     pub certificate: Gauge,
     pub da_head: Recipient<GetDaHead>,
+    pub pricing: Pricing,
     /// `None` on a witness.
     pub spending: Option<SpendingFeed>,
     pub reader: Reader,
@@ -47,9 +49,9 @@ impl Member {
         }
     }
 
-    pub(super) fn report(&self, check: Check, problems: impl IntoIterator<Item = String>) {
+    pub(super) fn report(&self, kind: Kind, problems: impl IntoIterator<Item = String>) {
         // If the mailbox is full, the next run repeats the result.
-        let _ = self.checked.try_send(check.found(problems));
+        let _ = self.reasons.try_send(kind.found(problems));
     }
 
     async fn check_connections(&self, config: &Config, cluster: &Cluster) {
@@ -58,7 +60,7 @@ impl Member {
         let (mut inquirer, mut failed_at, mut due) = (None, None::<Instant>, Instant::now());
         loop {
             if self.certificate.get() < 0 {
-                self.report(Check::Connections, ["this node's certificate has expired".to_owned()]);
+                self.report(Kind::Connections, ["this node's certificate has expired".to_owned()]);
                 due = Instant::now();
             } else if Instant::now() >= due {
                 // Like the transport, keep the last files that were valid.
@@ -67,7 +69,10 @@ impl Member {
                 // A single failure may be a restart or a renewal in progress.
                 let is_repeated = failed_at.is_some();
                 failed_at = problem.is_some().then(|| failed_at.unwrap_or_else(Instant::now));
-                self.report(Check::Connections, problem.filter(|_| is_repeated));
+                for kind in [Kind::Connections, Kind::Majority] {
+                    let found = problem.as_ref().filter(|it| is_repeated && it.kind == kind);
+                    self.report(kind, found.map(|it| it.text.clone()));
+                }
                 due = Instant::now() + if failed_at.is_some() { 2 * TICK } else { INTERVAL };
             }
             sleep(EXPIRY_INTERVAL).await;
@@ -85,7 +90,7 @@ impl Member {
         own: &str,
         cluster: &Cluster,
         failed_at: Option<Instant>,
-    ) -> Option<String> {
+    ) -> Option<Reason> {
         let failing_for = failed_at.map_or(Duration::MAX, |at| at.elapsed());
         let (inquirer, view) = (inquirer?, self.view().await?);
         let others =
@@ -101,14 +106,24 @@ impl Member {
     /// Reports a problem only once another member has posted meanwhile, since no failover cures a shared outage.
     async fn check_da(&self) {
         let Some(spending) = &self.spending else { return };
-        let (mut failures, mut included_before) = (0, None);
+        let (mut failures, mut included_before, mut last_balance) = (0, None, None);
         loop {
             sleep(if failures > 0 { 2 * TICK } else { INTERVAL }).await;
             let included = self.reader.da_progress().included;
-            let is_empty =
-                spending.borrow().balance_tia.as_ref().is_some_and(|tia| tia.as_f64() == Some(0.0));
+            let balance = spending.borrow().balance_tia.as_ref().and_then(|tia| tia.as_f64());
+            // An account that runs dry keeps less than one fee, not zero.
+            let fee = self.pricing.fee([1]);
+            let is_drained = balance.is_some_and(|tia| (tia * UTIA_PER_TIA).round() < fee as f64);
+            if last_balance.is_some() && balance > last_balance {
+                // New funds make an earlier refusal obsolete.
+                self.report(Kind::Refused, None);
+                self.report(Kind::Unproven, None);
+            }
+            last_balance = balance.or(last_balance);
             let problem = match self.da_head.send(GetDaHead).timeout(REPLY_TIMEOUT).await {
-                Ok(Ok(_)) => is_empty.then(|| "this member's account is empty".to_owned()),
+                Ok(Ok(_)) => {
+                    is_drained.then(|| format!("this member's account cannot pay a fee of {fee} utia"))
+                }
                 Ok(Err(error)) => Some(error.to_string()),
                 Err(_) => Some("this member's DA node does not reply".to_owned()),
             };
@@ -116,7 +131,7 @@ impl Member {
             // At the first failure, a submission from before the outage may still be recorded.
             included_before = included_before.or(Some(included)).filter(|_| failures > 1);
             self.report(
-                Check::Da,
+                Kind::Da,
                 problem.filter(|_| included_before.is_some_and(|before| included > before)),
             );
         }
@@ -132,7 +147,7 @@ fn judge(
     view: &ClusterView,
     tried: &[(&MemberView, Option<InquiryError>)],
     failing_for: Duration,
-) -> Option<String> {
+) -> Option<Reason> {
     let voters = view.members.iter().filter(|line| line.voter);
     let connected = tried.iter().filter(|(_, error)| error.is_none()).map(|(line, _)| &line.member.name);
     let has_leader = view.leader.as_ref().is_some_and(|it| connected.clone().any(|name| *name == it.name));
@@ -144,13 +159,13 @@ fn judge(
         let has_sent = line.told_ms_ago.is_some_and(|ms| Duration::from_millis(ms) < failing_for);
         let is_alive = matches!(error, InquiryError::Refused(_)) || (has_sent && is_running(view, line));
         // No verdict counts on a voter that reports its own fault.
-        let mut reasons = line.condition.iter().flat_map(|it| &it.reasons);
         let is_at_fault =
-            reasons.any(|it| Check::of_reason(it) == Some(Check::Connections) && !it.contains(NEEDS_LEADER));
+            line.condition.iter().flat_map(|it| it.kinds()).any(|kind| kind == Kind::Connections);
         let needs_leader = votes == quorum && has_leader && !is_at_fault;
-        let limit = if needs_leader { NEEDS_LEADER } else { "" };
+        let (kind, limit) =
+            if needs_leader { (Kind::Majority, NEEDS_LEADER) } else { (Kind::Connections, "") };
         (is_alive && (votes < quorum || needs_leader))
-            .then(|| format!("{limit}cannot connect to {name}: {error}"))
+            .then(|| kind.because(format!("{limit}cannot connect to {name}: {error}")))
     })
 }
 
@@ -195,16 +210,19 @@ mod tests {
         let view = ClusterView { leader, members, silent_after_ms: 5_000, ..ClusterView::default() };
         let error = || InquiryError::Unreachable("x".to_owned());
         let tried = [(&view.members[1], (!reaches_leader).then(error)), (&view.members[2], Some(error()))];
-        judge(&view, &tried, 2 * TICK)
+        judge(&view, &tried, 2 * TICK).map(|reason| reason.to_string())
     }
 
     #[test]
     fn a_member_is_not_blamed_for_a_dead_or_faulty_voter() {
         assert_eq!(verdict(true, 2_400, ""), None);
         assert_eq!(verdict(true, 10, "connections: expired"), None);
-        assert_eq!(verdict(false, 10, "connections: expired").unwrap(), "cannot connect to b: x");
-        for reason in ["", &format!("connections: {NEEDS_LEADER}x")] {
-            assert!(verdict(true, 10, reason).unwrap().starts_with(NEEDS_LEADER));
+        assert_eq!(
+            verdict(false, 10, "connections: expired").unwrap(),
+            "connections: cannot connect to b: x"
+        );
+        for reason in ["", "majority: x"] {
+            assert!(verdict(true, 10, reason).unwrap().starts_with("majority: if the leader fails, "));
         }
     }
 }

@@ -1,0 +1,285 @@
+//! Finds out whether this member is too slow for the block time by its own fault (ADR 67).
+//!
+//! ```text
+//! times of each step -> means of the last rounds -> long against the block time? -> long against the others'? -> Slow
+//! ```
+//!
+//! Load slows all members alike, and so gives none of them a reason. A member whose steps are short sends nothing.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, WrapFuture};
+use baton_messages::pace::{GetStepTimes, Step, StepTimed, StepTimes, SurveyStepTimes};
+use baton_messages::reason::Kind;
+use baton_messages::types::Height;
+use baton_storage::Store;
+use tracing::debug;
+
+use super::Supervisor;
+use super::peers::Moment;
+
+/// Duration of a round, unless the block time is longer.
+const MIN_ROUND: Duration = Duration::from_secs(1);
+/// Number of consecutive rounds in which a step must be slow. Rounds without that step do not count.
+const ROUNDS: usize = 5;
+/// Shorter times are scheduling noise, whatever the block time.
+const MIN_SLOW_STEP: Duration = Duration::from_millis(20);
+/// The ratios to the other members' time at which the reason begins and ends.
+const BEGIN_RATIO: u32 = 4;
+const END_RATIO: u32 = 2;
+/// Number of observed tips from which a leader judges its block rate.
+const RATE_WINDOW: usize = 16;
+/// Number of rounds for which the successor of a slow leader must keep the pace, before that leader's reason can end.
+/// Otherwise a load that follows the leader would chase the lead around.
+const HOLD_ROUNDS: u32 = 15;
+/// Number of rounds after which that reason can end, although the successor is slow too.
+const MAX_HOLD_ROUNDS: u32 = 600;
+
+/// The times of one step.
+#[derive(Debug, Default)]
+struct Series {
+    /// Sum and number of the times in this round.
+    current: (Duration, u32),
+    means: VecDeque<Duration>,
+}
+
+impl Series {
+    fn end_round(&mut self) {
+        let (sum, count) = std::mem::take(&mut self.current);
+        self.means.extend(sum.checked_div(count));
+        if self.means.len() > ROUNDS {
+            self.means.pop_front();
+        }
+    }
+
+    /// Returns an estimate that rises only once the step has been slow in every round.
+    fn low(&self) -> Option<Duration> {
+        self.means.iter().copied().min().filter(|_| self.means.len() == ROUNDS)
+    }
+
+    /// Returns an estimate that rises at once.
+    fn high(&self) -> Option<Duration> {
+        let mean = self.means.iter().sum::<Duration>() / ROUNDS as u32;
+        self.means.back().map(|last| mean.max(*last))
+    }
+}
+
+/// This member's measurements, and their comparison with the others'.
+#[derive(Debug, Default)]
+struct Watch {
+    block_time: Duration,
+    series: [Series; Step::ALL.len()],
+    /// The total time for which this node has owed a block.
+    due_for: Duration,
+    /// This leader's recent tips, each with `due_for` at that time.
+    tips: VecDeque<(Height, Duration)>,
+    slow: Option<Step>,
+}
+
+impl Watch {
+    fn record(&mut self, step: Step, took: Duration) {
+        let (sum, count) = &mut self.series[step as usize].current;
+        (*sum, *count) = (*sum + took, *count + 1);
+    }
+
+    /// Records a leader's tip, and the further time for which a block was due.
+    fn produced(&mut self, tip: Height, due_for: Duration) {
+        self.due_for += due_for;
+        if self.tips.back().is_none_or(|(last, _)| *last < tip) {
+            self.tips.push_back((tip, self.due_for));
+        }
+        if self.tips.len() > RATE_WINDOW {
+            self.tips.pop_front();
+        }
+    }
+
+    /// Returns whether this leader's blocks take a tenth longer than they should.
+    fn is_late(&self) -> bool {
+        let Some(((first, from), (last, to))) = self.tips.front().zip(self.tips.back()) else { return false };
+        self.tips.len() >= ROUNDS && *to - *from > self.block_time.mul_f64(1.1 * (last.0 - first.0) as f64)
+    }
+
+    fn times(&self) -> StepTimes {
+        let high = |step: Step| self.series[step as usize].high();
+        StepTimes::new(|step| match step {
+            // A follower seldom writes its guard, which is usually on the store's disk.
+            Step::Guard => high(step).max(high(Step::Disk)),
+            // A local key is not timed.
+            Step::Signer => high(step).or(Some(Duration::ZERO)),
+            _ => high(step),
+        })
+    }
+
+    /// Returns the steps that are long enough to matter. A late leader may take a step several times per block.
+    fn suspects(&self) -> impl Iterator<Item = (Step, Duration)> + '_ {
+        Step::ALL.iter().filter_map(|&step| {
+            let (series, is_known) = (&self.series[step as usize], self.slow == Some(step));
+            let time = if is_known { series.high() } else { series.low() }?;
+            let limit = if is_known || self.is_late() { self.block_time / 8 } else { self.block_time };
+            (time >= limit.max(MIN_SLOW_STEP)).then_some((step, time))
+        })
+    }
+
+    /// Compares with the other members, and returns the text of the reason.
+    fn judge(&mut self, others: &[StepTimes]) -> Option<String> {
+        let found = self.suspects().find_map(|(step, own)| {
+            let mut times: Vec<_> = others.iter().filter_map(|times| times.of(step)).collect();
+            times.sort_unstable();
+            // One fast member cures a late leader. A follower must be slow even among followers.
+            let (index, ratio) = match (self.slow == Some(step), self.is_late()) {
+                (true, _) => (0, END_RATIO),
+                (false, true) => (0, BEGIN_RATIO),
+                (false, false) => (times.len() / 2, BEGIN_RATIO),
+            };
+            let other = times.get(index).filter(|other| **other <= own / ratio)?;
+            Some((step, own.as_millis(), other.as_millis()))
+        });
+        self.slow = found.map(|(step, ..)| step);
+        found.map(|(step, own, other)| {
+            format!("{} takes {own} ms, and {other} ms on another member", step.subject())
+        })
+    }
+}
+
+/// The supervisor's state for the comparison.
+pub(super) struct Pace {
+    watch: Watch,
+    survey: Recipient<SurveyStepTimes>,
+    store: Store,
+    /// The store's number of syncs at the last tick, and the time of that tick.
+    last_tick: (u64, Moment),
+    next_round: Moment,
+    is_surveying: bool,
+    /// The last times at which this node, and any member, was a slow leader.
+    slow_leader: Option<(Moment, Moment)>,
+}
+
+baton_ports::debug_with!(Pace { watch });
+
+impl Pace {
+    fn round(&self) -> Duration {
+        self.watch.block_time.max(MIN_ROUND)
+    }
+
+    fn is_held(&self, now: Moment) -> bool {
+        self.slow_leader.is_some_and(|(own, any)| {
+            now < own + self.round() * MAX_HOLD_ROUNDS && now < any + self.round() * HOLD_ROUNDS
+        })
+    }
+}
+
+impl Supervisor {
+    /// Enables comparing this member's speed with the others'.
+    #[must_use]
+    pub fn pacing(mut self, block_time: Duration, store: Store, survey: Recipient<SurveyStepTimes>) -> Self {
+        self.pace = Some(Pace {
+            watch: Watch { block_time, ..Watch::default() },
+            survey,
+            store,
+            last_tick: (0, Moment::ZERO),
+            next_round: Moment::ZERO,
+            is_surveying: false,
+            slow_leader: None,
+        });
+        self
+    }
+
+    pub(super) fn review_pace(&mut self, ctx: &mut Context<Self>) {
+        let (now, leads) = (self.now(), self.leads().is_some());
+        let Some(pace) = &mut self.pace else { return };
+        let stats = pace.store.stats();
+        let (syncs, ticked_at) = std::mem::replace(&mut pace.last_tick, (stats.fsyncs, now));
+        if stats.fsyncs != syncs {
+            pace.watch.record(Step::Disk, stats.last_fsync);
+        }
+        let is_due = self.due && self.plan.pause().is_none();
+        match leads {
+            true => {
+                pace.watch.produced(self.plan.tip(), if is_due { now - ticked_at } else { Duration::ZERO })
+            }
+            false => pace.watch.tips.clear(),
+        }
+        if now < pace.next_round {
+            return;
+        }
+        pace.next_round = now + pace.round();
+        pace.watch.series.iter_mut().for_each(Series::end_round);
+        if pace.watch.suspects().next().is_none() {
+            self.end_survey(&[], ctx);
+        } else if !std::mem::replace(&mut pace.is_surveying, true) {
+            let survey = pace.survey.send(SurveyStepTimes::default()).timeout(self.config.reply_within);
+            ctx.spawn(survey.into_actor(self).map(|others, this, ctx| {
+                this.pace.iter_mut().for_each(|pace| pace.is_surveying = false);
+                // Without a reply, the last verdict stands.
+                if let Some(others) = others.ok().filter(|others| !others.is_empty()) {
+                    debug!(own = ?this.pace, ?others, "compared the times of steps");
+                    this.end_survey(&others, ctx);
+                }
+            }));
+        }
+    }
+
+    fn end_survey(&mut self, others: &[StepTimes], ctx: &mut Context<Self>) {
+        let (now, leads) = (self.now(), self.leads().is_some());
+        let Some(pace) = &mut self.pace else { return };
+        let text = pace.watch.judge(others);
+        let leader = self.leader.and_then(|leader| self.peers.recent(leader, now, pace.round()));
+        let is_shared = leader.is_some_and(|report| report.kinds().any(|kind| kind == Kind::Slow));
+        pace.slow_leader = match pace.slow_leader.filter(|_| pace.is_held(now)) {
+            _ if leads => text.is_some().then_some((now, now)),
+            Some((own, _)) if is_shared => Some((own, now)),
+            held => held,
+        };
+        if text.is_some() || pace.slow_leader.is_none() {
+            self.found(Kind::Slow, text, ctx);
+        }
+    }
+}
+
+impl Handler<StepTimed> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, timed: StepTimed, _: &mut Context<Self>) {
+        if let Some(pace) = &mut self.pace {
+            pace.watch.record(timed.step, timed.took);
+        }
+    }
+}
+
+impl Handler<GetStepTimes> for Supervisor {
+    type Result = MessageResult<GetStepTimes>;
+
+    fn handle(&mut self, _: GetStepTimes, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(self.pace.as_ref().map(|pace| pace.watch.times()).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::peers::tests::at;
+    use super::*;
+
+    #[test]
+    fn a_step_is_slow_if_it_lasts_matters_and_is_this_members() {
+        for (own, block_gap, others, is_slow) in [
+            ([40; 5], 150, [5, 40], true),
+            ([40; 5], 100, [5, 5], false),
+            ([40; 5], 150, [11, 40], false),
+            ([15; 5], 150, [0, 0], false),
+            ([900, 900, 5, 900, 900], 900, [5, 5], false),
+            // A follower owes no blocks.
+            ([100; 5], 0, [5, 25], true),
+            ([100; 5], 0, [5, 90], false),
+        ] {
+            let mut watch = Watch { block_time: at(100), ..Watch::default() };
+            for (height, time) in (1..).zip(own) {
+                watch.record(Step::Disk, at(time));
+                watch.produced(Height(height), at(block_gap));
+                watch.series.iter_mut().for_each(Series::end_round);
+            }
+            let verdict = watch.judge(&others.map(|time| StepTimes::new(|_| Some(at(time)))));
+            assert_eq!(verdict.is_some(), is_slow, "{own:?} {block_gap} {others:?}");
+        }
+    }
+}
