@@ -25,6 +25,8 @@ pub mod forced;
 pub mod genesis;
 pub mod hint;
 pub mod history;
+#[doc(hidden)]
+pub mod key_proof;
 pub mod mutation;
 pub mod p2p;
 pub mod pace;

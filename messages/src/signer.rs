@@ -1,7 +1,7 @@
 //! Messages to the signer, which holds the keys and the double-sign guard (P2).
 //!
 //! The signer never signs arbitrary bytes. It signs only values that it can check: a committed header, the DA
-//! envelope of a header that it signed, and the data of a block.
+//! envelope of a header that it signed, the data of a block, and the challenge of a rotation (`key_proof.rs`).
 
 use std::sync::Arc;
 

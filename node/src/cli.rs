@@ -11,6 +11,7 @@ pub mod net_info;
 mod operations;
 mod owner;
 mod profile;
+mod prove;
 pub mod queue;
 mod remote;
 mod remote_backup;
@@ -51,7 +52,7 @@ pub fn main() -> ExitCode {
     let ended = matches.and_then(|matches| match roster::args(&matches) {
         Some(args) => Ok(run_client(roster::run(args))),
         None => {
-            operations::run(&matches).unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches)))
+            operations::run(&matches).or_else(|| prove::run(&matches).map(Ok)).unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches)))
         }
     });
     let ended = match ended {
@@ -228,7 +229,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             let mut script = vec![];
             clap_complete::generate(
                 shell,
-                &mut operations::add_to(roster::add_to(Cli::command())),
+                &mut operations::add_to(prove::add_to(roster::add_to(Cli::command()))),
                 "baton",
                 &mut script,
             );

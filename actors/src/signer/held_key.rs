@@ -25,6 +25,10 @@ impl HeldKey {
         Self { key, verifier: Verifier::new(&identity), identity, availability }
     }
 
+    pub(super) fn public(&self) -> [u8; 32] {
+        self.key.public()
+    }
+
     /// Signs a payload, and verifies the signature.
     pub(super) fn sign(&self, payload: Bytes, urgency: Urgency) -> Signing {
         let (signing, verifier) = (self.key.begin_sign(payload.clone(), urgency), self.verifier.clone());

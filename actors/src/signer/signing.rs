@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use actix::fut::wrap_future;
-use actix::{ActorFutureExt, ActorResponse, AsyncContext, Context, Handler, WrapFuture};
+use actix::{ActorFutureExt, ActorResponse, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::chain::Block;
+use baton_messages::key_proof::{self, KeyProof, ProveKey};
 use baton_messages::pace::Step;
 use baton_messages::signer::{SignAgain, SignData, SignEnvelope, SignError, SignHeader};
 use baton_messages::types::{Grant, Hash, Height};
@@ -186,5 +187,21 @@ impl Handler<SignData> for Signer {
     fn handle(&mut self, SignData { block }: SignData, _: &mut Context<Self>) -> Reply {
         let approved = self.approve_data(&block);
         self.begin_signing("data", (block.height(), block.hash()), approved)
+    }
+}
+
+impl Handler<ProveKey> for Signer {
+    type Result = ResponseFuture<Result<KeyProof, SignError>>;
+
+    fn handle(&mut self, ProveKey { address, challenge }: ProveKey, _: &mut Context<Self>) -> Self::Result {
+        let key = self.keys.iter().find(|key| key.identity.address == address.0[..]);
+        let begun = key
+            .map(|key| (key.public(), key.sign(key_proof::message(challenge).into(), Urgency::Background)));
+        Box::pin(async move {
+            let (public_key, signing) =
+                begun.ok_or_else(|| SignError::Invalid("this node lacks that key".to_owned()))?;
+            let signature = signing.await.map_err(|failure| SignError::Key(failure.to_string()))?;
+            Ok(KeyProof::new(public_key, &signature).expect("the signature was verified"))
+        })
     }
 }

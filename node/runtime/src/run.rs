@@ -244,7 +244,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         queue: has_engine.then(|| admin_data::queue(&config, &store, &node, admit)),
         keys: has_engine.then(|| admin_data::keys(&store, &node)),
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
-        control: Some(Arc::new(Control::new(node.control.clone(), store.reader(), admin_metrics.forced))),
+        control: Some(Arc::new(
+            Control::new(node.control.clone(), store.reader(), admin_metrics.forced)
+                .proving_keys(extra.prove_key),
+        )),
         ..admin_links(&node, board, journal, stop_requested.clone())
     };
     let about = rpc::About { spending: spending.clone(), ..outside.about() };

@@ -89,6 +89,7 @@ impl GuardedKey {
                 next.map_or(Ok(()), |next| guard.history().check_reached(next))?;
                 ("probe", Urgency::Header)
             }
+            Kind::Proof => ("proof", Urgency::Background),
             Kind::Envelope => ("envelope", Urgency::Background),
             Kind::Data => ("data", Urgency::Background),
         };

@@ -9,14 +9,12 @@ use baton_web::admin::roster::{PATH, Reply, Request};
 use baton_web::control::access_file::AccessList;
 use clap::{ArgMatches, Args, FromArgMatches};
 
-use crate::admin::client;
 use crate::admin::protocol::{MAX_LINE_BYTES, Response};
-use crate::cli::place::{NodeArgs, StoppedNode, home};
+use crate::cli::place::{NodeArgs, StoppedNode};
 use crate::cli::remote::RemoteArgs;
-use crate::cli::running::{after_forwarding, refused};
+use crate::cli::running::{RunningNodeArgs, after_forwarding, refused};
 use crate::config::{Flags, table};
 use crate::exit::ExitError;
-use crate::home::Home;
 use crate::logging::{note, print};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
@@ -68,18 +66,7 @@ pub(super) async fn run(args: RosterArgs) -> Result<(), ExitError> {
     let roster = text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
     let request = serde_json::json!(Request { roster, reason: args.reason.unwrap_or_default() });
     let remote = args.remote.client(args.home.as_deref())?;
-    let reply = match &remote {
-        Some(remote) => remote.fetch_within(PATH, Some(&request), REQUEST_TIMEOUT).await?,
-        None => {
-            let root = home(args.home.as_deref())?;
-            client::ask_line(&root, &Home::new(&root).admin_socket(), &request).await.map_err(|error| {
-                match error {
-                    client::Error::Forbidden { .. } => ExitError::usage(error),
-                    _ => ExitError::retry_later(error),
-                }
-            })?
-        }
-    };
+    let reply = RunningNodeArgs::at(args.home.clone(), args.remote).post(PATH, &request, REQUEST_TIMEOUT).await?;
     if let Ok(Response { answer, .. }) = serde_json::from_slice(&reply) {
         return Err(ExitError::usage(format!(
             "the node may run a release without a roster: {}",

@@ -1,6 +1,7 @@
 //! Sends commands to a running node over its admin socket or its control API, and maps failures to exit codes.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use baton_messages::control::Options;
 use clap::Args;
@@ -49,6 +50,25 @@ impl RunningNodeArgs {
     /// Returns the client of the control API, or `None` for a local node.
     pub(super) fn client(&self) -> Result<Option<Remote>, ExitError> {
         self.remote.client(self.home.as_deref())
+    }
+
+    /// Sends a request that is no `Command`, and returns the reply. `path` and `within` apply to the control API.
+    pub(super) async fn post(
+        &self,
+        path: &str,
+        request: &serde_json::Value,
+        within: Duration,
+    ) -> Result<Vec<u8>, ExitError> {
+        if let Some(remote) = self.client()? {
+            return remote.fetch_within(path, Some(request), within).await;
+        }
+        let root = home(self.home.as_deref())?;
+        client::ask_line(&root, &Home::new(&root).admin_socket(), request).await.map_err(
+            |error| match error {
+                client::Error::Forbidden { .. } => ExitError::usage(error),
+                _ => ExitError::retry_later(error),
+            },
+        )
     }
 
     /// Refuses several URLs, for a query whose answer depends on the node.

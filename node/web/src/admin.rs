@@ -15,6 +15,8 @@ mod commands;
 mod fenced;
 pub mod history;
 mod idempotency;
+#[doc(hidden)]
+pub mod key_proof;
 pub mod keys;
 pub mod protocol;
 pub mod queue;

@@ -9,6 +9,7 @@ mod dispatch;
 #[doc(hidden)]
 pub mod download;
 mod evnode;
+mod key_proof;
 mod methods;
 pub mod rate_limit;
 mod roster;
@@ -172,6 +173,7 @@ pub fn router_with_backups(
     home.map_or_else(Router::new, |home| {
         Router::new().route(download::PATH, download::route(api.clone(), home))
     })
+    .route(crate::admin::key_proof::PATH, key_proof::route(api.clone()))
     .route(crate::admin::roster::PATH, roster::route(api.clone()))
     .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
     .route_service("/baton.admin.v1.AdminService/{method}", by_role)

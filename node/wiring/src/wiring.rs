@@ -40,6 +40,7 @@ use baton_messages::control::ControlPorts;
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{GetNextProposer, Prune};
 use baton_messages::history::{CompareHistory, GetHistoryView};
+use baton_messages::key_proof::ProveKey;
 use baton_messages::raft::BlocksApplied;
 use baton_messages::reads::GetReadsView;
 use baton_messages::reason::ReasonsFound;
@@ -249,6 +250,9 @@ pub struct ExtraPorts {
     pub checked: Recipient<supervisor::Checked>,
     /// Takes reasons of any kind.
     pub reasons: Recipient<ReasonsFound>,
+    /// Signs the challenge of a rotation; `None` without the built-in signer.
+    #[doc(hidden)]
+    pub prove_key: Option<Recipient<ProveKey>>,
     /// Reports whether DA limits blocks; `None` on a witness.
     pub da_limit: Option<Recipient<GetDaLimit>>,
 }

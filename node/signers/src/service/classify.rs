@@ -9,12 +9,13 @@
 //! | legacy payload of any header (refused) | always 7 |
 //! | envelope | exactly 1, 2 and 3 |
 //! | data | only 1 and 2 |
-//! | probe | not protobuf |
+//! | probe, proof for a rotation | not protobuf |
 //!
 //! A CometBFT vote, which ABCI chains sign instead of the header, begins with its length. Every accepted
 //! protobuf message begins with the byte 10, and a vote is longer than that.
 
 use baton_messages::chain::{Data, Header, SignedHeader, Signer};
+use baton_messages::key_proof;
 use baton_messages::types::{Hash, Height};
 use baton_ports::key::{PROBE, read_chain_probe};
 use prost::encoding::{decode_varint, encoded_len_varint};
@@ -35,6 +36,8 @@ pub(super) enum Kind {
     Data,
     /// A test of the key, with the client's next unsigned height if the client is a running node.
     Probe(Option<Height>),
+    /// The challenge of a rotation to the service's key.
+    Proof,
 }
 
 /// The reason why a message is never signed.
@@ -69,6 +72,9 @@ pub(super) fn classify(message: &[u8], chain_id: &str, signer: &Signer) -> Resul
     }
     if let Some((found, next)) = read_chain_probe(message) {
         return expect_chain(found).map(|()| Kind::Probe(Some(next)));
+    }
+    if key_proof::is_message(message) {
+        return Ok(Kind::Proof);
     }
     if let Some(found) = chain_of_data(message) {
         return expect_chain(&found).map(|()| Kind::Data);

@@ -1,17 +1,20 @@
-//! A rotation on an Ethereum chain: read the precompile -> check the members -> send the call -> wait for a signature.
+//! A rotation on an Ethereum chain: read the precompile -> check the members -> get the new key's proof ->
+//! send the call -> wait for a signature.
 //!
 //! The command stores nothing. A repeated run derives the remaining steps from the chain.
 
 use std::time::Duration;
 
+use baton_messages::key_proof::{KeyProof, ProveKey};
 use baton_messages::types::Hash;
+use baton_web::admin::key_proof::{PATH, Reply, Request, SIGN_WITHIN};
 use tokio::time::{sleep, timeout};
 
 use super::{RotateArgs, check_members, survey};
 use crate::admin::keys::SignedBlock;
 use crate::admin::protocol::{Answer, Command};
-use crate::chain_tool::proposer::{AdminKey, Precompile, print_call};
-use crate::cli::running::{RunningNodeArgs, ask};
+use crate::chain_tool::proposer::{AdminKey, Precompile};
+use crate::cli::running::{RunningNodeArgs, ask, refused};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 
@@ -45,15 +48,17 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
     let signed = status.signing.signed.as_ref();
     let signed =
         signed.ok_or_else(|| ExitError::retry_later("the member has no signed block yet: try again"))?;
-    let precompile = Precompile::read(args.rpc_url.as_deref(), node.home.as_deref(), signed).await?;
+    let mut precompile = Precompile::read(args.rpc_url.as_deref(), node.home.as_deref(), signed).await?;
+    let prove = async |challenge| request_proof(node, ProveKey { address: new, challenge }).await;
     match (stage(new, precompile.next_proposer, &signed.proposer.0), key) {
         (Stage::NotNamed, None) => {
             check_members(&status, new)?;
+            precompile.add_proof(prove).await?;
             note(&format!(
                 "the admin is {}; run this command again just before it sends the call",
                 precompile.admin
             ));
-            return print_call(new);
+            return precompile.print_call(new);
         }
         // With --calldata, stdout has a call or nothing.
         (Stage::Named | Stage::Signs, None) => {
@@ -69,6 +74,7 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
         }
         (Stage::NotNamed, Some(key)) => {
             check_members(&status, new)?;
+            precompile.add_proof(prove).await?;
             let height = precompile.set(&key, new, args.timeout).await?;
             await_signature(node, height, args).await?;
             print(&format!("block {} is the first block of {new}\n", height + 1))?;
@@ -81,6 +87,21 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
         ));
     }
     Ok(())
+}
+
+/// Lets a member sign the challenge. The command itself needs no access to the key.
+async fn request_proof(node: &RunningNodeArgs, prove: ProveKey) -> Result<KeyProof, ExitError> {
+    let proof = async {
+        let reply = node.post(PATH, &serde_json::json!(Request { prove }), SIGN_WITHIN * 2).await?;
+        serde_json::from_slice::<Reply>(&reply)
+            .map_err(ExitError::other)?
+            .map_err(|refusal| refused(&refusal))
+    };
+    proof.await.map_err(|error| {
+        let remedy = "the rotation needs a signature of the new key: use a member that can sign with it, and \
+                      upgrade the signer service, if there is one";
+        ExitError::new(error.code, format!("{}; {remedy}", error.message))
+    })
 }
 
 /// Waits until the new key has signed a block above `height`, and returns the height of that block.

@@ -5,17 +5,21 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U64};
 use baton_evm_engine::dev::Key;
-use baton_evm_engine::remote::client::Client;
+use baton_evm_engine::remote::client::{CallError, Client};
 use baton_evm_engine::rules::proposer::{self, PRECOMPILE};
+use baton_messages::key_proof::{self, KeyProof};
 use baton_messages::types::Hash;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::send::{self, Target};
 use super::set;
-use super::show::{self, failed};
+use super::show::{self, failed, is_temporary};
 use crate::admin::keys::SignedBlock;
 use crate::exit::ExitError;
+use crate::keys::ring::sign_verified;
+use crate::place::{NodeArgs, StoppedNode};
+use crate::this_thread;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -29,6 +33,9 @@ struct Block {
 pub struct Precompile {
     node: Client,
     base_fee: u64,
+    /// The value that the new key must sign, on a chain with `provenRotations`.
+    challenge: Option<Hash>,
+    proof: Option<KeyProof>,
     /// The block after which the values were read.
     pub height: u64,
     pub admin: Address,
@@ -50,13 +57,34 @@ impl AdminKey {
     }
 }
 
-/// Prints the call that names `proposer`.
+/// Prints the call that names `proposer` on a chain without `provenRotations`.
 ///
 /// # Errors
 ///
 /// Returns an error if stdout is not writable.
 pub fn print_call(proposer: Hash) -> Result<(), ExitError> {
     set::print_call(PRECOMPILE, &proposer::set_next_proposer(proposer.0.into()))
+}
+
+/// Prints the call that names a key of a home, without a cluster: `baton keys prove`.
+///
+/// # Errors
+///
+/// Returns an error if the home cannot sign with the key, or if the chain's precompile cannot be read.
+#[doc(hidden)]
+pub fn prove(address: Hash, rpc_url: Option<&str>, home: &NodeArgs) -> Result<(), ExitError> {
+    let keys = StoppedNode::of(home)?.keyring()?.open()?;
+    let key = keys.iter().find(|key| Hash::of(&key.public()) == address);
+    let key = key.ok_or_else(|| {
+        ExitError::usage(format!("the home lacks the key {address}: see `baton keys list`"))
+    })?;
+    let read = async { Precompile::at(show::client_at(rpc_url, home.home.as_deref())?).await };
+    let mut precompile = this_thread()?.block_on(read)?;
+    if let Some(challenge) = precompile.challenge {
+        let signature = sign_verified(key.as_ref(), &key_proof::message(challenge))?;
+        precompile.proof = KeyProof::new(key.public(), &signature);
+    }
+    precompile.print_call(address)
 }
 
 impl Precompile {
@@ -72,12 +100,65 @@ impl Precompile {
     ) -> Result<Self, ExitError> {
         let node = show::client_at(rpc_url, home)?;
         check_chain(&node, signed).await?;
+        Self::at(node).await
+    }
+
+    async fn at(node: Client) -> Result<Self, ExitError> {
         let latest: Block = node.call("eth_getBlockByNumber", ("latest", false)).await.map_err(failed)?;
         let height = latest.number.to();
         let admin = Address::from_word(view(&node, proposer::admin(), height).await?);
         let next = view(&node, proposer::next_proposer(), height).await?;
         let next_proposer = (!next.is_zero()).then_some(Hash(next.0));
-        Ok(Self { node, base_fee: latest.base_fee_per_gas.to(), height, admin, next_proposer })
+        let call = json!({ "to": PRECOMPILE, "data": proposer::rotation_challenge() });
+        let challenge = match node.call::<B256>("eth_call", (call, U64::from(height))).await {
+            // Without the rule, the precompile refuses the call.
+            Err(error @ CallError::Rpc { .. }) if !is_temporary(&error) => None,
+            challenge => Some(Hash(challenge.map_err(failed)?.0)),
+        };
+        Ok(Self {
+            node,
+            base_fee: latest.base_fee_per_gas.to(),
+            challenge,
+            proof: None,
+            height,
+            admin,
+            next_proposer,
+        })
+    }
+
+    /// Gets the new key's signature of the challenge from `prove`, if the chain requires one.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of `prove`.
+    #[doc(hidden)]
+    pub async fn add_proof(
+        &mut self,
+        prove: impl AsyncFnOnce(Hash) -> Result<KeyProof, ExitError>,
+    ) -> Result<(), ExitError> {
+        if let Some(challenge) = self.challenge {
+            self.proof = Some(prove(challenge).await?);
+        }
+        Ok(())
+    }
+
+    /// Prints the call that names `proposer`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a required proof is missing, or if stdout is not writable.
+    #[doc(hidden)]
+    pub fn print_call(&self, proposer: Hash) -> Result<(), ExitError> {
+        set::print_call(PRECOMPILE, &self.call(proposer)?)
+    }
+
+    fn call(&self, new: Hash) -> Result<Bytes, ExitError> {
+        let Some(challenge) = self.challenge else { return Ok(proposer::set_next_proposer(new.0.into())) };
+        let proof = self.proof.filter(|proof| proof.proves(new, challenge));
+        let proof = proof.ok_or_else(|| {
+            ExitError::other(format!("the chain requires a valid signature of {new}: see `baton keys prove`"))
+        })?;
+        Ok(proposer::set_proven_proposer(new.0.into(), proof))
     }
 
     /// Names `proposer`, and returns the height of the block with the call.
@@ -105,7 +186,7 @@ impl Precompile {
             base_fee: self.base_fee,
             shown_by: "baton keys status",
         };
-        send::call(&self.node, target, key, proposer::set_next_proposer(proposer.0.into()), within).await
+        send::call(&self.node, target, key, self.call(proposer)?, within).await
     }
 }
 

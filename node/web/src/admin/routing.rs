@@ -8,10 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::Recipient;
 use baton_messages::cluster::{ChangeError, CommandAudited, LeaderHint};
 use baton_messages::control::{
     CallControl, ControlCallError, ControlPorts, KeyEntry, Principal, ServeControl, WriteKey,
 };
+use baton_messages::key_proof::ProveKey;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, MemberId, Role, Term};
@@ -49,6 +51,7 @@ pub struct Control {
     /// The idempotency keys of the commands that are running on this member.
     pub(super) running: Mutex<BTreeSet<Hash>>,
     forwards: Semaphore,
+    pub(super) prove_key: Option<Recipient<ProveKey>>,
 }
 
 impl Control {
@@ -56,7 +59,22 @@ impl Control {
     #[must_use]
     pub fn new(ports: ControlPorts, reader: Reader, forced: Counter) -> Self {
         let (tickets, running) = Default::default();
-        Self { ports, reader, forced, tickets, running, forwards: Semaphore::new(MAX_FORWARDS) }
+        Self {
+            ports,
+            reader,
+            forced,
+            tickets,
+            running,
+            forwards: Semaphore::new(MAX_FORWARDS),
+            prove_key: None,
+        }
+    }
+
+    /// Connects the signer, for the proofs of rotations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn proving_keys(self, prove_key: Option<Recipient<ProveKey>>) -> Self {
+        Self { prove_key, ..self }
     }
 }
 

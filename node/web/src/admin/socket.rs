@@ -194,6 +194,11 @@ async fn handle_connection(
             write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
             continue;
         }
+        if let (Ok(request), Service::Member(desk)) = (serde_json::from_slice(&line), service) {
+            let reply = desk.prove_key(request).await;
+            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
+            continue;
+        }
         let request = read(&line);
         let is_mutating = request.as_ref().is_ok_and(|request| request.command.is_mutating());
         let answer = match (request, service) {

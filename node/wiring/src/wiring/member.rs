@@ -29,6 +29,7 @@ use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
 use baton_messages::da::HasMempool;
+use baton_messages::key_proof::ProveKey;
 use baton_messages::relay::Acknowledge;
 use baton_messages::signer::GetSignerView;
 use baton_messages::types::{DaHeight, Hash, MemberId};
@@ -57,6 +58,7 @@ struct Actors {
     syncer: SyncerPorts,
     engine: StartedEngine,
     signer: SignerPorts,
+    prove_key: Option<Recipient<ProveKey>>,
     /// The signer's view, with the keys that the chain needs.
     keys: Recipient<GetSignerView>,
     key_limits: executor::KeyLimits,
@@ -160,7 +162,7 @@ impl Wiring {
         let history = history_ctx.run(self.history(&actors));
         let node = self.node(&actors, &producers, &history);
         let served = ServedHistory { read: port(&history), view: port(&history) };
-        let keys = actors.keys.clone();
+        let (keys, prove_key) = (actors.keys.clone(), actors.prove_key.clone());
         let raft = self
             .into_raft(actors, reads_da)
             .serving_history(served)
@@ -176,6 +178,7 @@ impl Wiring {
                 checked: port(&supervisor),
                 reasons: port(&supervisor),
                 da_limit: producers.da_limit,
+                prove_key,
             },
         )
     }
@@ -210,7 +213,8 @@ impl Wiring {
         );
         let reads = planned.map(|planned| planned.start(self, &raft, &engine.ports)).unwrap_or_default();
         let tracking = self.key_tracker_config(&key_limits);
-        let signer = self.signer.take().unwrap_or_else(|| self.start_signer(builder));
+        let (signer, prove_key) =
+            self.signer.take().map_or_else(|| self.start_signer(builder), |ports| (ports, None));
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
         let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
@@ -241,6 +245,7 @@ impl Wiring {
             syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
             engine,
             signer,
+            prove_key,
             keys,
             key_limits,
             da,
@@ -316,13 +321,14 @@ impl Wiring {
         started
     }
 
-    fn start_signer(&mut self, builder: &Builder) -> SignerPorts {
-        let Some(parts) = self.parts.signer.take() else { return SignerPorts::of(&Absent.start()) };
+    fn start_signer(&mut self, builder: &Builder) -> (SignerPorts, Option<Recipient<ProveKey>>) {
+        let Some(parts) = self.parts.signer.take() else { return (SignerPorts::of(&Absent.start()), None) };
         let (config, progress, timed) =
             (self.settings.signer.clone(), self.parts.progress, builder.timed.clone());
-        SignerPorts::of(&start_blocking(self.parts.threads, move || {
+        let signer = start_blocking(self.parts.threads, move || {
             Signer::open(config, parts, &progress).timed_by(timed)
-        }))
+        });
+        (SignerPorts::of(&signer), Some(port(&signer)))
     }
 
     fn key_limits(&self) -> executor::KeyLimits {

@@ -3,13 +3,13 @@
 use std::io::Write;
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
 use serde_json::{Value, json};
 use sim::process::EthCluster;
 
-use super::rotation::{rotatable, rotate};
+use super::rotation::{calldata, rotatable, rotatable_with, rotate};
 use super::{run, start, wish};
 
 fn rpc_url(cluster: &EthCluster) -> String {
@@ -87,4 +87,36 @@ async fn a_hand_over_is_dropped_until_it_is_announced() {
     eth.get("eth_sendRawTransaction", json!([rotation])).await;
     let is_needed = || async { members.command(0, &["keys", "status"]).await.1.contains(&successor) };
     members.until("the successor's turn", is_needed).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wallet_rotates_with_the_printed_proof_and_only_once() {
+    let mut cluster = rotatable_with(wish(1, &[]), true).await;
+    let new = run(&cluster.members, 0, &["keys", "add", "--generate", "--insecure-fast-kdf"]).await;
+    cluster.start_all().await;
+    cluster.members.reach(6).await;
+    let call = calldata(&cluster, &["rotate", &new, "--calldata"]).await;
+    assert_eq!(calldata(&cluster, &["prove", &new]).await, call);
+    let (eth, members) = (&cluster.eth[0], &cluster.members);
+    let send = async |nonce: u64, input: Bytes| {
+        let raw = Key::new(FIRST_KEY).unwrap().raw(TxEip1559 {
+            chain_id: EthCluster::CHAIN_ID,
+            nonce,
+            gas_limit: 200_000,
+            max_fee_per_gas: 10_000_000_000,
+            max_priority_fee_per_gas: 1,
+            to: PRECOMPILE.into(),
+            input,
+            ..TxEip1559::default()
+        });
+        let hash = eth.get("eth_sendRawTransaction", json!([raw])).await;
+        let receipt = || eth.get("eth_getTransactionReceipt", json!([hash]));
+        members.until("a receipt", || async { receipt().await.is_object() }).await;
+        receipt().await["status"].clone()
+    };
+    assert_eq!(send(0, set_next_proposer(new.parse().unwrap())).await, "0x0");
+    assert_eq!(send(1, call.clone()).await, "0x1");
+    assert_eq!(send(2, call).await, "0x0");
+    let (_, status) = members.command(0, &["keys", "status"]).await;
+    assert!(status.contains(&format!("proposer {new}")), "{status}");
 }

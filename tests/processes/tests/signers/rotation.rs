@@ -8,7 +8,7 @@ use std::time::Duration;
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, U256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
-use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
+use baton_evm_engine::rules::proposer::PRECOMPILE;
 use baton_messages::types::{Hash, Tx};
 use serde_json::{Value, json};
 use signer_fixtures::SoftHsm;
@@ -24,10 +24,17 @@ fn admin() -> Key {
     Key::new(FIRST_KEY).expect("a constant is a key")
 }
 
-/// Creates the homes of a chain with the proposer precompile.
+/// Creates the homes of a chain with ev-reth's proposer precompile.
 pub(super) async fn rotatable(wish: Wish) -> EthCluster {
+    rotatable_with(wish, false).await
+}
+
+pub(super) async fn rotatable_with(wish: Wish, needs_proof: bool) -> EthCluster {
     let mut genesis = EthCluster::genesis([admin().address(), Key::of(1).address()]);
     genesis["config"]["evolve"] = json!({ "proposerControlAdmin": admin().address() });
+    if needs_proof {
+        genesis["config"]["evolve"]["provenRotations"] = json!(true);
+    }
     EthCluster::new(wish, &genesis, &[]).await
 }
 
@@ -47,6 +54,12 @@ pub(super) async fn rotate(cluster: &EthCluster, address: &str) -> Result<u64, (
         cluster.members.oracle.attempt(&Tx(serde_json::from_value::<Bytes>(raw).expect("it is hex").0));
     }
     Ok(first)
+}
+
+/// Returns the call that this subcommand of `baton keys` prints on member 0.
+pub(super) async fn calldata(cluster: &EthCluster, words: &[&str]) -> Bytes {
+    let url = format!("--rpc-url=http://{}", cluster.eth[0].server());
+    run(&cluster.members, 0, &[&["keys"], words, &[&url]].concat()).await.parse().expect("calldata in hex")
 }
 
 /// A sender of up to 50 transfers a second.
@@ -103,7 +116,7 @@ impl Setup {
             return None;
         };
         let new = Hash::of(&hsm.create_key("next")).to_string();
-        let cluster = rotatable(Wish { env: hsm.env(), ..wish(3, &[]) }).await;
+        let cluster = rotatable_with(Wish { env: hsm.env(), ..wish(3, &[]) }, true).await;
         let old = baton::keys::address(cluster.members.home(0)).expect("a key file").to_string();
         Some(Self { cluster, hsm, old, new })
     }
@@ -235,7 +248,7 @@ async fn survives_a_kill(mut setup: Setup, fail_point: &str) {
         max_fee_per_gas: 2 * MAX_FEE,
         max_priority_fee_per_gas: 2 * MAX_FEE,
         to: PRECOMPILE.into(),
-        input: set_next_proposer(setup.new.parse().expect("an address")),
+        input: calldata(cluster, &["prove", &setup.new]).await,
         ..TxEip1559::default()
     });
     cluster.eth[0].get("eth_sendRawTransaction", json!([rotation])).await;

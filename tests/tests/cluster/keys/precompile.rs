@@ -11,7 +11,7 @@ use baton_evm_engine::dev::Key;
 use baton_evm_engine::fixtures::extensions::{REVERTS, batch, call, extended, pay, single, unsigned};
 use baton_evm_engine::pool::{Metrics, Pool, Status, StoreLedger};
 use baton_evm_engine::rules::ev_tx::{Call, EvTx, hash_of};
-use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
+use baton_evm_engine::rules::proposer::{PRECOMPILE, SLOT, set_next_proposer};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::engine::EngineError;
@@ -100,8 +100,16 @@ struct Setup {
 impl Setup {
     /// Starts a cluster in which the first `holders` members have key 1.
     fn start(admin: Address, holders: usize, announced: Option<B256>, plan: ClusterPlan) -> Self {
-        let mut genesis =
-            extended(json!({ "proposerControlAdmin": admin, "strictPrecompiles": true })).genesis().clone();
+        Self::with(
+            json!({ "proposerControlAdmin": admin, "strictPrecompiles": true }),
+            holders,
+            announced,
+            plan,
+        )
+    }
+
+    fn with(evolve: serde_json::Value, holders: usize, announced: Option<B256>, plan: ClusterPlan) -> Self {
+        let mut genesis = extended(evolve).genesis().clone();
         genesis.alloc.entry(SAFE).or_default().code = Some(hex!("365f5f375f5f365f5f61f1015af1").into());
         let chain = Arc::new(Chain::new(genesis).expect("it is valid"));
         let app = ChainApp::new(Boot(EvmHandle::new(chain.clone()), Arc::default()));
@@ -262,6 +270,24 @@ fn failed_and_forced_rotations_are_mined() {
         // The members agree on its result.
         setup.cluster.reach_everywhere(highest_tip(&setup.cluster).0 + 3);
     });
+}
+
+#[test]
+fn a_forced_mistake_rotates_only_without_proven_rotations() {
+    for (needs_proof, named) in [(false, MISTYPED), (true, B256::ZERO)] {
+        cluster_run(1, move |_| {
+            let evolve = json!({ "proposerControlAdmin": admin(), "provenRotations": needs_proof });
+            let mut setup =
+                Setup::with(evolve, 0, None, ClusterPlan { forced_epoch: Some(2), ..ClusterPlan::default() });
+            let (forced, machine) = (direct(MISTYPED), setup.cluster.machine(0));
+            machine.oracle.attempt(&forced);
+            machine.ledger.append(vec![Blob { namespace: Namespace::of("forced"), data: forced.0.clone() }]);
+            assert_eq!(setup.outcome(0, &forced), Ok(()));
+            setup.cluster.reach_everywhere(highest_tip(&setup.cluster).0 + 3);
+            let slot = baton_evm_engine::state::slot(&machine.disk.attach(), PRECOMPILE, SLOT);
+            assert_eq!(B256::from(slot.expect("readable")), named);
+        });
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
-use self::extensions::{Extensions, Scheduled};
+use self::extensions::{Extensions, Switches};
 #[doc(hidden)]
 pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;
@@ -83,8 +83,7 @@ pub struct Chain {
     fingerprint: B256,
     blobs: BlobScheduleBlobParams,
     extensions: Option<Arc<Extensions>>,
-    /// The value of `batchTransactions`. Earlier blocks have the opposite one.
-    batches: Option<Scheduled<bool>>,
+    switches: Switches,
 }
 
 impl Chain {
@@ -103,8 +102,8 @@ impl Chain {
     ///
     /// Returns an error if a field has an unsupported value, such as an unknown fork or extension.
     pub fn new(mut genesis: Genesis) -> Result<Self, GenesisError> {
-        let (extensions, batches) = extended::read(&mut genesis)?.unzip();
-        let (extensions, batches) = (extensions.map(Arc::new), batches.flatten());
+        let (extensions, switches) = extended::read(&mut genesis)?.unzip();
+        let (extensions, switches) = (extensions.map(Arc::new), switches.unwrap_or_default());
         let refuse = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
         let config = &genesis.config;
         let begins = |time: Option<u64>| time.is_some_and(|time| time <= genesis.timestamp);
@@ -144,7 +143,7 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, batches })
+        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, switches })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.

@@ -2,8 +2,9 @@
 //!
 //! `machine/proposer.rs` executes the calls, and `execution/proposer.rs` reports the result to the node.
 
-use alloy_primitives::{Address, B256, Bytes, U256, address};
+use alloy_primitives::{Address, B256, Bytes, U256, address, keccak256};
 use alloy_sol_types::{SolCall, sol};
+use baton_messages::key_proof::KeyProof;
 
 /// The address of the precompile.
 pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F101");
@@ -11,6 +12,19 @@ pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000
 /// The storage slot of the next proposer. It is zero until the admin's first call.
 #[doc(hidden)]
 pub const SLOT: U256 = U256::ZERO;
+
+/// The storage slot of the number of proven rotations.
+pub(crate) const COUNT_SLOT: U256 = U256::ONE;
+
+pub(crate) mod proven {
+    alloy_sol_types::sol! {
+        /// The functions that replace `setNextProposer` under `provenRotations`.
+        interface IProven {
+            function rotationChallenge() external view returns (bytes32);
+            function setProvenProposer(bytes32 proposer, bytes32 publicKey, bytes32 r, bytes32 s) external;
+        }
+    }
+}
 
 sol! {
     /// The functions of the precompile.
@@ -54,4 +68,30 @@ pub fn next_proposer() -> Bytes {
 #[must_use]
 pub fn set_next_proposer(proposer: B256) -> Bytes {
     IProposerControl::setNextProposerCall { proposer }.abi_encode().into()
+}
+
+/// Returns the value that the next key must sign, after `count` proven rotations.
+pub(crate) fn challenge(chain_id: u64, fingerprint: B256, count: U256) -> B256 {
+    keccak256([U256::from(chain_id).to_be_bytes::<32>(), fingerprint.0, count.to_be_bytes::<32>()].concat())
+}
+
+/// Returns the call that reads the challenge. It fails without `provenRotations`.
+#[doc(hidden)]
+#[must_use]
+pub fn rotation_challenge() -> Bytes {
+    proven::IProven::rotationChallengeCall {}.abi_encode().into()
+}
+
+/// Like [`set_next_proposer`], for a chain with `provenRotations`.
+#[doc(hidden)]
+#[must_use]
+pub fn set_proven_proposer(proposer: B256, KeyProof { public_key, r, s }: KeyProof) -> Bytes {
+    proven::IProven::setProvenProposerCall {
+        proposer,
+        publicKey: public_key.into(),
+        r: r.into(),
+        s: s.into(),
+    }
+    .abi_encode()
+    .into()
 }

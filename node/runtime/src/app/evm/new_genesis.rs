@@ -127,6 +127,7 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         ("deployAllowlist", json!(deployers)),
         ("mintAdmin", json!(optional("--mint-admin", &args.mint_admin)?)),
         ("proposerControlAdmin", json!(optional("--proposer-admin", &args.proposer_admin)?)),
+        ("provenRotations", json!(args.proposer_admin.as_ref().map(|_| true))),
     ];
     let given = rules.into_iter().filter(|(_, value)| !value.is_null());
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
@@ -151,14 +152,19 @@ pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
 
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
 pub(super) fn describes(text: &str, existing: &str) -> bool {
-    let mut earlier: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut unproven: Value = serde_json::from_str(text).unwrap_or_default();
+    if let Some(Value::Object(evolve)) = unproven.pointer_mut("/config/evolve") {
+        evolve.remove("provenRotations");
+    }
+    let mut earlier = unproven.clone();
     if let Some(Value::Object(evolve)) = earlier.pointer_mut("/config/evolve") {
         evolve.remove("batchTransactions");
         if evolve.contains_key("minBaseFee") {
             evolve.entry("gasPerByte").or_insert(json!(DEFAULT_GAS_PER_BYTE));
         }
     }
-    text == existing || serde_json::from_str(existing).is_ok_and(|existing: Value| existing == earlier)
+    text == existing
+        || serde_json::from_str(existing).is_ok_and(|existing: Value| [unproven, earlier].contains(&existing))
 }
 
 /// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
@@ -298,11 +304,14 @@ mod tests {
         let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
         let evolve = json!({
             "minBaseFee": 2 * GWEI, "gasPerByte": 100, "parameterAdmin": ONE, "baseFeeSink": ONE, "mintAdmin": ONE,
-            "proposerControlAdmin": ONE,
+            "proposerControlAdmin": ONE, "provenRotations": true,
             "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
             "deployAllowlist": [ONE], "strictPrecompiles": true, "batchTransactions": false,
         });
         assert_eq!(file["config"]["evolve"], evolve);
+        let mut unproven = file.clone();
+        unproven["config"]["evolve"].as_object_mut().unwrap().remove("provenRotations");
+        assert!(describes(&file.to_string(), &unproven.to_string()));
         assert!(!created(&format!("{flags} --batch-transactions")).unwrap().contains("batchTransactions"));
         let first = chain(&flags).first_header(Default::default());
         assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));

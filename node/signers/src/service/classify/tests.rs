@@ -7,7 +7,7 @@ use super::*;
 use crate::service::tests::{CHAIN, data, header, key, signed};
 
 #[test]
-fn only_four_kinds_of_messages_are_accepted() {
+fn only_five_kinds_of_messages_are_accepted() {
     use Unsignable::{Legacy, OtherProposer, Unknown, Unsigned};
     let (own, identity) = (header(5, 0), Signer::ed25519(&key().public()));
     let stranger = Signer::ed25519(&FileKey::from_seed(&[9; 32]).public());
@@ -22,6 +22,8 @@ fn only_four_kinds_of_messages_are_accepted() {
     let plus = |bytes: Vec<u8>, more: &[u8]| [&bytes[..], more].concat();
     let cases = [
         ("probe", PROBE.to_vec(), Ok(Kind::Probe(None))),
+        ("proof", key_proof::message(own.hash()), Ok(Kind::Proof)),
+        ("proof with a suffix", plus(key_proof::message(own.hash()), &own.encode()), Err(Unknown)),
         ("header", own.encode(), Ok(Kind::Header(id))),
         ("envelope", envelope.encode(), Ok(Kind::Envelope)),
         ("envelope of an imported header", with_signature(&own.legacy_payload()), Ok(Kind::Envelope)),
@@ -69,6 +71,7 @@ fn no_header_payload_is_accepted_as_another_kind() {
         own.twin().unwrap().encode(),
         signed(&own).encode(),
         data(CHAIN, &[b"", &own.encode(), b"a"]).encode(),
+        key_proof::message(own.hash()),
         PROBE.to_vec(),
     ];
     let (mut headers, mut others) = (0, 0);

@@ -16,7 +16,7 @@ pub fn added(chain: &Chain, number: u64) -> Vec<(Address, DynPrecompile)> {
     let Some(extensions) = chain.extensions() else { return Vec::new() };
     let mint = active(&extensions.mint_admin, number)
         .map(|admin| (mint::ADDRESS, Mint { admin: *admin, is_strict: extensions.is_strict(number) }.into()));
-    [mint, proposer::at(extensions, number), parameters::at(chain, number)].into_iter().flatten().collect()
+    [mint, proposer::at(chain, number), parameters::at(chain, number)].into_iter().flatten().collect()
 }
 
 /// Returns all precompiles of the block with the environment `env`.

@@ -1,28 +1,85 @@
-//! ev-reth's proposer precompile. It emits no logs, and costs gas only with `strictPrecompiles`.
+//! ev-reth's proposer precompile, and Baton's `provenRotations`. Neither emits logs.
 
 use alloy_evm::precompiles::{DynPrecompile, PrecompileInput};
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolInterface;
+use baton_messages::key_proof::KeyProof;
+use baton_messages::types::Hash;
 use revm::precompile::{PrecompileId, PrecompileOutput};
 
 use super::stateful::{Access, Failure, admit, keep_account, require};
-use crate::rules::chain::extensions::{Extensions, active};
+use crate::rules::chain::Chain;
+use crate::rules::chain::extensions::active;
 use crate::rules::proposer::IProposerControl::IProposerControlCalls as Function;
-use crate::rules::proposer::{PRECOMPILE, ProposerControl, SLOT};
+use crate::rules::proposer::proven::IProven::IProvenCalls as ProvenFunction;
+use crate::rules::proposer::{COUNT_SLOT, PRECOMPILE, ProposerControl, SLOT, challenge};
+
+/// The gas for verifying a proof and counting the rotation, in addition to that of a write.
+const PROOF_GAS: u64 = 30_000;
+
+/// The rules of the precompile in one block.
+#[derive(Clone, Copy)]
+struct Rules {
+    control: ProposerControl,
+    is_strict: bool,
+    needs_proof: bool,
+    chain_id: u64,
+    fingerprint: B256,
+}
 
 /// Returns the precompile, if block `number` has it.
-pub(super) fn at(extensions: &Extensions, number: u64) -> Option<(Address, DynPrecompile)> {
-    let (control, is_strict) = (*active(&extensions.proposer_control, number)?, extensions.is_strict(number));
+pub(super) fn at(chain: &Chain, number: u64) -> Option<(Address, DynPrecompile)> {
+    let extensions = chain.extensions()?;
+    let rules = Rules {
+        control: *active(&extensions.proposer_control, number)?,
+        is_strict: extensions.is_strict(number),
+        needs_proof: chain.has_proven_rotations_at(number),
+        chain_id: chain.id(),
+        fingerprint: chain.fingerprint(),
+    };
     let precompile =
         DynPrecompile::new_stateful(PrecompileId::custom("proposer_control"), move |mut input| {
-            call(control, is_strict, &mut input).or_else(|failure| failure.into_result(&input))
+            let output = match ProvenFunction::abi_decode(input.data) {
+                Ok(function) if rules.needs_proof => proven_call(rules, &function, &mut input),
+                _ => call(rules, &mut input),
+            };
+            output.or_else(|failure| failure.into_result(&input))
         });
     Some((PRECOMPILE, precompile))
 }
 
+/// Executes a function of `provenRotations`. ev-reth has none of them, so they are always strict.
+fn proven_call(
+    rules: Rules,
+    function: &ProvenFunction,
+    input: &mut PrecompileInput<'_>,
+) -> Result<PrecompileOutput, Failure> {
+    let gas = match function {
+        ProvenFunction::rotationChallenge(_) => admit(input, Access::Read, true)?,
+        ProvenFunction::setProvenProposer(_) => admit(input, Access::Write, true)? + PROOF_GAS,
+    };
+    require(input.gas >= gas, "out of gas")?;
+    let (caller, state) = (input.caller, &mut input.internals);
+    state.load_account(PRECOMPILE)?;
+    let count = state.sload(PRECOMPILE, COUNT_SLOT)?.data;
+    let challenge = challenge(rules.chain_id, rules.fingerprint, count);
+    let ProvenFunction::setProvenProposer(call) = function else {
+        return Ok(PrecompileOutput::new(gas, challenge.into(), input.reservoir));
+    };
+    require(caller == rules.control.admin, "unauthorized caller")?;
+    let proof = KeyProof { public_key: call.publicKey.0, r: call.r.0, s: call.s.0 };
+    require(
+        proof.proves(Hash(call.proposer.0), Hash(challenge.0)),
+        "the new key has not signed the challenge",
+    )?;
+    keep_account(state, PRECOMPILE)?;
+    state.sstore(PRECOMPILE, SLOT, call.proposer.into())?;
+    state.sstore(PRECOMPILE, COUNT_SLOT, count.wrapping_add(U256::ONE))?;
+    Ok(PrecompileOutput::new(gas, Bytes::new(), input.reservoir))
+}
+
 fn call(
-    control: ProposerControl,
-    is_strict: bool,
+    Rules { control, is_strict, needs_proof, .. }: Rules,
     input: &mut PrecompileInput<'_>,
 ) -> Result<PrecompileOutput, Failure> {
     let function = Function::abi_decode(input.data).map_err(|_| Failure::Halt("malformed call"))?;
@@ -34,6 +91,7 @@ fn call(
         Function::admin(_) => control.admin.into_word().into(),
         Function::nextProposer(_) => control.value(state.sload(PRECOMPILE, SLOT)?.data).into(),
         Function::setNextProposer(call) => {
+            require(!needs_proof, "a rotation needs a proof of the new key")?;
             require(!is_static, "write in a static call")?;
             require(caller == control.admin, "unauthorized caller")?;
             require(!call.proposer.is_zero(), "zero proposer")?;

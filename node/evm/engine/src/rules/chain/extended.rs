@@ -16,7 +16,7 @@ use crate::rules::tx::Rules;
 /// Reads `config.evolve`, and applies its initial base fee to `genesis`.
 pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, GenesisError> {
     let Some(value) = genesis.config.extra_fields.get("evolve") else { return Ok(None) };
-    let (extensions, batches) = parse::from_value(value)?;
+    let (extensions, switches) = parse::from_value(value)?;
     if let Some(fee) = extensions.initial_base_fee.map(u128::from)
         && *genesis.base_fee_per_gas.get_or_insert(fee) != fee
     {
@@ -31,7 +31,7 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, Genes
             format!("account {PRECOMPILE} is the precompile of parameterAdmin, and must have no storage");
         return Err(GenesisError::Refused { field: "alloc", rule });
     }
-    Ok(Some((extensions, batches)))
+    Ok(Some((extensions, switches)))
 }
 
 impl Chain {
@@ -45,6 +45,11 @@ impl Chain {
     #[must_use]
     pub fn extensions_at(&self, number: u64) -> Option<&Arc<Extensions>> {
         self.extensions().filter(|extensions| extensions.from <= number)
+    }
+
+    /// Returns whether a rotation in block `number` needs a signature of the new key.
+    pub(crate) fn has_proven_rotations_at(&self, number: u64) -> bool {
+        active(&self.switches.proven_rotations, number).is_some()
     }
 
     /// Returns the rules by which the embedded EVM decodes this chain's transactions.

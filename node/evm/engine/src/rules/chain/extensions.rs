@@ -55,6 +55,15 @@ pub struct Extensions {
     pub fee_rules: Option<Scheduled<FeeRules>>,
 }
 
+/// Further keys of `config.evolve`. Other programs construct [`Extensions`], so it gets no new field.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Switches {
+    /// The value of `batchTransactions`. Earlier blocks have the opposite one.
+    pub(super) batches: Option<Scheduled<bool>>,
+    /// A rotation needs a signature of the new key.
+    pub(super) proven_rotations: Option<Scheduled<()>>,
+}
+
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an
 /// existing rule must never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +76,11 @@ pub struct Rule {
 }
 
 impl Rule {
-    fn of<T>(key: &'static str, rule: &Option<Scheduled<T>>, text: impl Fn(&T) -> String) -> Option<Self> {
+    pub(super) fn of<T>(
+        key: &'static str,
+        rule: &Option<Scheduled<T>>,
+        text: impl Fn(&T) -> String,
+    ) -> Option<Self> {
         rule.as_ref().map(|rule| Self { key, value: text(&rule.value), from: rule.from.max(1) })
     }
 }

@@ -21,6 +21,7 @@ impl Chain {
             .into_iter()
             .flat_map(|extensions| extensions.rules())
             .chain(self.batch_rules())
+            .chain(Rule::of("provenRotations", &self.switches.proven_rotations, |()| "on".to_owned()))
             .collect()
     }
 

@@ -1,5 +1,9 @@
 //! Tests the proposer precompile in blocks, and the proposer that the engine derives from it.
 
+use baton_messages::key_proof::{self, KeyProof};
+use baton_messages::types::Hash;
+use baton_ports::key::{FileKey, Key as _};
+
 use super::*;
 use crate::execution::machine::mint;
 use crate::rules::proposer::{self, PRECOMPILE, SLOT};
@@ -189,4 +193,65 @@ fn a_declined_rotation_leaves_no_trace_in_the_leaders_state() {
         assert_eq!(leader.judge(&[], &txs)[1][0], FilterStatus::Later);
         assert_eq!(leader.execute(txs[1..].into()), follower.execute(txs[1..].into()));
     });
+}
+
+fn address_of(key: u8) -> B256 {
+    FileKey::from_seed(&[key; 32]).address().0.into()
+}
+
+/// Returns a call that names the key `named`, with the proof of `signer`.
+fn proven(named: u8, signer: u8, challenge: B256) -> Call {
+    let key = FileKey::from_seed(&[signer; 32]);
+    let signature = key.sign(&key_proof::message(Hash(challenge.0))).unwrap();
+    call(
+        PRECOMPILE,
+        0,
+        proposer::set_proven_proposer(address_of(named), KeyProof::new(key.public(), &signature).unwrap()),
+    )
+}
+
+#[test]
+fn a_proof_counts_for_one_key_chain_and_rotation() {
+    let chain = controlled(json!({ "provenRotations": true }));
+    let (id, fingerprint, mut rig) = (chain.id(), chain.fingerprint(), Rig::of(chain));
+    let after = |count: u8| {
+        let words = format!("{id:064x}{fingerprint:x}{count:064x}");
+        keccak256(alloy_primitives::hex::decode(words).unwrap())
+    };
+    let right = proven(1, 1, after(0));
+    assert_eq!(right.input[..4], keccak256("setProvenProposer(bytes32,bytes32,bytes32,bytes32)")[..4]);
+    for (case, sender, call) in [
+        ("no proof", ADMIN, call(PRECOMPILE, 0, proposer::set_next_proposer(address_of(1)))),
+        ("other key", ADMIN, proven(1, 2, after(0))),
+        ("other chain id", ADMIN, proven(1, 1, proposer::challenge(id + 1, fingerprint, U256::ZERO))),
+        ("other genesis", ADMIN, proven(1, 1, proposer::challenge(id, B256::ZERO, U256::ZERO))),
+        ("later rotation", ADMIN, proven(1, 1, after(1))),
+        ("truncated", ADMIN, call(PRECOMPILE, 0, right.input.slice(..131))),
+        ("delegated", ADMIN, call(DELEGATES_TO_F101, 0, right.input.clone())),
+        ("no admin", 1, right.clone()),
+    ] {
+        assert_eq!((rig.send(sender, call), named(&mut rig.engine)), (false, None), "{case}");
+    }
+    for (call, succeeds, key) in
+        [(right.clone(), true, 1), (proven(2, 2, after(1)), true, 2), (right, false, 2)]
+    {
+        assert_eq!((rig.send(ADMIN, call), named(&mut rig.engine)), (succeeds, Some(address_of(key)[0])));
+    }
+}
+
+#[test]
+fn proofs_are_required_from_their_height_and_unknown_before() {
+    let chain = controlled(json!({ "provenRotations": true, "provenRotationsActivationHeight": 3 }));
+    assert_eq!(chain.extension_rules().last().unwrap().to_string(), "provenRotations=on from block 3");
+    let right = proven(1, 1, proposer::challenge(chain.id(), chain.fingerprint(), U256::ZERO));
+    let (mut upgraded, mut replaying) = (Rig::of(controlled(json!({}))), Rig::of(chain.clone()));
+    for rig in [&mut upgraded, &mut replaying] {
+        assert!(!rig.send(ADMIN, right.clone()) && rig.send(ADMIN, set(7)));
+    }
+    upgraded.engine = reopened(&upgraded, chain).unwrap();
+    for rig in [&mut upgraded, &mut replaying] {
+        assert!(!rig.send(ADMIN, set(8)) && rig.send(ADMIN, right.clone()));
+    }
+    assert_eq!(upgraded.last(), replaying.last());
+    assert!(reopened(&upgraded, controlled(json!({}))).is_err());
 }

@@ -5,7 +5,7 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::Address;
 use serde_json::Value;
 
-use super::{Extensions, Scheduled};
+use super::{Extensions, Scheduled, Switches};
 use crate::rules::chain::GenesisError;
 use crate::rules::chain::json::Field;
 use crate::rules::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
@@ -21,8 +21,7 @@ const MAX_DEPLOYERS: usize = 1024;
 const UNSUPPORTED: [(&str, &str); 1] =
     [("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)")];
 
-/// The extensions, and the value of `batchTransactions`.
-pub(in crate::rules::chain) type Parsed = (Extensions, Option<Scheduled<bool>>);
+pub(in crate::rules::chain) type Parsed = (Extensions, Switches);
 
 /// Reads the extensions from their parsed form.
 pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Parsed, GenesisError> {
@@ -61,7 +60,8 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
         fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
     };
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
-    keys.finish().map(|()| (extensions, batches))
+    let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
+    keys.finish().map(|()| (extensions, Switches { batches, proven_rotations }))
 }
 
 fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
