@@ -321,6 +321,20 @@ groups:
         annotations:
           runbook: "docs/operate/archive.md#if-the-archive-fails"
           summary: "{{ $labels.instance }} cannot use the archive"
+      - alert: BatonArchiveLostBlocks
+        expr: evnode_archive_lost_blocks > 0 and on (instance) evnode_node_leader == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }}: the archive has lost blocks that the members have pruned"
+      - alert: BatonArchiveUnchecked
+        expr: evnode_archive_check_age_seconds > 14 * 86400 and on (instance) evnode_node_leader == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          summary: "{{ $labels.instance }}: the last complete check of the archive began more than two weeks ago"
       - alert: BatonForcedInclusionLeftOut
         # The counter never falls. It stands in on nodes of earlier versions, which lack the gauge.
         expr: evnode_node_forced_left_out == 1

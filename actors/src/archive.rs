@@ -10,6 +10,7 @@
 //!
 //! Readers need no listing, and trust nothing: every object has a size limit, and the syncer verifies its content.
 
+mod check;
 mod run;
 
 use std::io;
@@ -26,6 +27,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
+pub use self::check::{Check, Gap, Pass};
 pub use self::run::Run;
 pub(crate) use self::run::{MAX_RUN_BLOCKS, run_name};
 
@@ -97,7 +99,7 @@ pub struct Head {
     pub last: Height,
     /// The last block that was known to be on DA.
     pub included: Height,
-    /// The next block that a repair checks, while one is under way.
+    /// Set during the pass that follows a deleted head. That pass gives up the blocks that remain lost.
     pub repair_from: Option<Height>,
     /// What blocks do not record, as of a recent one.
     pub point: RestorePoint,
@@ -109,6 +111,8 @@ pub struct Head {
     pub moved: Vec<String>,
     /// Oldest first.
     pub snapshots: Vec<Listed>,
+    #[serde(default)]
+    pub check: Check,
 }
 
 /// A snapshot whose upload is complete.

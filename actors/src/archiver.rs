@@ -1,13 +1,17 @@
 //! The archiver copies signed blocks and snapshots to the [archive](crate::archive).
 //!
-//! Every member reads the head once a round, and keeps the blocks that the archive lacks. The leader then uploads new
-//! blocks (`upload`). Beside the rounds it runs one *chore* at a time: a snapshot's upload, the removal of old objects,
-//! or a repair. All progress is in the archive, so a failover needs no hand-over, and no actor waits for this one.
+//! Every member reads the head once a round, and prunes only blocks that it has read back (`release`). The leader uploads
+//! new blocks (`upload`). Beside the rounds it rereads the archive (`checking`), and runs one *chore* at a time: a
+//! snapshot's upload, or the removal of old objects. All progress is in the archive, so a failover needs no hand-over,
+//! and no actor waits for this one.
 //!
 //! Two writers do no harm. So if the archive stands still, a follower uploads until another member writes again.
 
+mod checking;
 mod chores;
+mod release;
 mod repair;
+mod reporting;
 mod retention;
 mod upload;
 
@@ -15,9 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{
-    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, MessageResult, Recipient, WrapFuture,
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, MessageResult, Recipient,
+    SpawnHandle, WrapFuture,
 };
-use baton_messages::archive::{ArchiveView, GetArchiveView, LimitPruning};
+use baton_messages::archive::{GetArchiveView, LimitPruning};
 use baton_messages::chain::Signer;
 use baton_messages::raft::GetRaftView;
 use baton_messages::supervisor::GetSupervisorView;
@@ -25,10 +30,12 @@ use baton_messages::types::{Height, Role};
 use baton_storage::snapshots::SnapshotError;
 use baton_storage::{Reader, Snapshots, StoreError};
 use bytes::Bytes;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::release::Release;
 pub use self::retention::Retention;
 use self::upload::Upload;
 use crate::archive::{self, Archive, Head, Listed};
@@ -44,6 +51,8 @@ const CHORE_RETRY_ROUNDS: u32 = 10;
 /// block concludes that every member has.
 const HELP_AFTER_ROUNDS: u32 = 8;
 const SKIP_AFTER_ROUNDS: u32 = 90;
+/// Number of rounds between two spot checks.
+const SPOT_CHECK_ROUNDS: u32 = 30;
 
 /// Returns the chain's profile and the engine's file, or the reason why this member has none to publish.
 pub type Profile = Arc<dyn Fn() -> Result<(String, Option<Bytes>), String> + Send + Sync>;
@@ -56,6 +65,9 @@ pub struct Setup {
     pub interval: Duration,
     /// Chain time between two uploaded snapshots.
     pub snapshot_interval: Duration,
+    /// Time between the starts of two whole checks, and the bytes per second that one reads.
+    pub check_interval: Duration,
+    pub check_rate: u64,
     pub retention: Retention,
     pub profile: Profile,
     /// Returns the value for [`Head::moved`].
@@ -85,6 +97,9 @@ crate::metrics! {
             pub lag: Gauge => "lag_seconds", "Age of the oldest block that the archive lacks";
             pub snapshot: Gauge => "snapshot_height", "The newest snapshot in the archive";
             pub failing: Gauge => "failing", "1 while this member cannot read or write the archive";
+            pub check_age: Gauge => "check_age_seconds", "Time since the last complete check of the archive began, or the first one";
+            pub lost: Gauge => "lost_blocks", "Length of the range in which the archive has lost blocks that the leader cannot replace";
+            pub repaired: Counter => "repairs", "Lost or damaged parts of the archive that this member has replaced";
         }
     }
 }
@@ -139,11 +154,13 @@ enum Chore {
     BackingOff,
 }
 
-/// What a chore adds to the head.
+/// A change of the head that a chore or a check requests.
 #[derive(Clone, Debug)]
 enum Done {
-    Snapshot(Listed),
-    Repair(repair::Repaired),
+    /// An uploaded snapshot, and the last block for which its retention was checked.
+    Snapshot(Listed, Height),
+    LostSnapshot(Height),
+    Check(Box<checking::Step>),
 }
 
 /// A problem that lasts until the same work succeeds.
@@ -172,8 +189,12 @@ pub struct Archiver {
     head: Option<Head>,
     /// The leader's position, between two successful rounds.
     upload: Option<Box<Upload>>,
-    /// The result of a chore, until the head has it.
-    done: Option<Done>,
+    /// The results of at most one chore and one check, until the head has them.
+    done: Vec<Done>,
+    release: Release,
+    /// The release of blocks and the check, while they run.
+    reading: Option<SpawnHandle>,
+    spot_checked: Instant,
     /// The newest snapshot at the last removal of old objects.
     swept: Option<Height>,
     /// The block for which a reachable archive waits, and the number of rounds since.
@@ -182,6 +203,7 @@ pub struct Archiver {
     chore: Chore,
     round_trouble: Trouble,
     chore_trouble: Trouble,
+    reading_trouble: Trouble,
     room_throttle: LogThrottle,
 }
 
@@ -203,21 +225,32 @@ impl Archiver {
             began: Instant::now(),
             head: None,
             upload: None,
-            done: None,
+            done: vec![],
+            release: Release::default(),
+            reading: None,
+            spot_checked: Instant::now(),
             swept: None,
             stuck_at: None,
             stuck_rounds: 0,
             chore: Chore::Idle,
             round_trouble: Trouble::default(),
             chore_trouble: Trouble::default(),
+            reading_trouble: Trouble::default(),
             room_throttle: LogThrottle::default(),
         }
+    }
+
+    /// Sets the number of blocks that this member keeps. Without one, no block is released for pruning.
+    #[must_use]
+    pub const fn keeping(mut self, blocks: Option<u64>) -> Self {
+        self.release.keep_blocks = blocks;
+        self
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
         let (task, links, upload) = (self.task.clone(), self.links.clone(), self.upload.take());
         let (done, began, stuck_rounds) = (self.done.clone(), Instant::now(), self.stuck_rounds);
-        let has_result = done.is_some();
+        let (results, owed_from) = (done.len(), self.head.as_ref().map(Head::owed_from));
         let round = async move {
             let role = links.raft.send(GetRaftView).timeout(REPLY_WITHIN).await?.role;
             let view = links.supervisor.send(GetSupervisorView).timeout(REPLY_WITHIN).await?;
@@ -233,10 +266,10 @@ impl Archiver {
                 }
             }
             let may_skip = leads && stuck_rounds >= SKIP_AFTER_ROUNDS;
-            Ok(Round::Uploaded(task.upload(upload, view.executed, done, may_skip).await?))
+            Ok(Round::Uploaded(task.upload(upload, view.executed, done, owed_from, may_skip).await?))
         };
         ctx.spawn(round.into_actor(self).map(move |round: Result<Round, Error>, this, ctx| {
-            this.done.take_if(|_| has_result && round.is_ok());
+            this.done.drain(..if round.is_ok() { results } else { 0 });
             this.end_round(round, began, ctx);
         }));
     }
@@ -261,14 +294,41 @@ impl Archiver {
             Err(Error::Lacks(height)) => next = Some(height),
             Err(_) => {}
         }
+        if self.round_trouble.0.is_none() {
+            self.begin_reading(ctx);
+        } else if let Some(reading) = self.reading.take() {
+            // The request for a large object would outlast the outage by minutes.
+            ctx.cancel_future(reading);
+        }
         let next = next.filter(|next| *next < self.task.reader.tip().height);
         let is_stuck = next.is_some() && std::mem::replace(&mut self.stuck_at, next) == next;
         self.stuck_rounds = if is_stuck { self.stuck_rounds.saturating_add(1) } else { 0 };
         ctx.run_later(pause, Self::begin_round);
     }
 
+    fn begin_reading(&mut self, ctx: &mut Context<Self>) {
+        let is_busy = self.reading.is_some() || self.done.iter().any(|done| matches!(done, Done::Check(_)));
+        let Some(head) = self.head.clone().filter(|_| !is_busy) else { return };
+        let (task, mut release, now) = (self.task.clone(), self.release, self.world.now());
+        let checks = self.upload.is_some();
+        let spots = checks && self.spot_checked.elapsed() >= task.setup.interval * SPOT_CHECK_ROUNDS;
+        let reading = async move {
+            let released = task.release(&mut release, &head).await;
+            (release, released, if checks { task.check(head, now, spots).await } else { Ok(None) })
+        };
+        self.reading =
+            Some(ctx.spawn(reading.into_actor(self).map(move |(release, released, step), this, _| {
+                this.reading_trouble.set(released.as_ref().err().or(step.as_ref().err()));
+                (this.release, this.reading) = (release, None);
+                if spots && step.is_ok() {
+                    this.spot_checked = Instant::now();
+                }
+                this.done.extend(step.ok().flatten().map(|step| Done::Check(Box::new(step))));
+            })));
+    }
+
     fn begin_chore(&mut self, ctx: &mut Context<Self>) {
-        if self.chore != Chore::Idle || self.done.is_some() {
+        if self.chore != Chore::Idle || self.done.iter().any(|done| !matches!(done, Done::Check(_))) {
             return;
         }
         let Some(head) = self.head.clone() else { return };
@@ -277,23 +337,17 @@ impl Archiver {
             (self.task.clone(), self.chore_trouble.0.is_some(), self.swept != newest);
         self.chore = Chore::Running;
         let chore = async move {
-            // Neither a repair nor a removal that fails may keep new snapshots out.
-            if let Some(listed) = task.upload_due_snapshot(&head, has_failed).await? {
-                return Ok(Some(Done::Snapshot(listed)));
+            // A removal that fails must not keep new snapshots out.
+            match task.upload_due_snapshot(&head, has_failed).await? {
+                None if sweeps => task.sweep(&head).await,
+                done => Ok(done),
             }
-            if let Some(from) = head.repair_from {
-                return Ok(Some(Done::Repair(task.repair(&head, from).await?)));
-            }
-            if sweeps {
-                task.sweep(&head).await?;
-            }
-            Ok(None)
         };
         ctx.spawn(chore.into_actor(self).map(move |done: Result<_, Error>, this, ctx| {
             this.chore_trouble.set(done.as_ref().err());
             this.chore = if done.is_ok() { Chore::Idle } else { Chore::BackingOff };
             match done {
-                Ok(Some(done)) => this.done = Some(done),
+                Ok(Some(done)) => this.done.push(done),
                 Ok(None) => this.swept = newest,
                 Err(_) => {
                     ctx.run_later(this.task.setup.interval * CHORE_RETRY_ROUNDS, |this, _| {
@@ -302,33 +356,6 @@ impl Archiver {
                 }
             }
         }));
-    }
-
-    fn view(&self) -> ArchiveView {
-        let (reader, mut view) = (&self.task.reader, ArchiveView::default());
-        view.height = self.head.as_ref().map(|head| head.last);
-        view.snapshot = self.head.as_ref().and_then(|head| head.snapshots.last()).map(|listed| listed.height);
-        view.trouble = self.round_trouble.0.clone().or_else(|| self.chore_trouble.0.clone());
-        if view.height.unwrap_or_default() < reader.tip().height {
-            let next = view.height.and_then(|last| reader.header(last.next()).ok().flatten());
-            view.lag_seconds =
-                next.map_or(self.began.elapsed(), |it| self.world.now().distance(it.time)).as_secs();
-        }
-        view
-    }
-
-    fn report(&mut self, _: &mut Context<Self>) {
-        let (view, Setup { metrics, has_room, .. }) = (self.view(), &self.task.setup);
-        let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        metrics.height.set(whole(view.height.unwrap_or_default().0));
-        metrics.snapshot.set(whole(view.snapshot.unwrap_or_default().0));
-        metrics.lag.set(whole(view.lag_seconds));
-        metrics.failing.set(i64::from(view.trouble.is_some()));
-        let limit = has_room().then(|| self.head.as_ref().map_or(Height(0), |head| head.sealed));
-        if limit.is_none() && view.trouble.is_some() && self.room_throttle.should_log("no room") {
-            warn!("the disk is nearly full: pruning no longer waits for the archive");
-        }
-        self.links.pruning.do_send(LimitPruning(limit));
     }
 }
 

@@ -22,6 +22,10 @@ pub struct ArchiveView {
     pub snapshot: Option<Height>,
     /// The reason why this member cannot read or write the archive.
     pub trouble: Option<String>,
+    /// Time since the last complete check of the whole archive began.
+    pub check_age_seconds: Option<u64>,
+    /// The lowest and the highest block that the archive has lost. It begins after them.
+    pub lost: Option<(Height, Height)>,
 }
 
 /// Prune no block above this height; `None` lifts the limit. Sent by the archiver to the syncer.

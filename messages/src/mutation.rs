@@ -180,6 +180,12 @@ mutations! {
         "A member produces although another one refuses its disk as restored.";
     ResumeUnchecked: "resume unchecked", "P13", "actors/src/lookout/resuming.rs",
         "A paused copy resumes although the chain has continued elsewhere.";
+    PruneOnHead: "prune on the archive's head", "P14", "actors/src/archiver/release.rs",
+        "A member prunes the blocks that the archive's head lists, without reading them back.";
+    LossUnreported: "archive's loss unreported", "P14", "actors/src/archiver/checking.rs",
+        "A check of the archive passes over blocks that it cannot replace.";
+    GenesisUnchecked: "archive's genesis unchecked", "P14", "actors/src/archiver/repair.rs",
+        "No check reads the engine's file in the archive.";
     RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
         "A write of the vote record replaces whatever another member has written since the read.";
     RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",

@@ -1,12 +1,12 @@
 //! An object store in memory. It can be away, and a write that has failed can still land later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::archive::{Archive, NEWEST, Objects};
+use baton_actors::archive::{Archive, HEAD, Head, NEWEST, Objects};
 use baton_actors::archiver::{Metrics, Retention, Setup};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -19,6 +19,10 @@ pub struct Contents {
     pub objects: BTreeMap<String, Bytes>,
     /// Whether requests get no reply.
     pub hangs: bool,
+    /// Whether requests fail.
+    pub fails: bool,
+    /// The contents that a fault has written.
+    pub(crate) damage: BTreeSet<Bytes>,
     /// The number of writes that succeed before one is delayed.
     pub delays_after: Option<u64>,
     delayed: Vec<(String, Bytes)>,
@@ -40,6 +44,12 @@ impl Bucket {
         Archive(Arc::new(self.clone()))
     }
 
+    /// Returns the head, or an empty one if it is lost.
+    #[must_use]
+    pub fn head(&self) -> Head {
+        self.lock().objects.get(HEAD).and_then(|text| serde_json::from_slice(text).ok()).unwrap_or_default()
+    }
+
     /// Returns the set-up of members that upload every snapshot, and blocks twice a second.
     #[must_use]
     pub fn setup(&self, retention: Retention) -> Setup {
@@ -48,6 +58,8 @@ impl Bucket {
             archive: self.archive(),
             interval: Duration::from_millis(500),
             snapshot_interval: Duration::ZERO,
+            check_interval: Duration::from_secs(3_600),
+            check_rate: 4 << 20,
             retention,
             profile: Arc::new(|| Ok(("{}".to_owned(), None))),
             moved: Arc::new(Vec::new),
@@ -66,29 +78,33 @@ impl Bucket {
         for (name, content) in contents.delayed.drain(..) {
             let before = contents.objects.insert(name.clone(), content.clone());
             assert!(
-                !name.starts_with("blocks/") || name == NEWEST || before.is_none_or(|it| it == content),
+                !name.starts_with("blocks/")
+                    || name == NEWEST
+                    || before.is_none_or(|it| it == content || contents.damage.contains(&it)),
                 "{name}"
             );
         }
     }
 
-    async fn round_trip(&self) {
+    async fn round_trip(&self) -> io::Result<()> {
         tokio::time::sleep(Duration::from_millis(15)).await;
         if self.lock().hangs {
             std::future::pending::<()>().await;
         }
+        if self.lock().fails { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) }
     }
 }
 
 #[async_trait]
 impl Objects for Bucket {
-    async fn get(&self, name: &str, _: usize) -> io::Result<Option<Bytes>> {
-        self.round_trip().await;
-        Ok(self.lock().objects.get(name).cloned())
+    async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
+        self.round_trip().await?;
+        let Some(object) = self.lock().objects.get(name).cloned() else { return Ok(None) };
+        if object.len() > max_bytes { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(Some(object)) }
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        self.round_trip().await;
+        self.round_trip().await?;
         let contents = &mut *self.lock();
         if contents.delays_after.take_if(|left| *left == 0).is_some() {
             contents.delayed.push((name.to_owned(), content));
@@ -100,7 +116,7 @@ impl Objects for Bucket {
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
-        self.round_trip().await;
+        self.round_trip().await?;
         self.lock().objects.remove(name);
         Ok(())
     }

@@ -16,6 +16,8 @@
 //! ```
 
 mod aims;
+#[doc(hidden)]
+pub mod archive;
 mod cache;
 mod clients;
 mod clocks;

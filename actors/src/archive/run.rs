@@ -3,7 +3,7 @@
 //! A sealed run has a power of two of blocks, and starts at a multiple of that number. Its length depends on the chain
 //! alone. So all leaders write the same bytes under the same name, and a reader finds a block without an index.
 
-use baton_messages::chain::{Data, P2pData, P2pSignedHeader, SignedHeader};
+use baton_messages::chain::{Data, Header, P2pData, P2pSignedHeader, SignedHeader};
 use baton_messages::types::{Hash, Height};
 use bytes::{Buf, BufMut, Bytes};
 
@@ -50,7 +50,12 @@ impl Run {
         (self.first..self.end()).contains(&height)
     }
 
-    fn block(&self, height: Height) -> Option<&[Bytes; 2]> {
+    /// Returns the size of the blocks.
+    pub(crate) fn bytes(&self) -> usize {
+        self.blocks.iter().flatten().map(Bytes::len).sum()
+    }
+
+    pub(crate) fn block(&self, height: Height) -> Option<&[Bytes; 2]> {
         self.blocks.get(usize::try_from(height.0.checked_sub(self.first.0)?).ok()?)
     }
 
@@ -67,6 +72,17 @@ impl Run {
     pub fn data(&self, height: Height) -> Option<P2pData> {
         let item = P2pData::decode_from_peer(&self.block(height)?[1]).ok()?;
         (item.data.metadata.as_ref()?.height == height).then_some(item)
+    }
+
+    /// Returns a block's header if its signature and data are valid, and it follows `parent`.
+    #[must_use]
+    pub fn verified(&self, height: Height, parent: Option<&Header>) -> Option<Header> {
+        let signed = self.header(height)?.signed;
+        signed.verify_signer().ok()?;
+        signed.header.validate_data(&self.data(height)?.data).ok()?;
+        parent
+            .is_none_or(|parent| signed.header.last_header_hash == parent.hash().0[..])
+            .then_some(signed.header)
     }
 
     pub(crate) fn push(&mut self, signed: SignedHeader, data: Data) {

@@ -9,8 +9,9 @@ use baton_storage::snapshots::SnapshotError;
 use futures::{StreamExt, TryStreamExt};
 use tracing::info;
 
-use super::{Error, Task};
-use crate::archive::{CHUNKS_IN_FLIGHT, Head, Listed, chunk_name, in_time, offer_names};
+use super::upload::unless_lost;
+use super::{Done, Error, Task};
+use crate::archive::{CHUNKS_IN_FLIGHT, Head, Listed, MAX_RUN_BLOCKS, chunk_name, in_time, offer_names};
 
 impl Task {
     /// Uploads a snapshot if the archive has none, or none that is recent and has the current key's signature.
@@ -18,7 +19,7 @@ impl Task {
         &self,
         head: &Head,
         has_failed: bool,
-    ) -> Result<Option<Listed>, Error> {
+    ) -> Result<Option<Done>, Error> {
         let Some(snapshots) = &self.snapshots else { return Ok(None) };
         let is_due = |header: &Header| {
             head.snapshots.last().is_none_or(|last| {
@@ -49,7 +50,19 @@ impl Task {
         }
         let Some(offer) = snapshots.offer(height)? else { return Ok(None) };
         self.upload_snapshot(snapshots, &offer).await?;
-        Ok(Some(Listed { height, time, proposer, point: head.point.clone() }))
+        let (listed, mut planned) =
+            (Listed { height, time, proposer, point: head.point.clone() }, head.clone());
+        self.setup.retention.add(&mut planned, listed.clone(), head.last);
+        // Without the chain's first blocks, a restore depends on the oldest snapshot that stays.
+        if planned.first > self.reader.initial_height()
+            && (planned.first, planned.snapshots.first()) != (head.first, head.snapshots.first())
+            && let Some(oldest) = planned.snapshots.first().map(|listed| listed.height)
+            && unless_lost(self.setup.archive.check_snapshot(oldest).await)?.is_none()
+            && !self.replace_snapshot(oldest).await?
+        {
+            return Ok(Some(Done::LostSnapshot(oldest)));
+        }
+        Ok(Some(Done::Snapshot(listed, head.last)))
     }
 
     pub(super) async fn upload_snapshot(
@@ -78,14 +91,28 @@ impl Task {
     }
 
     /// Removes the objects that the head has given up, and the remains of interrupted snapshots.
-    pub(super) async fn sweep(&self, head: &Head) -> Result<(), Error> {
-        let listed = || head.snapshots.iter().map(|listed| listed.height);
-        let is_stale = |height| Some(height) < listed().max() && listed().all(|kept| kept != height);
-        self.remove("snapshots", 1, is_stale).await?;
-        match self.setup.retention.blocks {
-            0 => Ok(()),
-            _ => self.remove("blocks", 2, |first| first < head.first).await,
+    ///
+    /// The head alone removes nothing: the snapshots that stay must exist, and reach back as far as the retention.
+    pub(super) async fn sweep(&self, head: &Head) -> Result<Option<Done>, Error> {
+        let anchor = self.setup.retention.anchor(head, self.reader.tip().height);
+        if anchor.is_none() && head.first > self.reader.initial_height() {
+            return Ok(None);
         }
+        for listed in &head.snapshots {
+            if unless_lost(self.setup.archive.offer(listed.height).await)?.is_none()
+                && !self.replace_snapshot(listed.height).await?
+            {
+                return Ok(Some(Done::LostSnapshot(listed.height)));
+            }
+        }
+        let hidden = head.check.gap.iter().flat_map(|gap| &gap.snapshots);
+        let kept: Vec<_> = hidden.chain(&head.snapshots).map(|listed| listed.height).collect();
+        self.remove("snapshots", 1, |height| Some(&height) < kept.iter().max() && !kept.contains(&height))
+            .await?;
+        let Some(anchor) = anchor.filter(|_| self.setup.retention.blocks > 0) else { return Ok(None) };
+        // No run crosses such a multiple.
+        let end = head.owed_from().min(anchor).0 / MAX_RUN_BLOCKS * MAX_RUN_BLOCKS;
+        self.remove("blocks", 2, |first| first.0 < end).await.map(|()| None)
     }
 
     /// Removes the objects of a folder by the height in this segment of their names.

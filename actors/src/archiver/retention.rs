@@ -19,16 +19,30 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Lists a new snapshot, and removes from the head what is no longer needed.
-    pub(super) fn add(&self, head: &mut Head, snapshot: Listed) {
+    fn depth(&self) -> u64 {
+        self.blocks.max(self.member_blocks)
+    }
+
+    /// Returns the height from which these limits keep every block, whatever the head states.
+    pub(super) fn needed_from(&self, tip: Height) -> Height {
+        Height(if self.blocks == 0 { 0 } else { tip.0.saturating_sub(self.depth()) })
+    }
+
+    /// Returns the anchor of an archive that ends with the block `last`.
+    pub(super) fn anchor(&self, head: &Head, last: Height) -> Option<Height> {
+        let heights = head.snapshots.iter().map(|listed| listed.height);
+        heights.filter(|height| height.0.saturating_add(self.depth()) <= last.0).max()
+    }
+
+    /// Lists a new snapshot, and removes from the head what is no longer needed at the block `last`.
+    pub(super) fn add(&self, head: &mut Head, snapshot: Listed, last: Height) {
         if snapshot.height < head.first
             || head.snapshots.iter().any(|listed| listed.height >= snapshot.height)
         {
             return;
         }
         head.snapshots.push(snapshot);
-        let depth = self.blocks.max(self.member_blocks);
-        let anchor = head.snapshots_below(depth).next().map(|listed| listed.height);
+        let (depth, anchor) = (self.depth(), self.anchor(head, last));
         let recent_from = head.snapshots[head.snapshots.len().saturating_sub(self.snapshots.max(1))].height;
         // The anchor and its successors are at least half the depth apart.
         let mut keep_from = anchor.unwrap_or_default();
@@ -58,7 +72,11 @@ mod tests {
             let mut head = Head { first: Height(1), ..Head::default() };
             for height in (1..400).map(|number| number * 1_000) {
                 head.last = Height(height + 30);
-                retention.add(&mut head, Listed { height: Height(height), ..Listed::default() });
+                retention.add(
+                    &mut head,
+                    Listed { height: Height(height), ..Listed::default() },
+                    Height(height + 30),
+                );
                 assert!(head.snapshots.len() <= 5 && head.first <= head.snapshots[0].height, "{head:?}");
                 assert!(
                     head.snapshots_below(depth).next().is_some()

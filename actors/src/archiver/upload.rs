@@ -28,25 +28,30 @@ pub(super) struct Upload {
 
 impl Task {
     /// Uploads the signed blocks up to `executed`, and records `done`. With `may_skip`, pruned blocks are given up.
+    /// `owed_from` is the archive's first block as this member last read it.
     pub(super) async fn upload(
         &self,
         before: Option<Box<Upload>>,
         executed: Height,
-        done: Option<Done>,
+        done: Vec<Done>,
+        owed_from: Option<Height>,
         may_skip: bool,
     ) -> Result<Box<Upload>, Error> {
         let archive = &self.setup.archive;
-        let stored = unless_lost(archive.head_in(HEAD).await)?;
+        let stored = archive.head_in(HEAD).await;
+        let is_deleted = matches!(stored, Err(archive::Error::Missing(_)));
+        let stored = unless_lost(stored)?;
+        let rewrites = done.iter().any(|done| matches!(done, Done::Check(step) if step.needs_rewrite));
         let (mut upload, is_resumed) = match before {
             Some(before) if stored.as_ref() == Some(&before.head) => (before, false),
-            _ => (Box::new(self.resume(stored).await?), true),
+            _ => (Box::new(self.resume(stored, is_deleted, owed_from).await?), true),
         };
         let (old, point) = (upload.head.clone(), self.restore_point());
         self.append(&mut upload, executed, may_skip).await?;
         let Upload { head, open, .. } = &mut *upload;
         let last = open.end().previous();
         let Some(newest) = open.header(last) else { return Ok(upload) };
-        if last != head.last || is_resumed {
+        if last != head.last || is_resumed || rewrites {
             archive.put(NEWEST, open.encode()).await?;
         }
         (head.sealed, head.last) = (open.first().previous(), last);
@@ -62,18 +67,26 @@ impl Task {
         head.revoked = Vec::from_iter(self.reader.roster().unwrap_or_default().revoked).join(" ");
         head.moved = (self.setup.moved)();
         head.included = head.included.max(self.reader.da_progress().included).min(last);
-        match done {
-            // The archive may have been emptied since the upload.
-            Some(Done::Snapshot(snapshot))
-                if unless_lost(archive.offer(snapshot.height).await)?.is_none() => {}
-            Some(Done::Snapshot(snapshot)) => self.setup.retention.add(head, snapshot),
-            Some(Done::Repair(step)) => step.record(head),
-            None => {}
+        for done in done {
+            match done {
+                // The archive may have been emptied since the upload.
+                Done::Snapshot(snapshot, _)
+                    if unless_lost(archive.offer(snapshot.height).await)?.is_none() => {}
+                Done::Snapshot(snapshot, last) => self.setup.retention.add(head, snapshot, last),
+                Done::LostSnapshot(height) => head.snapshots.retain(|listed| listed.height != height),
+                Done::Check(step) => step.record(head),
+            }
+        }
+        // Retention would have removed the lost blocks by now.
+        if self.setup.retention.blocks > 0 && self.setup.retention.anchor(head, last).is_some() {
+            head.check.gap = None;
         }
         let text = Bytes::from(serde_json::to_vec_pretty(head).expect("texts and numbers are valid JSON"));
         if is_resumed
+            || rewrites
             || (&head.revoked, &head.moved) != (&old.revoked, &old.moved)
-            || (&head.snapshots, &head.profile, head.first) != (&old.snapshots, &old.profile, old.first)
+            || (&head.snapshots, &head.profile, head.first, &head.check.gap)
+                != (&old.snapshots, &old.profile, old.first, &old.check.gap)
         {
             archive.put(HEAD_COPY, text.clone()).await?;
         }
@@ -84,7 +97,12 @@ impl Task {
     }
 
     /// Finds the position after another leader, a restart or a failure. Refuses an archive with other blocks.
-    async fn resume(&self, stored: Option<Head>) -> Result<Upload, Error> {
+    async fn resume(
+        &self,
+        stored: Option<Head>,
+        is_deleted: bool,
+        owed_from: Option<Height>,
+    ) -> Result<Upload, Error> {
         let (archive, genesis, has_head) = (&self.setup.archive, self.reader.genesis(), stored.is_some());
         let head = if has_head { stored } else { unless_lost(archive.head_in(HEAD_COPY).await)? };
         let (head, newest) = (head.map(|head| head.of(genesis)).transpose()?, archive.run_in(NEWEST).await);
@@ -102,21 +120,29 @@ impl Task {
         }
         let (mut head, open) = match head {
             Some(head) => {
-                let open =
-                    newest.filter(|run| run.first() > head.sealed).unwrap_or(Run::new(head.sealed.next()));
+                let open = match newest.filter(|run| run.first() > head.sealed) {
+                    Some(run) if self.is_right(&run, run.first())? => run,
+                    _ => Run::new(head.sealed.next()),
+                };
                 (head, open)
             }
             None => {
                 let first = self.reader.pruned().next().max(self.reader.initial_height());
-                (
-                    Head { format: FORMAT, genesis: genesis.hash().to_string(), first, ..Head::default() },
-                    Run::new(first),
-                )
+                let mut head =
+                    Head { format: FORMAT, genesis: genesis.hash().to_string(), first, ..Head::default() };
+                // Both heads may be lost from an archive that still has older blocks. A check then finds them.
+                let has_older = self.read_run(first.previous(), &head).await?.is_some();
+                let owed_from = owed_from.or(has_older.then(|| self.reader.initial_height()));
+                if let Some(from) = owed_from.filter(|from| *from < first) {
+                    head.lose(from, first.previous());
+                }
+                (head, Run::new(first))
             }
         };
         if lost_head {
             warn!("the archive's head.json is missing or damaged: checking all objects");
-            (head.profile, head.repair_from) = (String::new(), Some(head.first));
+            (head.profile, head.repair_from) = (String::new(), is_deleted.then_some(head.first));
+            (head.check.completed, head.check.pass) = (None, None);
         }
         Ok(Upload { head, open, point: None, has_backlog: false })
     }
@@ -130,8 +156,8 @@ impl Task {
                 to = first.0 - 1,
                 "blocks were pruned before they reached the archive: it begins again after them, with a new snapshot"
             );
-            (upload.open, upload.head.first) = (Run::new(first), first);
-            upload.head.snapshots.clear();
+            upload.head.lose(upload.open.first(), first.previous());
+            upload.open = Run::new(first);
         }
         let (next, mut sealed) = (upload.open.end(), 0);
         while sealed < RUNS_PER_ROUND && upload.open.end() <= executed && self.extend(&mut upload.open)? {

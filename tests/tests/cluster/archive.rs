@@ -1,9 +1,10 @@
 //! Tests the archive through failovers, late writes, outages and damage. A full node without peers and DA reads it.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::archive::{HEAD, Head};
+use baton_actors::archive::{HEAD, Head, PROFILE};
 use baton_actors::archiver::{Retention, Setup};
 use baton_messages::types::{Hash, Height};
 use sim::{
@@ -13,16 +14,19 @@ use sim::{
 
 use super::highest_tip;
 
-fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
-    let plan = ClusterPlan {
+fn plan(keep_blocks: Option<u64>) -> ClusterPlan {
+    ClusterPlan {
         snapshots_every: Some(40),
         keep_blocks,
         replay_window: 10,
         snapshot_after: 20,
         keep_entries: 10,
         ..ClusterPlan::default()
-    };
-    let (cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+    }
+}
+
+fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
+    let (cluster, bucket) = (Cluster::start_with(3, seed, plan(keep_blocks)), Bucket::default());
     cluster.machine(0).use_archive(bucket.setup(Retention {
         snapshots: 2,
         blocks,
@@ -31,20 +35,11 @@ fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) 
     (cluster, bucket)
 }
 
-fn head(bucket: &Bucket) -> Head {
-    bucket
-        .lock()
-        .objects
-        .get(HEAD)
-        .map(|text| serde_json::from_slice(text).expect("JSON"))
-        .unwrap_or_default()
-}
-
 /// Waits until the archive has `more` blocks above the current tip.
 fn archive(cluster: &mut Cluster, bucket: &Bucket, more: u64) {
     let (goal, deadline) = (highest_tip(cluster).0 + more, cluster.elapsed() + Duration::from_secs(120));
-    while head(bucket).last.0 < goal {
-        assert!(cluster.elapsed() < deadline, "{:?}", head(bucket));
+    while bucket.head().last.0 < goal {
+        assert!(cluster.elapsed() < deadline, "{:?}", bucket.head());
         let leader = cluster.wait_for_leader();
         cluster.submit(leader, &format!("key={:?}", cluster.elapsed()));
         cluster.pass(Duration::from_millis(250));
@@ -91,10 +86,10 @@ fn failovers_and_late_writes_leave_no_hole() {
                 bucket.land();
             }
             archive(&mut cluster, &bucket, 50);
-            assert!(highest_tip(&cluster).0 - head(&bucket).last.0 <= 10, "a round and one block");
+            assert!(highest_tip(&cluster).0 - bucket.head().last.0 <= 10, "a round and one block");
             (cluster.machine(0), bucket)
         });
-        let head = head(&bucket);
+        let head = bucket.head();
         let (first, last) = read(&chain, false);
         assert!(
             (first, head.first) == (Height(1), Height(1)) && last >= head.last,
@@ -119,14 +114,14 @@ fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
         archive(&mut cluster, &bucket, 70);
         assert_eq!(outage(&mut cluster), [false; 3]);
         archive(&mut cluster, &bucket, 150);
-        assert!(head(&bucket).first == Height(1) && cluster.reader(0).pruned() > Height(200));
+        assert!(bucket.head().first == Height(1) && cluster.reader(0).pruned() > Height(200));
         bucket.lock().disks_are_full = true;
         assert_eq!(outage(&mut cluster), [true; 3]);
         archive(&mut cluster, &bucket, 0);
         archive(&mut cluster, &bucket, 60);
         (cluster.machine(0), bucket)
     });
-    assert!(head(&bucket).first > Height(300) && read(&chain, true).1 >= head(&bucket).last);
+    assert!(bucket.head().first > Height(300) && read(&chain, true).1 >= bucket.head().last);
 }
 
 #[test]
@@ -142,10 +137,10 @@ fn followers_upload_what_the_leader_has_pruned() {
         cluster.restart(0);
         cluster.reach_everywhere(highest_tip(&cluster).0 + 120);
         cluster.elect(0);
-        assert!(cluster.reader(0).pruned() > head(&bucket).last);
+        assert!(cluster.reader(0).pruned() > bucket.head().last);
         bucket.lock().hangs = false;
         archive(&mut cluster, &bucket, 20);
-        assert_eq!((head(&bucket).first, cluster.leader()), (Height(1), Some(0)));
+        assert_eq!((bucket.head().first, cluster.leader()), (Height(1), Some(0)));
     });
 }
 
@@ -157,7 +152,7 @@ fn old_objects_are_removed_and_a_broken_snapshot_is_passed_over() {
         archive(&mut cluster, &bucket, 430);
         (cluster.machine(0), bucket)
     });
-    let head = head(&bucket);
+    let head = bucket.head();
     let has = |prefix: &str| bucket.lock().objects.keys().any(|name| name.starts_with(prefix));
     assert!(
         head.first == Height(256) && !has("blocks/0") && !has("snapshots/7/") && !has("snapshots/40/"),
@@ -182,8 +177,8 @@ fn a_deleted_head_makes_the_leader_replace_lost_objects() {
                 .expect("a run");
             bucket.lock().objects.remove("blocks/000000/000000000032").expect("a run");
             // Between two rounds.
-            let written = head(&bucket);
-            cluster.until("a round", |_| head(&bucket) != written);
+            let written = bucket.head();
+            cluster.until("a round", |_| bucket.head() != written);
             bucket.lock().objects.retain(|name, _| !repairs || name != HEAD);
             archive(&mut cluster, &bucket, 30);
             cluster.machine(0)
@@ -202,13 +197,13 @@ fn a_repair_gives_up_what_is_pruned_and_uploads_a_new_snapshot() {
             cluster.machine(0).use_archive(Setup { snapshot_interval, ..bucket.setup(Retention::default()) });
             archive(&mut cluster, &bucket, 300);
             bucket.lock().objects.remove(lost).expect("an object");
-            let written = head(&bucket);
-            cluster.until("a round", |_| head(&bucket) != written);
+            let written = bucket.head();
+            cluster.until("a round", |_| bucket.head() != written);
             bucket.lock().objects.remove(HEAD);
             archive(&mut cluster, &bucket, 100);
             (cluster.machine(0), bucket)
         });
-        let (head, (from, to)) = (head(&bucket), read(&chain, true));
+        let (head, (from, to)) = (bucket.head(), read(&chain, true));
         assert_eq!((head.first.0, head.snapshots.len(), head.repair_from), (first, 1, None), "{head:?}");
         assert!(from > Height(200) && to >= head.last, "{from} to {to}: {head:?}");
     }
@@ -221,7 +216,7 @@ fn snapshots_are_uploaded_although_each_round_finds_a_newer_one() {
         let interval = ClusterPlan::default().block_time * 40;
         cluster.machine(0).use_archive(Setup { interval, ..bucket.setup(Retention::default()) });
         archive(&mut cluster, &bucket, 400);
-        let head = head(&bucket);
+        let head = bucket.head();
         assert!(head.snapshots.last().is_some_and(|it| it.height.0 + 160 >= head.last.0), "{head:?}");
     });
 }
@@ -239,5 +234,121 @@ fn a_second_history_of_the_chain_overwrites_nothing() {
         cluster.machine(0).use_archive(setup.clone());
         cluster.reach_everywhere(60);
         assert!(setup.metrics.height.get() < 60 && bucket.lock().objects == before);
+    });
+}
+
+#[test]
+fn random_faults_leave_an_archive_that_restores() {
+    listed_seeds("random_faults_leave_an_archive_that_restores", 4, |seed| {
+        assert_eq!(sim::history::archive::run(seed), None);
+    });
+}
+
+fn until(cluster: &mut Cluster, bucket: &Bucket, what: &str, holds: impl Fn(&Head) -> bool) {
+    let deadline = cluster.elapsed() + Duration::from_secs(60);
+    while !holds(&bucket.head()) {
+        assert!(cluster.elapsed() < deadline, "waited for {what}: {:?}", bucket.head());
+        cluster.pass(Duration::from_millis(100));
+    }
+}
+
+#[test]
+fn expired_objects_are_replaced_or_reported_until_given_up() {
+    cluster_run(8, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        let setup = bucket.setup(Retention::default());
+        cluster.machine(0).use_archive(setup.clone());
+        archive(&mut cluster, &bucket, 120);
+        for name in [PROFILE, "blocks/000000/000000000001", "blocks/000000/000000000008"] {
+            bucket.lock().objects.remove(name).expect("an object");
+        }
+        until(&mut cluster, &bucket, "the loss", |head| head.lost() == Some((Height(1), Height(15))));
+        cluster.pass(Duration::from_secs(2));
+        assert!(bucket.lock().objects.contains_key(PROFILE));
+        assert_eq!((setup.metrics.lost.get(), setup.metrics.repaired.get()), (15, 1));
+        assert!((1..6).contains(&setup.metrics.check_age.get()), "{:?}", setup.metrics.check_age);
+        let written = bucket.head();
+        cluster.until("a round", |_| bucket.head() != written);
+        bucket.lock().objects.remove(HEAD);
+        until(&mut cluster, &bucket, "the end of the alert", |head| {
+            head.first.0 == 16 && head.lost().is_none()
+        });
+    });
+}
+
+#[test]
+fn a_follower_replaces_blocks_that_the_leader_has_pruned() {
+    cluster_run(9, |seed| {
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(|index, wiring| wiring.settings.keep_blocks = (index != 2).then_some(30))),
+            ..plan(Some(30))
+        };
+        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+        cluster.machine(0).use_archive(Setup {
+            check_interval: Duration::from_secs(3),
+            ..bucket.setup(Retention::default())
+        });
+        cluster.reach_everywhere(1);
+        cluster.elect(0);
+        cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(31));
+        bucket.lock().objects.remove("blocks/000000/000000000016").expect("a run");
+        until(&mut cluster, &bucket, "the loss", |head| head.first.0 == 32);
+        until(&mut cluster, &bucket, "the repair", |head| head.first.0 == 1 && head.lost().is_none());
+    });
+}
+
+#[test]
+fn a_check_keeps_its_rate_and_continues_after_a_failover() {
+    cluster_run(10, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 0);
+        // One object a second.
+        let (check_interval, check_rate) = (Duration::from_secs(7), 64 << 10);
+        cluster.machine(0).use_archive(Setup {
+            check_interval,
+            check_rate,
+            ..bucket.setup(Retention::default())
+        });
+        let is_midway =
+            |head: &Head| head.check.pass.as_ref().is_some_and(|it| it.until.0 >= 64 && it.block.0 <= 8);
+        until(&mut cluster, &bucket, "a pass", is_midway);
+        let (began, at) = (bucket.head().check.pass.map(|pass| pass.began), cluster.elapsed());
+        let leader = cluster.wait_for_leader();
+        cluster.kill(leader);
+        until(&mut cluster, &bucket, "the end of that pass", |head| head.check.completed == began);
+        assert!(cluster.elapsed() - at >= Duration::from_secs(4), "runs 8, 16, 32 and 64");
+    });
+}
+
+#[test]
+fn a_false_head_neither_releases_nor_removes_blocks() {
+    cluster_run(11, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(100), 1_000);
+        archive(&mut cluster, &bucket, 70);
+        let (written, lost) = (bucket.head(), "blocks/000000/000000000008");
+        cluster.until("a round", |_| bucket.head() != written);
+        let mut head = bucket.head();
+        head.first = Height(64);
+        bucket.lock().objects.insert(HEAD.to_owned(), serde_json::to_vec(&head).expect("JSON").into());
+        bucket.lock().objects.remove(lost).expect("a run");
+        cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(15));
+        archive(&mut cluster, &bucket, 50);
+        assert!(
+            [lost, "blocks/000000/000000000001"].iter().all(|name| bucket.lock().objects.contains_key(*name))
+        );
+    });
+}
+
+#[test]
+fn retention_removes_no_block_for_a_damaged_snapshot() {
+    cluster_run(12, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 50);
+        // The first snapshot that would let the archive begin at block 256.
+        until(&mut cluster, &bucket, "the snapshot", |head| {
+            head.snapshots.iter().any(|it| it.height.0 == 280)
+        });
+        bucket.lock().objects.remove("snapshots/280/000000").expect("a chunk");
+        until(&mut cluster, &bucket, "the removal", |head| head.first.0 == 256);
+        let oldest = bucket.head().snapshots[0].height;
+        assert!(bucket.lock().objects.contains_key(&format!("snapshots/{oldest}/000000")), "{oldest}");
     });
 }

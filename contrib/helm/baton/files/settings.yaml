@@ -43,6 +43,8 @@ archive.access_key_id: text
 archive.secret_access_key: text
 archive.interval: duration
 archive.snapshot_interval: duration
+archive.check_interval: duration
+archive.check_rate: bytes
 archive.keep_snapshots: number
 archive.keep_blocks: number
 archive.restore_without_peers: bool

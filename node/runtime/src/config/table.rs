@@ -322,6 +322,8 @@ settings! {
     ARCHIVE_SECRET_ACCESS_KEY = own("archive.secret_access_key", Text, "").secret().doc("The secret of `archive.access_key_id`. Prefer the environment to a flag.");
     ARCHIVE_INTERVAL = own("archive.interval", Duration, "2s").rule(Rule::Positive).doc("Time between two uploads of new blocks. Each takes two writes.");
     ARCHIVE_SNAPSHOT_INTERVAL = own("archive.snapshot_interval", Duration, "6h").doc("Minimum time between two archived snapshots; `snapshot.interval` determines when one is taken.");
+    ARCHIVE_CHECK_INTERVAL = own("archive.check_interval", Duration, "24h").rule(Rule::Positive).doc("Time between the starts of two checks. Each downloads the whole archive.");
+    ARCHIVE_CHECK_RATE = own("archive.check_rate", Bytes, "1048576").rule(Rule::AtLeast(65536)).doc("Maximum number of bytes per second that a check reads.");
     ARCHIVE_KEEP_SNAPSHOTS = own("archive.keep_snapshots", Count, "2").rule(Rule::Between(1, 100)).doc("Number of newest snapshots in the archive. Up to three older ones stay if a restore needs them.");
     ARCHIVE_KEEP_BLOCKS = own("archive.keep_blocks", Count, "0").doc("Minimum number of recent blocks in the archive, raised to `node.keep_blocks`; 0: all.");
     ARCHIVE_RESTORE_WITHOUT_PEERS = own("archive.restore_without_peers", Bool, "false").doc("Let a restored sequencer produce although no peer replies. A full node that is ahead of the archive and DA is then on a fork."),

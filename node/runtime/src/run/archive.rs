@@ -32,6 +32,8 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
         archive,
         interval: settings.value(table::ARCHIVE_INTERVAL),
         snapshot_interval: settings.value(table::ARCHIVE_SNAPSHOT_INTERVAL),
+        check_interval: settings.value(table::ARCHIVE_CHECK_INTERVAL),
+        check_rate: settings.value(table::ARCHIVE_CHECK_RATE),
         retention: Retention {
             snapshots: usize::try_from(settings.value(table::ARCHIVE_KEEP_SNAPSHOTS)).unwrap_or(usize::MAX),
             blocks: settings.value(table::ARCHIVE_KEEP_BLOCKS),

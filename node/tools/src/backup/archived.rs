@@ -6,8 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE, Run};
-use baton_messages::chain::Header;
+use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};
@@ -280,6 +279,9 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
             )?;
         }
         let head = check_contents(&archive, head, &mut faults).await?;
+        if let Some((from, to)) = head.lost() {
+            faults.add::<()>(Err(archive::Error::Missing(format!("blocks from {from} to {to}"))))?;
+        }
         if faults.0 > 0 {
             return Err(damaged());
         }
@@ -295,7 +297,8 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
 
 fn damaged() -> ExitError {
     ExitError::integrity(format!(
-        "the archive is damaged: delete its {HEAD}, and the leader replaces what it still has"
+        "the archive is damaged: the leader's next check replaces what the members still have. Delete {HEAD} to \
+         start one now, and to give up the rest"
     ))
 }
 
@@ -355,7 +358,7 @@ async fn check_pass(archive: &Archive, head: &Head, faults: &mut Faults) -> Resu
         }
         let Some(run) = faults.add(read)? else { break };
         while run.has(height) {
-            let header = checked(&run, height, parent.as_ref());
+            let header = run.verified(height, parent.as_ref());
             parent = faults.add(header.ok_or_else(|| {
                 archive::Error::damaged(&format!("block {height}"), "it is not part of the chain")
             }))?;
@@ -366,13 +369,6 @@ async fn check_pass(archive: &Archive, head: &Head, faults: &mut Faults) -> Resu
         }
     }
     Ok(None)
-}
-
-fn checked(run: &Run, height: Height, parent: Option<&Header>) -> Option<Header> {
-    let signed = run.header(height)?.signed;
-    signed.verify_signer().ok()?;
-    signed.header.validate_data(&run.data(height)?.data).ok()?;
-    parent.is_none_or(|parent| signed.header.last_header_hash == parent.hash().0[..]).then_some(signed.header)
 }
 
 #[cfg(test)]

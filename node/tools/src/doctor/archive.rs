@@ -31,7 +31,14 @@ pub(super) async fn check(settings: &Settings, genesis: Option<&Genesis>) -> Opt
     let is_refused = Cell::new(false);
     let found = probe(&archive, genesis, uploads, &is_refused).await;
     Some(match found {
-        Ok(found) => Finding::ok(CHECK, found),
+        Ok(found) => match archive.head().await.ok().and_then(|head| head.lost()) {
+            Some((from, to)) => Finding::warning(
+                CHECK,
+                format!("the archive has lost blocks from {from} to {to}"),
+                "put their objects back, or delete head.json to give them up",
+            ),
+            None => Finding::ok(CHECK, found),
+        },
         Err(Error::Missing(_)) => {
             Finding::warning(CHECK, "the archive is empty", "if the chain has started, check archive.url")
         }

@@ -57,7 +57,14 @@ fn head(status: &Status) -> String {
     if let Some(view) = &status.archive {
         let [block, snapshot] =
             [view.height, view.snapshot].map(|it| it.map_or("-".to_owned(), |it| it.to_string()));
-        let _ = writeln!(head, "archive  block {block}, {} s behind, snapshot {snapshot}", view.lag_seconds);
+        let checked = view.check_age_seconds.map_or("not checked yet".to_owned(), |age| {
+            format!("checked {} h {} min ago", age / 3600, age / 60 % 60)
+        });
+        let _ = writeln!(
+            head,
+            "archive  block {block}, {} s behind, snapshot {snapshot}, {checked}",
+            view.lag_seconds
+        );
     }
     if let Some(view) = &status.history {
         let _ = writeln!(head, "history  {}", history::describe(view));
@@ -209,6 +216,12 @@ fn notes(status: &Status) -> Vec<Note> {
     let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
     let warnings = warnings.chain(status.archive.iter().flat_map(|archive| &archive.trouble));
     notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
+    if let Some((from, to)) = status.archive.as_ref().and_then(|archive| archive.lost) {
+        let warning = format!(
+            "the archive has lost blocks from {from} to {to}, and begins after them: put their objects back"
+        );
+        notes.push(Note::Warning { node: node(), warning });
+    }
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));
         return notes;

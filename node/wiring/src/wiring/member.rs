@@ -437,8 +437,9 @@ impl Wiring {
         let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
         let signer = self.settings.da_submitter.signer.clone();
         let snapshots = self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone());
+        let keep_blocks = self.settings.keep_blocks;
         port(&start_blocking(self.parts.threads, move || {
-            Archiver::new(setup, links, world, reader, signer, snapshots)
+            Archiver::new(setup, links, world, reader, signer, snapshots).keeping(keep_blocks)
         }))
     }
 

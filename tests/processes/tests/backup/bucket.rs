@@ -100,6 +100,11 @@ async fn an_archive_in_seaweedfs_survives_kills_outages_and_damage() {
     full.until("all blocks", |status| status["tip"]["height"].as_u64() >= Some(goal)).await;
     run(0, &verify).await;
 
+    assert!(send(reqwest::Method::DELETE, "profile.json").await);
+    members.until("a spot check", || send(reqwest::Method::GET, "profile.json")).await;
+    let (_, shown) = members.command(members.leader().await, &["cluster", "status"]).await;
+    assert!(shown.contains(" min ago"), "{shown}");
+
     let wrong = [&["doctor", "--archive.secret_access_key=wrong"], &bucket[..]].concat();
     let found = run_in(members.home(0).root(), 78, &wrong).await.out;
     assert!(found.contains("SignatureDoesNotMatch"), "{found}");
