@@ -51,9 +51,9 @@ pub fn main() -> ExitCode {
     let matches = help::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
     let ended = matches.and_then(|matches| match roster::args(&matches) {
         Some(args) => Ok(run_client(roster::run(args))),
-        None => {
-            operations::run(&matches).or_else(|| prove::run(&matches).map(Ok)).unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches)))
-        }
+        None => operations::run(&matches)
+            .or_else(|| prove::run(&matches).map(Ok))
+            .unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches))),
     });
     let ended = match ended {
         Ok(ended) => ended,

@@ -66,7 +66,8 @@ pub(super) async fn run(args: RosterArgs) -> Result<(), ExitError> {
     let roster = text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
     let request = serde_json::json!(Request { roster, reason: args.reason.unwrap_or_default() });
     let remote = args.remote.client(args.home.as_deref())?;
-    let reply = RunningNodeArgs::at(args.home.clone(), args.remote).post(PATH, &request, REQUEST_TIMEOUT).await?;
+    let reply =
+        RunningNodeArgs::at(args.home.clone(), args.remote).post(PATH, &request, REQUEST_TIMEOUT).await?;
     if let Ok(Response { answer, .. }) = serde_json::from_slice(&reply) {
         return Err(ExitError::usage(format!(
             "the node may run a release without a roster: {}",
