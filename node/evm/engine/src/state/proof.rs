@@ -1,7 +1,7 @@
 //! Merkle proofs for accounts and storage slots, at the latest or a recent block.
 //!
 //! The tries of an older block are rebuilt in memory by reverting the changes of later blocks. The rebuild starts at
-//! the next [checkpoint](super::checkpoints), or at the last executed block if there is none.
+//! the next [checkpoint](super::checkpoints), or else at the last executed block.
 
 mod base;
 mod overlay;
