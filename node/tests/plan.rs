@@ -449,6 +449,7 @@ fn an_empty_disk_gets_the_keys_of_the_last_start() {
 fn a_restore_looks_for_later_blocks_where_the_plan_does() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}"));
     site.install("a", "a", &[]).unwrap();
+    fs::write(site.path("a/data/moved.json"), r#"[["former",1]]"#).unwrap();
     site.run(BATON, &["backup", "create", "backup", "--with-key", "--home", "a"]).unwrap();
     let head = HEAD.replace("DA_NODE'", "DA_NODE/new', auth_token: secret");
     let full = "  f: { address: 10.0.0.9, role: full }\n";
@@ -459,6 +460,7 @@ fn a_restore_looks_for_later_blocks_where_the_plan_does() {
         assert_ne!(site.setting("new", key), site.setting("a", key), "{key}");
     }
     assert_eq!(site.setting("new", "raft.enable"), "false");
+    assert!(site.path("new/data/moved.json").exists());
     assert_ne!(site.setting("new", "node.catchup_timeout"), site.setting("a", "node.catchup_timeout"));
 
     let command = "BATON_ARCHIVE_URL=/mnt/other BATON_ARCHIVE_RESTORE_WITHOUT_PEERS=true \

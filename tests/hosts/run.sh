@@ -14,13 +14,14 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 guide=$1 program=$2 last=${4:-}
 export STAGE=$3
-declare -A hosts=([node1]=1 [node2]=2 [node3]=3 [node4]=4 [node5]=5 [node6]=6 [full1]=9 [front]=10)
+declare -A hosts=([node1]=1 [node2]=2 [node3]=3 [node4]=4 [node5]=5 [node6]=6 [node7]=7 [full1]=9 [front]=10)
 
 show_logs() { tail -n 25 "$STAGE"/*.log >&2 || true; }
 trap '(($? == 0)) || show_logs' EXIT
 
 until_true() { # command...
-    local deadline=$((SECONDS + 180))
+    local - deadline=$((SECONDS + 180))
+    set +x
     until "$@"; do
         ((SECONDS < deadline)) || { echo "waited three minutes for: $*" >&2; return 1; }
         sleep 0.1

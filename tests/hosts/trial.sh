@@ -2,43 +2,32 @@
 # Additions to docs/operate/deploy.md for its full test: the events that the guide assumes, checks of what it
 # promises, and a time under load. run.sh sources this file before the guide.
 
+# shellcheck source=/dev/null
+. "$(dirname "${BASH_SOURCE[0]}")/runbooks.sh"
 if [ -e "$STAGE/netem" ]; then
-    for host in node{1..6}; do ssh "root@$host" "tc qdisc add dev eth0 $(cat "$STAGE/netem")"; done
+    for host in node{1..7}; do ssh "root@$host" "tc qdisc add dev eth0 $(cat "$STAGE/netem")"; done
 fi
 ssh root@front 'cat >/etc/systemd/system/prometheus.service' <<END
 ExecStart=$(command -v prometheus) --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/prometheus
 END
 
-load() { baton load --eth http://10.0.0.10:8545 --rate 20 --connections 4 --json --for "$1"; }
-balance() { rpc eth_getBalance "\"$OWNER\", \"latest\""; }
-scrapes_six() { curl -fs 'http://10.0.0.10:9090/api/v1/query?query=count(evnode_node_tip_height)' | grep -q '"6"]'; }
-full_node_has() { [ "$(URL=http://10.0.0.9:8545 balance)" = "$1" ]; }
+scrapes_all() { curl -fs 'http://10.0.0.10:9090/api/v1/query?query=count(evnode_node_tip_height)' | grep -q '"7"]'; }
 election_timeout() { ssh root@node6 baton config show --home /var/lib/baton "$@" | grep -Eo 'raft.election_timeout_max[^0-9]*[0-9][0-9a-z.]*' | tr -d ' '; }
-processes() { for host in node{1..5}; do ssh "root@$host" cat /run/units/baton/pid; done; }
 
 section() {
     case $1 in
-        *Timing) until_true scrapes_six ;;
-        *Upgrade) old_processes=$(processes) ;;
-        *Backup) [ -z "$(sort <<<"$old_processes"$'\n'"$(processes)" | uniq -d)" ] ;;
-        *Restore)
-            # These transfers are not in the backup.
-            load 2s
-            kept=$(balance)
-            until_true full_node_has "$kept"
-            for host in node{1..5}; do ssh "root@$host" 'systemctl stop baton && rm -r /var/lib/baton /etc/baton.passphrase'; done
-            ;;
-        *Replace*) [ "$(balance)" = "$kept" ] ;;
+        *Timing) until_true scrapes_all ;;
     esac
 }
 
 finish() {
+    other_days
     # The members use the proposed times, and the delay is in effect.
     local proposed
     proposed=$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)
     [ "$(election_timeout)" = "$(election_timeout "--raft.election_timeout_max=${proposed:?}")" ]
     awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }' timing.yaml
     baton cluster status --json >before.json
-    load "${SECONDS_OF_LOAD}s" >load.json
+    load 20 "${SECONDS_OF_LOAD}s" >load.json
     baton cluster status --json >after.json
 }

@@ -375,6 +375,40 @@ async fn check_pass(archive: &Archive, head: &Head, faults: &mut Faults) -> Resu
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_plan_takes_no_genesis_setting_or_key_from_the_bucket() {
+        let genesis = |name: &str| Genesis {
+            chain_id: name.to_owned(),
+            start_time: baton_messages::types::Timestamp(1),
+            initial_height: Height(1),
+            proposer_address: Hash([1; 32]).to_bytes(),
+            da_start_height: baton_messages::types::DaHeight(0),
+            da_epoch_forced_inclusion: 1,
+        };
+        let mut profile = Fetched {
+            hash: Hash::default(),
+            genesis: genesis("other"),
+            settings: [("node.keep_blocks".to_owned(), "1".to_owned())].into(),
+            ignored: vec![],
+            file: None,
+            standing: crate::profile::Standing::Established,
+            history: Default::default(),
+            proposer: None,
+        };
+        let mut head = Head::default();
+        (head.genesis, head.snapshots) = (genesis("own").hash().to_string(), vec![Default::default(); 3]);
+        head.snapshots
+            .iter_mut()
+            .zip(1..)
+            .for_each(|(listed, key)| listed.proposer = Hash([key; 32]).to_string());
+        let mut judge = |name| {
+            distrust(head.clone(), &mut profile, genesis(name), &Settings::defaults(), |key| key.0[0] == 2)
+        };
+        assert!(judge("other").is_err());
+        assert_eq!(judge("own").unwrap().snapshots, head.snapshots[1..2]);
+        assert!(profile.settings.is_empty() && profile.genesis.chain_id == "own");
+    }
+
     #[tokio::test]
     async fn only_an_object_that_is_still_listed_is_lost() {
         let directory = tempfile::tempdir().unwrap();

@@ -105,6 +105,13 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     for name in ["signer.json", "guard"] {
         fs::copy(members.home(0).signer().with_file_name(name), safe.path().join(name)).expect("a copy");
     }
+    let revoke = async || members.command(0, &["cluster", "roster", "revoke", "carol"]).await.1;
+    members
+        .until("a revocation", || async { revoke().await.contains("carol is revoked, but is neither") })
+        .await;
+    for number in 0..3 {
+        fs::write(members.home(number).data().join("moved.json"), r#"[["former",1000000]]"#).expect("a file");
+    }
     let tail = network.height().await;
     archive_snapshot(members, members.height().await + 60).await;
     force(1).await;
@@ -143,12 +150,18 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
         .await;
     let (members, eth) = (&cluster.members, Eth::new(restored.port + 1));
     assert!(restored.log().contains("imported a snapshot"), "{}", restored.log());
+    run_in(&restored.home(), 75, &["cluster", "roster"]).await.reports("is restoring the chain");
     waiting.kill().await;
     let producing = restored.start(&["--archive.restore_without_peers", "--node.keep_blocks=2000"]);
     restored.until("production", |status| status["supervisor"]["grant"].is_u64()).await;
     mined(members, &eth, &transfer(1, 2)).await;
     eth.get("eth_sendRawTransaction", json!([transfer(0, 0)])).await;
     mined(members, &eth, &transfer(0, 0)).await;
+    assert!(run_in(&restored.home(), 0, &["cluster", "roster"]).await.out.contains("revoke carol"));
+    restored
+        .until("the signpost", |_| restored.log().contains("posted a header to the chain's former"))
+        .await;
+    drill(&restored, archive.path()).await;
 
     // This node executes every block from the genesis, and checks forced inclusion as far as DA reaches.
     let full =
@@ -163,6 +176,21 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     run_in(&safe.path().join("home"), 78, &restore).await.reports("a sequencer still runs");
     producing.kill().await;
     restore_without_da_and_snapshots(&mut network, archive.path(), &restore).await;
+}
+
+/// A drill begins with a snapshot, as the restore has, and fails for an archive that has lost its blocks.
+async fn drill(live: &Newcomer, archive: &Path) {
+    let [scratch, broken] = ["scratch", "broken"].map(|name| live.directory.path().join(name));
+    let (home, drill) = (live.home(), ["backup", "drill", show(&scratch)]);
+    let passed = run_in(&home, 0, &drill).await;
+    assert!(passed.reports("checking the snapshot").out.contains("is the live chain's") && !scratch.exists());
+    fs::create_dir(&broken).expect("a directory");
+    for name in ["head.json", "profile.json"] {
+        fs::copy(archive.join(name), broken.join(name)).expect("a copy");
+    }
+    let flags = ["--timeout=2s", "--archive.url", show(&broken)];
+    run_in(&home, 70, &[&drill[..], &flags].concat()).await.reports("stops at block 0");
+    run_in(&home, 64, &["backup", "drill", show(&home)]).await.reports("is not empty");
 }
 
 /// Final blocks stay final when `da.start_height` skips the pruned DA blocks.

@@ -20,7 +20,12 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
 
     expect(roster("admin", &["maintenance", "on"]).await, 0, "maintenance on");
     members.until("the note", || async { status("viewer", 1).await.1.contains("in maintenance") }).await;
-    expect(roster("admin", &["revoke", "operator"]).await, 0, "revoke operator");
+    let revoked = roster("admin", &["revoke", "operator", "opertor"]).await;
+    assert!(
+        revoked.1.contains("warning: opertor") && !revoked.1.contains("warning: operator"),
+        "{revoked:?}"
+    );
+    expect(revoked, 0, "revoke operator");
     for number in 0..3 {
         members.until("a refusal", || async { status("operator", number).await.1.contains("revoked") }).await;
     }

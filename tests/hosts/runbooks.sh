@@ -1,0 +1,176 @@
+# shellcheck shell=bash disable=SC1091,SC2029,SC2154  # ssh's commands are meant to be expanded here; run.sh sets $guide
+# Runs the first example of each runbook on the cluster of docs/operate/deploy.md, under load. Each of the plan's scripts
+# is killed once, and then run again. run.sh sources this file before the guide.
+
+export ARCHIVE=$STAGE/archive
+mkdir -m 777 "$ARCHIVE"
+if [ -n "${BATON_WEED:-}" ]; then
+    echo '{"identities": [{"name": "baton", "credentials": [{"accessKey": "id", "secretKey": "secret"}],
+        "actions": ["Read", "Write", "List"]}]}' >"$ARCHIVE/s3.json"
+    "$BATON_WEED" server -ip=10.0.0.100 -master.telemetry=false -master.volumeSizeLimitMB=32 -volume.max=40 \
+        -volume.minFreeSpace=0 -s3 -dir="$ARCHIVE" -s3.config="$ARCHIVE/s3.json" \
+        -filer.localSocket="$ARCHIVE/filer.sock" -s3.localSocket="$ARCHIVE/s3.sock" >"$STAGE/weed.log" 2>&1 &
+    until_true curl -fs -o /dev/null -X PUT -d made http://10.0.0.100:8888/buckets/chains/made
+    until_true curl -s -o /dev/null http://10.0.0.100:8333
+    ARCHIVE=s3://chains/my-chain
+fi
+give_credentials() { # host
+    printf '%s\n' BATON_ARCHIVE_{ENDPOINT=http://10.0.0.100:8333,ACCESS_KEY_ID=id,SECRET_ACCESS_KEY=secret} AWS_EC2_METADATA_DISABLED=true |
+        if [ -n "${BATON_WEED:-}" ]; then cat; else tail -n 1; fi >"$STAGE/$1/etc/baton.env"
+}
+make_host node7
+for host in node{1..7} full1; do give_credentials "$host"; done
+
+# The first two accounts of a devnet: the owner, and the payer of the load.
+(umask 077 && echo ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80 >admin.key)
+payer=0x70997970C51812dc3A010C7d01b50e0d17dc79C8
+load() { # rate, time
+    baton load --eth http://10.0.0.10:8545 --eth-key 59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d \
+        --connections 2 --json --rate "$1" --for "$2"
+}
+
+# The guide's plan also gets the payer, a second operator, and the times of the development DA server.
+baton() {
+    if [ "$*" = 'cluster plan cluster.yaml' ] && [ ! -e cluster ]; then
+        sed -i "s/fund: \[/&$payer=1000000, /; s/^  alice: admin/&\n  bob: admin/" cluster.yaml
+        printf '%s\n' 'da.block_time: 1s' 'da.batching_strategy: immediate' 'da.mempool_ttl: 1' >>cluster.yaml
+        set -- "$@" --insecure-fast-kdf
+    fi
+    command baton "$@"
+}
+
+declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the' [restore]='waiting: '
+    [replace]='wait until' [upgrade]='^.2/')
+has_printed() { grep -qs "$1" "$2" || ! kill -0 "$3" 2>/dev/null; }
+sh() {
+    local name=${1#cluster/} began=$SECONDS pid
+    name=${name%.sh}
+    [ -n "${kill_at[$name]+known}" ] || { command sh "$@"; return; }
+    if [ -n "${kill_at[$name]}" ]; then
+        command sh "$@" --dry-run >"$name.dry"
+        setsid sh "$@" --insecure-fast-kdf >"$STAGE/$name-killed.log" 2>&1 &
+        pid=$!
+        until_true has_printed "${kill_at[$name]}" "$STAGE/$name-killed.log" $pid
+        kill -KILL -- -$pid
+        wait $pid || true
+        kill_at[$name]=''
+    fi
+    command sh "$@" --insecure-fast-kdf --timeout 3m 2>&1 | tee "$name.out"
+    echo "$name took $((SECONDS - began)) s"
+}
+
+# Runs the first `sh` block of a page.
+runbook() {
+    # shellcheck source=/dev/null
+    . <(awk '/^```$/ && open { exit } open; /^```sh$/ { open = 1 }' "${guide%/*}/$1")
+}
+refuses() { # text of the refusal, command...
+    local said
+    if said=$("${@:2}" 2>&1); then echo "not refused: ${*:2}" >&2 && return 1; fi
+    grep -E "$1" <<<"$said" || { echo "another refusal: $said" >&2 && return 1; }
+}
+on() { sh cluster/host.sh "$1" baton "${@:2}"; }
+has_voters() { [ "$(baton cluster status | awk '$2 ~ /^(leader|voter)$/ { print $1 }' | xargs)" = "$*" ]; }
+field() { sed -E "s/.*\"$1\":\"?([^\",}]*).*/\1/"; }
+full_block() { URL=http://10.0.0.9:8545 rpc eth_getBlockByNumber "\"$1\", false"; }
+is_final() { (($(full_block finalized | field number) >= $1)); }
+full_node_follows() {
+    local block
+    load 5 1s
+    block=$(rpc eth_getBlockByNumber '"latest", false')
+    until_true is_final "$(field number <<<"$block")"
+    [ "$(full_block "$(field number <<<"$block")" | field hash)" = "$(field hash <<<"$block")" ]
+}
+
+# The leader dies last, so that it has published each block whole.
+lose() { # hosts
+    local host leader
+    leader=$(baton cluster status | awk '$1 == "leader" { print $2 }')
+    for host in $(printf '%s\n' "$@" | grep -vx "$leader") "$leader"; do
+        ssh "root@$host" 'touch /run/units/baton/stopping; systemctl kill -s KILL baton; systemctl stop baton
+            rm -rf /var/lib/baton /etc/baton.passphrase /etc/baton.host /usr/local/bin/baton'
+    done
+}
+
+# Stands in for a multisig, which sends the call some time after the script has printed it.
+send_printed_call() {
+    until grep -qs 'send this call' rotate.out; do sleep 1; done
+    baton keys rotate "$(awk '/send this call/ { print $5 }' rotate.out)" --key-file admin.key \
+        --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332
+}
+
+old_secrets_open_nothing() {
+    local host key
+    for host in node{1..4} node6; do
+        refuses '' grep -rF -e "$(field pub_key <before/chain/config/signer.json)" -f before/chain/passphrase \
+            "$STAGE/$host"/{etc/baton.*,var/lib/baton/config}
+        refuses '' grep -E 'trusted_|rotated_address|catchup_timeout:' "$STAGE/$host/var/lib/baton/config/evnode.yaml"
+    done
+    key=$(cd cluster/chain && echo config/keys/*)
+    baton keys status | grep "^proposer  *${key##*/}"
+    refuses passphrase baton keys export --home cluster/chain --signer.signer_path "$key" --signer.passphrase_file before/chain/passphrase
+    # The clients trust the current authority, so that it is the members that refuse.
+    cp cluster/ca/ca.pem before/operators/bob
+    refuses 'revoked|certificate' baton pause --remote 10.0.0.1:7332 --remote-tls before/operators/bob
+    cp cluster/ca/ca.pem "$STAGE/node5/var/lib/baton/config/tls"
+    refuses 'revoked|refuses the connection' sh before/host.sh node5 baton doctor
+    [ "$(baton cluster roster | grep '^revoke' | xargs)" = 'revoke bob revoke node5' ]
+}
+
+worst_day() {
+    local kept
+    (set +x && while load 5 10s >>loads; do :; done; touch load-failed) 2>"$STAGE/load.log" &
+    refuses 'launched before' command sh cluster/launch.sh cluster.yaml
+    refuses 'has a store' command sh cluster/restore.sh cluster.yaml --others-are-gone
+    cp -a cluster before
+    baton cluster roster revoke bob
+    until_true baton handoff --to node5
+
+    (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
+    runbook keys.md
+    . cluster/operators/alice/env
+    has_voters node{1..4} node6
+    old_secrets_open_nothing
+    ssh root@node5 'cat /etc/baton.passphrase; systemctl stop baton' | cmp - before/chain/passphrase
+
+    sh cluster/drill.sh cluster.yaml
+    grep "state root after block .* is the live chain's" drill.out
+
+    [ -s loads ]
+    [ ! -e load-failed ]
+    lose node{1..4} node6
+    kept=$(full_block latest)
+    until_true test -e load-failed
+    runbook recovery.md
+    has_voters node{1..4} node6
+    [ "$(rpc eth_getBlockByNumber "\"$(field number <<<"$kept")\", false" | field hash)" = "$(field hash <<<"$kept")" ]
+    full_node_follows
+    old_secrets_open_nothing
+}
+
+processes() { cat "$STAGE"/{node{1..4},node{6,7},full1}/run/units/baton/pid; }
+
+# The procedures that `worst_day` lacks.
+other_days() {
+    local key before
+    runbook membership.md
+    before=$(processes)
+    runbook upgrade.md
+    [ -z "$(sort <<<"$before"$'\n'"$(processes)" | uniq -d)" ]
+
+    # Root adds a key as `--help` shows it. The plan lacks that key, so a rotation must not lock it away.
+    key=$(ssh root@node1 baton keys add --generate --home /var/lib/baton --signer.passphrase_file /etc/baton.passphrase)
+    refuses 'which the plan lacks' command sh cluster/rotate.sh cluster.yaml --insecure-fast-kdf
+    on node1 keys retire "$key"
+    ssh root@node4 systemctl stop baton
+    sh cluster/rotate.sh cluster.yaml --key-file admin.key --skip node4
+    sh cluster/upgrade.sh cluster.yaml
+    [ "$(on node4 keys list)" = "$(on node1 keys list)" ]
+
+    baton backup create monday --remote 10.0.0.2:7332
+    full_node_follows
+    lose node{1..4} node{6,7}
+    sh cluster/restore.sh cluster.yaml --others-are-gone --backup monday
+    has_voters node{1..4} node7
+    full_node_follows
+}
