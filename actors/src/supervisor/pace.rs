@@ -69,6 +69,8 @@ impl Series {
 #[derive(Debug, Default)]
 struct Watch {
     block_time: Duration,
+    /// The time for a sync or a round trip above which this member's vote may come too late for an election.
+    vote_limit: Option<Duration>,
     series: [Series; Step::ALL.len()],
     /// The total time for which this node has owed a block.
     due_for: Duration,
@@ -117,6 +119,8 @@ impl Watch {
             let (series, is_known) = (&self.series[step as usize], self.slow == Some(step));
             let time = if is_known { series.high() } else { series.low() }?;
             let limit = if is_known || self.is_late() { self.block_time / 8 } else { self.block_time };
+            let vote_limit = self.vote_limit.filter(|_| matches!(step, Step::Disk | Step::Link));
+            let limit = vote_limit.map_or(limit, |it| limit.min(if is_known { it / END_RATIO } else { it }));
             (time >= limit.max(MIN_SLOW_STEP)).then_some((step, time))
         })
     }
@@ -174,7 +178,11 @@ impl Supervisor {
     #[must_use]
     pub fn pacing(mut self, block_time: Duration, store: Store, survey: Recipient<SurveyStepTimes>) -> Self {
         self.pace = Some(Pace {
-            watch: Watch { block_time, ..Watch::default() },
+            watch: Watch {
+                block_time,
+                vote_limit: Some(self.config.times.election_min * 3 / 4),
+                ..Watch::default()
+            },
             survey,
             store,
             last_tick: (0, Moment::ZERO),
