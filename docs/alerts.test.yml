@@ -265,3 +265,10 @@ tests:
       - expr: *firing
         eval_time: 30m
         exp_samples: []
+  - name: a sick member alerts until it recovers
+    interval: 1m
+    input_series:
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="a", part="slow"}', values: 1x4 0x4 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m, exp_samples: [{ labels: '{alertname="BatonMemberSick"}', value: 1 }] }
+      - { expr: *firing, eval_time: 5m, exp_samples: [] }

@@ -128,6 +128,14 @@ groups:
           runbook: "docs/operate/failures.md#failures"
           summary: "{{ $labels.instance }} is not ready"
           description: "evnode_node_unready has the reasons."
+      - alert: BatonMemberSick
+        # A hand-over ends the symptoms, and the member stays ready.
+        expr: evnode_failover_ineligible{part=~"slow|refused|unproven|da|da-node|connections|majority"} == 1
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
+          summary: "{{ $labels.instance }} should not lead ({{ $labels.part }}); `baton cluster status` shows the cause"
       - alert: BatonSettingsDiffer
         expr: evnode_failover_ineligible{part="settings"} == 1
         for: 30m

@@ -213,7 +213,7 @@ baton_ports::metrics! {
             pub maintenance: Gauge => "roster_maintenance", "1 while the roster suspends repairs";
             pub unreadable: Gauge => "deadline_unreadable_sources", "Files and services whose deadlines cannot be read";
             pub votes: Family<Vec<(&'static str, String)>, Gauge> => "roster_votes", "1 for each voter, and 0 for each learner";
-            pub lacks_spare: Gauge => "roster_lacks_spare", "1 while repairs are on and spares are named, but none of them runs";
+            pub lacks_spare: Gauge => "roster_lacks_spare", "1 while repairs are on and spares are named, but none of them is healthy";
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use baton_messages::cluster::ClusterView;
+use baton_messages::cluster::{ClusterView, Condition};
+use baton_messages::reason::Ends;
 use baton_messages::roster::Roster;
 use baton_web::deadlines::Metrics;
 use tokio::time::sleep;
@@ -37,10 +38,18 @@ fn votes(view: &ClusterView, name: &str) -> bool {
 }
 
 fn lacks_spare(roster: &Roster, view: &ClusterView) -> bool {
-    let mut running = view.members.iter().filter(|line| is_running(view, line)).map(|line| &line.member.name);
+    // A voter that was replaced for a defect keeps running as a learner.
+    let is_sick = |report: &Condition| {
+        report
+            .kinds()
+            .any(|kind| !kind.is_warning() && !matches!(kind.row().ends, Ends::ByItself | Ends::Never))
+    };
+    let running = view.members.iter().filter(|line| is_running(view, line));
+    let mut healthy =
+        running.filter(|line| !line.condition.as_ref().is_some_and(is_sick)).map(|line| &line.member.name);
     roster.repair_after.is_some()
         && roster.named().any(|(name, _)| !votes(view, name))
-        && !running.any(|name| roster.names(name) && !votes(view, name))
+        && !healthy.any(|name| roster.names(name) && !votes(view, name))
 }
 
 #[cfg(test)]
@@ -59,11 +68,14 @@ mod tests {
             [("admit a b", 0, false), ("admit a b", 9_000, true), ("admit a", 9_000, false)]
         {
             let roster = Roster::default().edited(&[names, "repair-after 1s"]).unwrap();
-            let view = ClusterView {
+            let mut view = ClusterView {
                 members: vec![line("a", true, 0), line("b", false, ms)],
                 ..ClusterView::default()
             };
             assert_eq!(lacks_spare(&roster, &view), lacks, "{names} {ms}");
+            let reasons = vec!["storage: it hangs".to_owned()];
+            view.members[1].condition = Some(Condition { reasons, ..Condition::default() });
+            assert_eq!(lacks_spare(&roster, &view), roster.names("b"), "{names} {ms}");
         }
     }
 }
