@@ -9,13 +9,14 @@ use sim::{Cluster, ClusterPlan, KeyFault, KeyPlan, address, cluster_run, listed_
 
 use super::highest_tip;
 
-const BLOCK_TIME: Duration = Duration::from_millis(100);
-/// Number of block times over which the block rate is measured.
-const WINDOW_BLOCKS: usize = 100;
-/// Number of block times after the last fault within which such a window must end.
-const RECOVERY_BLOCKS: usize = 600;
-/// Maximum distance between the tip and the final height of a recovered chain.
-const FINAL_LAG_BLOCKS: u64 = 30;
+/// The unit of time in a history, and the usual block time.
+const TICK: Duration = Duration::from_millis(100);
+/// Time over which the block rate is measured.
+const WINDOW_TICKS: usize = 100;
+/// Time after the last fault within which such a window must end.
+const RECOVERY_TICKS: usize = 600;
+/// Maximum time for which a block of a recovered chain is not final.
+const FINAL_TICKS: usize = 30;
 
 /// A lasting fault of one machine. Numbers are milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -57,13 +58,14 @@ struct Ward {
     ailments: Vec<(usize, Ailment)>,
     /// The last leader, and whether each machine had a vote.
     roles: (usize, Vec<bool>),
+    block_ticks: u32,
     txs: usize,
 }
 
 impl Ward {
-    fn start(seed: u64, voters: usize, witness: Option<usize>, has_spare: bool) -> Self {
+    fn start(seed: u64, voters: usize, witness: Option<usize>, has_spare: bool, block_ticks: u32) -> Self {
         let plan = ClusterPlan {
-            block_time: BLOCK_TIME,
+            block_time: TICK * block_ticks,
             witness,
             observed: true,
             fsync: Duration::from_millis(3),
@@ -77,11 +79,11 @@ impl Ward {
         if has_spare {
             cluster.join();
         }
-        cluster.reach_everywhere(10);
+        cluster.reach_everywhere(highest_tip(&cluster).0 + 4);
         let members = format!("members {}", Vec::from_iter(cluster.up().map(name)).join(" "));
         cluster.edit_roster(&[&members, "repair-after 2s", "prefer-after 2s"]).expect("a roster");
-        let ward = Self { cluster, witness, ailments: vec![], roles: (0, vec![]), txs: 0 };
-        ward.note(&format!("seed {seed}: {voters} voters, witness {witness:?}, spare {has_spare}"));
+        let ward = Self { cluster, witness, ailments: vec![], roles: (0, vec![]), block_ticks, txs: 0 };
+        ward.note(&format!("seed {seed}: {voters} voters, witness {witness:?}, spare {has_spare}, {block_ticks} ticks per block"));
         ward
     }
 
@@ -133,10 +135,12 @@ impl Ward {
         self.cluster.up().filter(|index| self.ailments.iter().all(|(sick, _)| sick != index))
     }
 
-    /// Lets a number of block times pass, in which clients post to the members in turn.
-    fn pass(&mut self, blocks: usize) {
-        for _ in 0..blocks {
-            self.cluster.pass(BLOCK_TIME);
+    /// Lets time pass, in which DA makes blocks and clients post to the members in turn.
+    fn pass(&mut self, ticks: usize) {
+        let ledger = self.cluster.machine(0).ledger;
+        for _ in 0..ticks {
+            self.cluster.pass(TICK);
+            ledger.make_block();
             self.txs += 1;
             let index = self.txs % (2 * self.cluster.len());
             if self.witness != Some(index) && self.cluster.up().any(|up| up == index) {
@@ -154,24 +158,24 @@ impl Ward {
     /// Waits for a window in which one leader makes nine tenths of the due blocks, and finality follows.
     fn recover(&mut self, after: &str) {
         let (mut tips, mut made, mut last_final) = (vec![], 0, 0);
-        for _ in 0..RECOVERY_BLOCKS {
+        for _ in 0..RECOVERY_TICKS {
             self.pass(1);
             let all = self.healthy().map(|index| self.cluster.reader(index).tip());
             let tip = all.max_by_key(|tip| tip.height).expect("a member is healthy");
             let finals = self.healthy().map(|index| self.cluster.metrics(index).syncer.final_height.get());
             last_final = finals.max().unwrap_or_default().unsigned_abs();
             tips.push(tip);
-            let Some(first) = tips.iter().nth_back(WINDOW_BLOCKS) else { continue };
+            let Some(first) = tips.iter().nth_back(WINDOW_TICKS) else { continue };
             made = tip.height.0 - first.height.0;
-            let keeps_pace = first.term == tip.term && 10 * made >= 9 * WINDOW_BLOCKS as u64;
-            if keeps_pace && last_final + FINAL_LAG_BLOCKS >= tip.height.0 {
-                return self
-                    .note(&format!("recovered from {after} in {} block times", tips.len() - WINDOW_BLOCKS));
+            let keeps_pace =
+                first.term == tip.term && 10 * made * u64::from(self.block_ticks) >= 9 * WINDOW_TICKS as u64;
+            if keeps_pace && last_final >= tips[tips.len() - FINAL_TICKS].height.0 {
+                return self.note(&format!("recovered from {after} in {} ticks", tips.len() - WINDOW_TICKS));
             }
         }
         self.note_reasons();
         panic!(
-            "L1: no recovery from {after}: {made} of {WINDOW_BLOCKS} blocks, final {last_final}; {}",
+            "L1: no recovery from {after}: {made} blocks in {WINDOW_TICKS} ticks, final {last_final}; {}",
             self.cluster.describe()
         );
     }
@@ -202,7 +206,9 @@ fn history(seed: u64, has_spare: bool) {
         1 => (3, Some(2)),
         _ => (3, None),
     };
-    let mut ward = Ward::start(seed, voters, witness, has_spare);
+    // With slow blocks, a member can keep the block time and yet be too slow for an election.
+    let block_ticks = if rng.random_bool(0.3) { 5 } else { 1 };
+    let mut ward = Ward::start(seed, voters, witness, has_spare, block_ticks);
     let first = if rng.random_bool(0.75) { 0 } else { rng.random_range(1..voters) };
     if rng.random_bool(0.3) {
         ward.note(&format!("n{first} is preferred"));
@@ -255,7 +261,7 @@ fn with_a_spare_the_chain_then_survives_another_loss() {
 fn an_overloaded_cluster_keeps_its_leader_and_its_voters() {
     listed_seeds("overloaded", 4, |seed| {
         cluster_run(seed, |seed| {
-            let (mut ward, mut rng) = (Ward::start(seed, 3, None, true), StdRng::seed_from_u64(seed));
+            let (mut ward, mut rng) = (Ward::start(seed, 3, None, true, 1), StdRng::seed_from_u64(seed));
             let state = |it: &Cluster| (it.node(0).vote(), *it.reader(0).membership().log_id());
             let (before, height) = (state(&ward.cluster), highest_tip(&ward.cluster).0);
             for _ in 0..10 {
