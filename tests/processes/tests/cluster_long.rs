@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use sim::process::{Load, Members, TIMES, Wish, last_line};
+use sim::process::{CALM_FLAGS, Load, Members, TIMES, Wish, last_line};
 use tokio::time::{Instant, sleep};
 
 /// Default number of blocks that a new member lacks. `BATON_BEHIND` overrides it.
@@ -132,4 +132,58 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
     load.stop().await;
     let found = members.verify().await;
     assert!(found.acknowledged > 20, "{found:?}");
+}
+
+/// Members 0 and 1 run the release that `BATON_OLD` names.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_releases_hand_over_in_both_directions() {
+    let Some(old) = std::env::var_os("BATON_OLD").map(PathBuf::from) else {
+        return sim::skip(
+            "two_releases_hand_over_in_both_directions",
+            "by-hand",
+            "scripts/upgrade.sh runs this",
+        );
+    };
+    let flags = [&CALM_FLAGS[..], &["--node.block_time=500ms"]].concat();
+    let mut members = Members::new(Wish { program: Some(old), ..Wish::of(3, &flags) }).await;
+    members.set_program(2, None);
+    members.start_all().await;
+    let hand_off = async |members: &Members, to: usize| {
+        let words = ["handoff", "--to", members.name(to)];
+        let is_done = || async { members.command(members.leader().await, &words).await.0 == Some(0) };
+        members.until("a hand-off", is_done).await;
+        members.reach_everywhere(members.height().await + 2).await;
+    };
+    let shows = async |members: &Members, number: usize, text: &str| {
+        members
+            .until(text, || async { members.command(number, &["cluster", "status"]).await.1.contains(text) })
+            .await;
+    };
+    for to in [0, 2, 1, 2] {
+        hand_off(&members, to).await;
+    }
+
+    // The old members get a reason of a new kind in their own words.
+    members.terminate(2).await;
+    members.start(2, &[("BATON_CLOCK_OFFSET_MS", "28800000".to_owned())]);
+    shows(&members, 2, "clock: this node's clock").await;
+    shows(&members, 0, "n2 is not preferred as leader: settings: this node's clock").await;
+
+    // A stopping leader takes the new member as a last resort, which hands over once an old one is better.
+    hand_off(&members, 0).await;
+    members.terminate(1).await;
+    members.set_flags(1, &["--disk.min_free=1000000000000000"]);
+    members.start(1, &[]);
+    shows(&members, 0, "n1 cannot take over: disk: ").await;
+    shows(&members, 2, "n1 cannot take over: disk: ").await;
+    members.terminate(0).await;
+    shows(&members, 2, "leader   n2").await;
+    members.start(0, &[]);
+    shows(&members, 2, "leader   n0").await;
+    members.reach(members.height().await + 2).await;
+    let log = std::fs::read_to_string(members.log(2)).expect("a log");
+    assert!(
+        log.lines().any(|line| line.contains("handing leadership over") && line.contains("clock: ")),
+        "{log}"
+    );
 }

@@ -25,6 +25,7 @@ mod log;
 mod membership;
 mod openraft;
 mod pause;
+mod policy;
 mod pruned_da;
 mod quiet;
 mod reads;

@@ -14,7 +14,7 @@ use super::{highest_tip, running_cluster};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Starts three voters, of which `n0` leads, and some learners. All up to `n4` are named.
-fn repairing(seed: u64, learners: usize) -> Cluster {
+pub(super) fn repairing(seed: u64, learners: usize) -> Cluster {
     let mut cluster = running_cluster(seed);
     cluster.elect(0);
     cluster.edit_roster(&["members n0 n1 n2 n3 n4", "repair-after 2s", "prefer-after 1s"]).expect("a roster");
@@ -25,7 +25,7 @@ fn repairing(seed: u64, learners: usize) -> Cluster {
     cluster
 }
 
-fn advance(cluster: &mut Cluster) {
+pub(super) fn advance(cluster: &mut Cluster) {
     let height = highest_tip(cluster).0 + 5;
     cluster.until("new blocks", |it| it.up().all(|index| it.heights()[index].0 >= height));
 }

@@ -16,6 +16,18 @@ async fn a_leader_without_da_funds_hands_over() {
     network.empty(&network.accounts[first]).await;
     finalize(&members).await;
     assert_ne!(members.leader().await, first);
+
+    // A drained account keeps less than one fee.
+    if network.balance(&network.accounts[first]).await == 0 {
+        network.fund(&network.accounts[first], 150).await;
+    }
+    let status = async || members.command(members.leader().await, &["cluster", "status"]).await.1;
+    let drained = format!("{} cannot take over: da: this member's account cannot pay", members.name(first));
+    members.until(&drained, || async { status().await.contains(&drained) }).await;
+    network.fund(&network.accounts[first], FUNDS_UTIA).await;
+    let is_cured =
+        |text: String| text.contains("producing") && !text.contains(&drained) && !text.contains("unproven");
+    members.until("the reasons to end", || async { is_cured(status().await) }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -38,7 +38,7 @@ fn a_leader_without_da_access_transfers_to_a_member_with_it() {
             "it made blocks until then"
         );
         let view = rig.view().await;
-        assert_eq!(view.eligibility.reasons, ["da-node: this member's DA node does not respond"]);
+        assert_eq!(view.eligibility.reasons, ["da_node: this member's DA node does not respond"]);
         assert!(!view.caretaker);
         rig.supervisor.do_send(follows(2, 3));
         *rig.da.borrow_mut() = da_heads(&[(1, 7), (3, 7)]);

@@ -130,3 +130,22 @@ fn a_leader_waiting_for_transactions_does_not_count_as_stalled() {
         assert!(rig.view().await.eligibility.reasons.is_empty());
     });
 }
+
+#[test]
+fn a_stall_gives_each_member_one_turn() {
+    sim_run(1, || async {
+        let config =
+            supervisor::Config { stalled_after: Duration::from_secs(1), ..supervisor::Config::default() };
+        let rig = Rig::with(config, vec![]).leading();
+        rig.advance(3_000, &[unfit(2, "stalled: x"), unfit(3, "stalled: x")]).await;
+        assert_eq!((rig.transfers.count(), rig.heartbeats.count()), (0, 0));
+        rig.advance(90, &[unfit(2, "stalled: x"), fit(3)]).await;
+        assert_eq!(rig.transfers.take(), [transfer_to(3)]);
+        rig.supervisor.do_send(follows(2, 3));
+        rig.advance(3_000, &[fit(3)]).await;
+        assert_eq!(rig.view().await.eligibility.reasons, ["stalled: it produced no block after 0"]);
+        rig.supervisor.do_send(Applied { tip: Tip { height: Height(1), ..Tip::default() } });
+        rig.advance(60, &[fit(3)]).await;
+        assert_eq!(rig.view().await.eligibility.reasons, [""; 0]);
+    });
+}
