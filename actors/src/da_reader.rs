@@ -145,7 +145,7 @@ pub(crate) enum Gap {
 
 /// An ascending read of DA.
 pub(crate) struct Scan {
-    da: DaReader<'static>,
+    pub(crate) da: DaReader<'static>,
     in_flight: usize,
     next: DaHeight,
     /// The requests from `next` on.

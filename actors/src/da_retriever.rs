@@ -121,20 +121,11 @@ pub type Held = (DaHeight, Hash);
 
 #[derive(Debug)]
 pub struct DaRetriever {
-    config: Config,
-    links: Links,
-    metrics: Metrics,
-    decoder: Decoder,
-    /// The highest DA height known after the last round.
-    head: Option<DaHeight>,
+    /// The state after the last round.
+    reading: Reading,
     hints: BTreeSet<DaHeight>,
     /// Whether the last round read a hinted height.
     hinted: bool,
-    /// The chain's first DA height.
-    first: DaHeight,
-    /// The newest header that an earlier run found on DA.
-    held: Option<Held>,
-    skip: Option<Skip>,
 }
 
 /// The links for continuing above pruned blocks.
@@ -148,8 +139,10 @@ impl DaRetriever {
             Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
         // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
-        let (head, hints, hinted, held, skip) = Default::default();
-        Self { config, links, metrics, decoder, head, hints, hinted, first, held, skip }
+        let (skip, held, checked, head, polls, failing) = Default::default();
+        let reading =
+            Reading { config, links, metrics, decoder, skip, first, held, checked, head, polls, failing };
+        Self { reading, hints: BTreeSet::new(), hinted: false }
     }
 
     /// Sets the chain's first DA height and the newest header that an earlier run found on DA. The retriever
@@ -157,8 +150,8 @@ impl DaRetriever {
     #[must_use]
     pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
         // Celestia refuses to read height 0.
-        self.first = if first.0 == 0 { DaHeight(1) } else { first };
-        self.held = held;
+        self.reading.first = if first.0 == 0 { DaHeight(1) } else { first };
+        self.reading.held = held;
         self
     }
 
@@ -166,7 +159,7 @@ impl DaRetriever {
     /// height, the retriever ignores headers without an envelope.
     #[must_use]
     pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
-        self.decoder = self.decoder.remember(height);
+        self.reading.decoder = self.reading.decoder.remember(height);
         self
     }
 
@@ -174,26 +167,27 @@ impl DaRetriever {
     #[doc(hidden)]
     #[must_use]
     pub fn skipping_pruned(self, header: Recipient<GetDaHeader>, pruned: Recipient<DaPruned>) -> Self {
-        Self { skip: Some((header, pruned)), ..self }
+        Self { reading: Reading { skip: Some((header, pruned)), ..self.reading }, ..self }
     }
 
-    fn begin_round(&mut self, mut reading: Reading, ctx: &mut Context<Self>) {
-        let hint = self.hint(reading.scan.position());
-        let round = async move { (reading.round(hint).await, reading) };
-        ctx.spawn(
-            round.into_actor(self).map(|(pause, reading), this, ctx| this.end_round(pause, reading, ctx)),
-        );
+    fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
+        let (hint, mut reading) = (self.hint(scan.position()), self.reading.clone());
+        let round = async move { (reading.round(&mut scan, hint).await, reading, scan) };
+        ctx.spawn(round.into_actor(self).map(|(pause, reading, scan), this, ctx| {
+            this.reading = reading;
+            this.end_round(pause, scan, ctx);
+        }));
     }
 
-    fn end_round(&mut self, pause: Result<Duration, Error>, mut reading: Reading, ctx: &mut Context<Self>) {
-        let pause = pause.unwrap_or_else(|error| reading.fail(&error));
-        self.head = reading.head;
-        self.metrics.next.set(i64::try_from(reading.scan.position().0).unwrap_or(i64::MAX));
-        self.metrics.head.set(i64::try_from(self.head.unwrap_or_default().0).unwrap_or(i64::MAX));
+    fn end_round(&mut self, pause: Result<Duration, Error>, mut scan: Scan, ctx: &mut Context<Self>) {
+        let pause = pause.unwrap_or_else(|error| self.reading.fail(&mut scan, &error));
+        let Reading { metrics, head, .. } = &self.reading;
+        metrics.next.set(i64::try_from(scan.position().0).unwrap_or(i64::MAX));
+        metrics.head.set(i64::try_from(head.unwrap_or_default().0).unwrap_or(i64::MAX));
         if pause.is_zero() {
-            return self.begin_round(reading, ctx);
+            return self.begin_round(scan, ctx);
         }
-        ctx.run_later(pause, |this, ctx| this.begin_round(reading, ctx));
+        ctx.run_later(pause, |this, ctx| this.begin_round(scan, ctx));
     }
 
     /// Returns the next hinted height, skipping those that the in-order read will reach soon.
@@ -201,11 +195,11 @@ impl DaRetriever {
     /// Hinted rounds alternate with in-order rounds, so that a flood of hints cannot starve the in-order
     /// read.
     fn hint(&mut self, next: DaHeight) -> Option<DaHeight> {
-        let head = self.head?;
+        let head = self.reading.head?;
         if std::mem::take(&mut self.hinted) && next <= head {
             return None;
         }
-        let useful = next.0.saturating_add(self.config.together)..=head.0;
+        let useful = next.0.saturating_add(self.reading.config.together)..=head.0;
         let hint = std::iter::from_fn(|| self.hints.pop_first()).find(|hint| useful.contains(&hint.0));
         self.hinted = hint.is_some();
         hint
@@ -216,26 +210,11 @@ impl Actor for DaRetriever {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        let (config, from) = (self.config.clone(), self.config.from.max(DaHeight(1)));
+        let (config, from) = (&self.reading.config, self.reading.config.from.max(DaHeight(1)));
         info!(from = from.0, "reading the chain from DA");
         let namespaces = [config.header_namespace, config.data_namespace];
-        let da = DaReader::new(&self.links.get, &namespaces, config.reply_within).without_retries();
-        let reading = Reading {
-            scan: Scan::new(da.clone(), from, config.in_flight),
-            da,
-            config,
-            links: self.links.clone(),
-            metrics: self.metrics.clone(),
-            decoder: self.decoder.clone(),
-            skip: self.skip.clone(),
-            first: self.first,
-            held: self.held,
-            rechecks: true,
-            head: None,
-            polls: false,
-            in_trouble: false,
-        };
-        self.begin_round(reading, ctx);
+        let da = DaReader::new(&self.reading.links.get, &namespaces, config.reply_within).without_retries();
+        self.begin_round(Scan::new(da, from, config.in_flight), ctx);
     }
 }
 
@@ -245,7 +224,7 @@ impl Handler<DaHint> for DaRetriever {
     /// Queues a hint. A false hint costs at most one request. The hint is dropped if its height is far above
     /// the DA head, or if the queue is full.
     fn handle(&mut self, DaHint(height): DaHint, _: &mut Context<Self>) {
-        let Some(head) = self.head else { return };
+        let Some(head) = self.reading.head else { return };
         if height.0 <= head.0.saturating_add(MAX_HINT_AHEAD) && self.hints.len() < MAX_HINTS {
             self.hints.insert(height);
         }
@@ -253,39 +232,39 @@ impl Handler<DaHint> for DaRetriever {
 }
 
 /// The state that each round passes to the next.
+#[derive(Clone, Debug)]
 struct Reading {
     config: Config,
     links: Links,
     metrics: Metrics,
     decoder: Decoder,
     skip: Option<Skip>,
-    da: DaReader<'static>,
-    scan: Scan,
+    /// The chain's first DA height.
     first: DaHeight,
-    /// The newest header found on DA, and whether to check that DA still has it.
+    /// The newest header found on DA, and whether DA is known to have it still.
     held: Option<Held>,
-    rechecks: bool,
+    checked: bool,
     /// The highest known DA height. `None` if the head must be requested first.
     head: Option<DaHeight>,
     /// Whether the retriever polls, because the DA layer does not support announcements.
     polls: bool,
-    in_trouble: bool,
+    failing: bool,
 }
 
 impl Reading {
     /// Returns the pause before the next round.
-    async fn round(&mut self, hint: Option<DaHeight>) -> Result<Duration, Error> {
-        let pause = match (self.held.filter(|_| self.rechecks), hint, self.head) {
-            (Some(held), ..) => self.check(held).await?,
-            (_, Some(hint), _) => self.read_hinted(hint).await?,
-            (.., Some(head)) if self.scan.position() <= head => self.read(head).await?,
-            _ => match self.await_head().await? {
+    async fn round(&mut self, scan: &mut Scan, hint: Option<DaHeight>) -> Result<Duration, Error> {
+        let pause = match (self.held.filter(|_| !self.checked), hint, self.head) {
+            (Some(held), ..) => self.check(scan, held).await?,
+            (_, Some(hint), _) => self.read_hinted(scan, hint).await?,
+            (.., Some(head)) if scan.position() <= head => self.read(scan, head).await?,
+            _ => match self.await_head(scan).await? {
                 // A head does not prove that blobs are readable.
-                pause if Some(self.scan.position()) <= self.head => return Ok(pause),
+                pause if Some(scan.position()) <= self.head => return Ok(pause),
                 pause => pause,
             },
         };
-        if std::mem::take(&mut self.in_trouble) {
+        if std::mem::take(&mut self.failing) {
             info!("DA is readable again");
             self.links.state.do_send(RetrievalChanged { trouble: None });
         }
@@ -293,42 +272,42 @@ impl Reading {
     }
 
     /// Reports a failed round, and returns the pause before the next one.
-    fn fail(&mut self, error: &Error) -> Duration {
+    fn fail(&mut self, scan: &mut Scan, error: &Error) -> Duration {
         self.metrics.failures.inc();
-        let next = self.scan.position().0;
+        let next = scan.position().0;
         // The syncer may just be busy, for example with a snapshot.
-        if matches!(error, Error::Syncer(_)) || std::mem::replace(&mut self.in_trouble, true) {
+        if matches!(error, Error::Syncer(_)) || std::mem::replace(&mut self.failing, true) {
             debug!(%error, next, "cannot continue to read DA yet: retrying");
         } else {
             warn!(%error, next, "cannot read DA: retrying");
             self.links.state.do_send(RetrievalChanged { trouble: Some(error.to_string()) });
         }
-        (self.rechecks, self.head, self.polls) = (true, None, false);
-        self.scan.back_off(self.config.da_block_time)
+        (self.checked, self.head, self.polls) = (false, None, false);
+        scan.back_off(self.config.da_block_time)
     }
 
     /// Starts over if two reads in a row lack the newest header.
-    async fn check(&mut self, held: Held) -> Result<Duration, Error> {
-        if self.is_lost(held).await? {
+    async fn check(&mut self, scan: &mut Scan, held: Held) -> Result<Duration, Error> {
+        if self.is_lost(scan, held).await? {
             tokio::time::sleep(self.config.da_block_time).await;
-            if self.is_lost(held).await? {
-                let (was, from) = (self.scan.position().0, self.first.0);
+            if self.is_lost(scan, held).await? {
+                let (was, from) = (scan.position().0, self.first.0);
                 warn!(was, from, "DA has lost blocks that it had: reading all of DA again");
                 self.metrics.rereads.inc();
-                self.scan.seek(self.first);
+                scan.seek(self.first);
                 (self.head, self.held) = (None, None);
             }
         }
-        self.rechecks = false;
+        self.checked = true;
         Ok(Duration::ZERO)
     }
 
-    async fn is_lost(&mut self, (at, hash): Held) -> Result<bool, DaError> {
+    async fn is_lost(&mut self, scan: &Scan, (at, hash): Held) -> Result<bool, DaError> {
         let is_it = |blob: &Blob| match self.decoder.read(at, blob) {
             Found::Piece(Piece::Header(signed)) => signed.header.hash() == hash,
             Found::Piece(_) | Found::Foreign(_) => false,
         };
-        match self.da.block(at).await {
+        match scan.da.block(at).await {
             Err(DaError::FromTheFuture(_)) => Err(DaError::FromTheFuture(format!(
                 "{at}, at which this node has already read a block of the chain"
             ))),
@@ -339,7 +318,7 @@ impl Reading {
     }
 
     /// Waits for the next announcement, or polls the head.
-    async fn await_head(&mut self) -> Result<Duration, DaError> {
+    async fn await_head(&mut self, scan: &Scan) -> Result<Duration, DaError> {
         let Config { header_namespace: namespace, da_block_time, reply_within, .. } = self.config;
         let mut announced = None;
         if self.head.is_some() && !self.polls {
@@ -357,14 +336,14 @@ impl Reading {
             _ => (da_reader::head(&self.links.head, reply_within).await?.height, da_block_time),
         };
         // Either DA was reset, or a lagging node behind the same address has replied.
-        self.rechecks |= head.0.saturating_add(1) < self.scan.position().0;
+        self.checked &= head.0.saturating_add(1) >= scan.position().0;
         let pause = if Some(head) > self.head { Duration::ZERO } else { idle };
         self.head = self.head.max(Some(head));
         Ok(pause)
     }
 
-    async fn read_hinted(&mut self, height: DaHeight) -> Result<Duration, Error> {
-        let blobs = self.da.block(height).await?;
+    async fn read_hinted(&mut self, scan: &Scan, height: DaHeight) -> Result<Duration, Error> {
+        let blobs = scan.da.block(height).await?;
         let candidates = self.decode(height, blobs);
         self.offer(Offer { candidates, read: None }).await?;
         self.metrics.hints.inc();
@@ -372,16 +351,18 @@ impl Reading {
     }
 
     /// Offers the next `config.together` DA heights to the syncer, in order.
-    async fn read(&mut self, head: DaHeight) -> Result<Duration, Error> {
-        let from = self.scan.position();
-        while let Some(block) = self.scan.read(from.0.saturating_add(self.config.together), head).await {
+    async fn read(&mut self, scan: &mut Scan, head: DaHeight) -> Result<Duration, Error> {
+        let from = scan.position();
+        while let Some(block) = scan.read(from.0.saturating_add(self.config.together), head).await {
             let (height, blobs) = match block {
                 Ok(block) => block,
                 Err(Gap::Lagging) => {
-                    self.head = Some(DaHeight(self.scan.position().0.saturating_sub(1)));
+                    self.head = Some(DaHeight(scan.position().0.saturating_sub(1)));
                     return Ok(self.config.da_block_time);
                 }
-                Err(Gap::Pruned(tail)) => return self.skip_pruned(tail, head).await,
+                Err(Gap::Pruned(tail)) => {
+                    return self.skip_pruned(scan, tail, head).await.map(|()| Duration::ZERO);
+                }
                 Err(Gap::Unreadable(error)) => return Err(error.into()),
             };
             let candidates = self.decode(height, blobs);
@@ -391,11 +372,11 @@ impl Reading {
             });
             self.held = newest.or(self.held);
             self.metrics.heights.inc();
-            let read = DaRead { next: self.scan.position(), head, strict_from: self.decoder.strict_from() };
+            let read = DaRead { next: scan.position(), head, strict_from: self.decoder.strict_from() };
             let offered = self.offer(Offer { candidates, read: Some(read) }).await;
-            let Some(reread) = offered.inspect_err(|_| self.scan.seek(from))? else { continue };
+            let Some(reread) = offered.inspect_err(|_| scan.seek(from))? else { continue };
             self.metrics.rereads.inc();
-            self.scan.seek(reread);
+            scan.seek(reread);
             if reread != from {
                 info!(from = reread.0, was = from.0, "reading DA again from an earlier height");
                 return Ok(REREAD_PAUSE);
@@ -409,7 +390,7 @@ impl Reading {
     }
 
     /// Continues at the DA node's oldest height, once the syncer knows it.
-    async fn skip_pruned(&mut self, mut height: DaHeight, head: DaHeight) -> Result<Duration, Error> {
+    async fn skip_pruned(&self, scan: &mut Scan, mut height: DaHeight, head: DaHeight) -> Result<(), Error> {
         let pruned = || DaError::Pruned(format!("its oldest is {height}"));
         let (header, syncer) = self.skip.as_ref().ok_or_else(pruned)?;
         let tail = loop {
@@ -421,8 +402,8 @@ impl Reading {
             }
         };
         syncer.send(DaPruned(tail)).timeout(self.config.taken_within).await?;
-        self.scan.seek(height);
-        Ok(Duration::ZERO)
+        scan.seek(height);
+        Ok(())
     }
 
     fn decode(&mut self, height: DaHeight, blobs: Vec<Blob>) -> Vec<Candidate> {
