@@ -29,6 +29,7 @@ const LARGE_BLOCK_BYTES: usize = 8 << 20;
 /// Number of heights that a scan reads one at a time after a large block, or a failure that concurrency may have caused.
 const SERIAL_BLOCKS: u64 = 64;
 
+pub(crate) type DaBlock = (DaHeight, Vec<Blob>);
 /// Heights, each with its blobs or its gap.
 pub type Blocks<'a> = LocalBoxStream<'a, (DaHeight, Result<Vec<Blob>, DaError>)>;
 
@@ -169,11 +170,7 @@ impl Scan {
     }
 
     /// Returns the next block, or `None` at `end` or above `head`. The limits may change after that, a gap or a seek.
-    pub(crate) async fn read(
-        &mut self,
-        end: u64,
-        head: DaHeight,
-    ) -> Option<Result<(DaHeight, Vec<Blob>), Gap>> {
+    pub(crate) async fn read(&mut self, end: u64, head: DaHeight) -> Option<Result<DaBlock, Gap>> {
         let (next, end) = (self.next.0, end.min(head.0.saturating_add(1)));
         let in_flight = if self.serial.contains(&next) { 1 } else { self.in_flight };
         let mut ahead = self.ahead.take().unwrap_or_else(|| self.da.blocks(next..end, in_flight));

@@ -34,7 +34,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::da_pace::Pace;
-use crate::da_reader::{self, DaReader, Gap, Scan};
+use crate::da_reader::{self, DaBlock, DaReader, Gap, Scan};
 use crate::world::World;
 use stream::Stream;
 
@@ -93,14 +93,6 @@ crate::metrics! {
                 => "grace_used_percent", "Share of its grace that the oldest forced transaction has used without its block reaching DA";
         }
     }
-}
-
-/// The result of one round.
-#[derive(Debug)]
-enum Round {
-    /// The blobs at consecutive DA heights, and the gap that ended the read early, if any.
-    Read(Vec<(DaHeight, Vec<Blob>)>, Option<Gap>),
-    Head(Result<DaHead, DaError>),
 }
 
 /// The newest DA block known.
@@ -193,24 +185,23 @@ impl Inbox {
     fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
         self.follow_log();
         scan.seek(self.stream.next());
-        let (head, link, config) = (self.to_read(), self.links.head.clone(), self.config.clone());
-        let round = async move {
-            match head {
-                Some(head) => (read(&mut scan, head, config.max_bytes).await, scan),
-                None => (Round::Head(da_reader::head(&link, config.reply_within).await), scan),
-            }
-        };
-        ctx.spawn(round.into_actor(self).map(|(round, scan), this, ctx| this.end_round(round, scan, ctx)));
+        let (link, Config { max_bytes, reply_within, .. }) = (self.links.head.clone(), self.config.clone());
+        if let Some(head) = self.to_read() {
+            ctx.spawn(read(scan, head, max_bytes).into_actor(self).map(|(scan, read, gap), this, ctx| {
+                read.into_iter().for_each(|(height, blobs)| this.buffer_blobs(height, blobs));
+                let error = gap.and_then(|gap| this.handle_gap(gap));
+                this.end_round(error, scan, ctx);
+            }));
+        } else {
+            let head = async move { da_reader::head(&link, reply_within).await };
+            ctx.spawn(head.into_actor(self).map(|head, this, ctx| {
+                let error = head.map(|head| this.follow_head(head)).err();
+                this.end_round(error, scan, ctx);
+            }));
+        }
     }
 
-    fn end_round(&mut self, round: Round, mut scan: Scan, ctx: &mut Context<Self>) {
-        let error = match round {
-            Round::Read(read, gap) => {
-                read.into_iter().for_each(|(height, blobs)| self.buffer_blobs(height, blobs));
-                gap.and_then(|gap| self.handle_gap(gap))
-            }
-            Round::Head(head) => head.map(|head| self.follow_head(head)).err(),
-        };
+    fn end_round(&mut self, error: Option<DaError>, mut scan: Scan, ctx: &mut Context<Self>) {
         self.metrics.failures.inc_by(u64::from(error.is_some()));
         let next = self.stream.next().0;
         match (std::mem::replace(&mut self.trouble, error.map(|error| error.to_string())), &self.trouble) {
@@ -386,14 +377,14 @@ impl Handler<AwaitForced> for Inbox {
 }
 
 /// Reads the next DA heights, and stops early at a gap or at the byte limit.
-async fn read(scan: &mut Scan, head: DaHeight, max_bytes: usize) -> Round {
+async fn read(mut scan: Scan, head: DaHeight, max_bytes: usize) -> (Scan, Vec<DaBlock>, Option<Gap>) {
     let (end, mut read, mut bytes) = (scan.position().0.saturating_add(HEIGHTS_PER_ROUND), vec![], 0);
     while bytes < max_bytes
         && let Some(block) = scan.read(end, head).await
     {
-        let Ok((height, blobs)) = block else { return Round::Read(read, block.err()) };
+        let Ok((height, blobs)) = block else { return (scan, read, block.err()) };
         bytes += blobs.iter().map(|blob| blob.data.len()).sum::<usize>();
         read.push((height, blobs));
     }
-    Round::Read(read, None)
+    (scan, read, None)
 }
