@@ -13,16 +13,18 @@ use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::command::Lane;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
+use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::types::{DaHeight, Hash};
 use baton_ports::da::{DaLayer, Proof};
 use baton_storage::{Reader, Store, StoreError};
 use tokio::time::{Instant, sleep};
-use tracing::warn;
 
 use crate::da_reader::DaReader;
 
 /// The start of a development server's id. Such a server gets a new id when it loses its blocks.
 const DEVELOPMENT: &str = "local-da";
+/// The namespace of markers, which no node reads.
+pub(crate) const MARKERS: &str = "baton-marker";
 /// Time without a reply after which another DA node may have taken the address.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 /// Time for which a submission waits for the first record, and the interval between checks for it.
@@ -52,15 +54,24 @@ pub async fn judge(
     let standing = match holds {
         Some(true) => Standing::Holds,
         None => Standing::Unknown,
-        Some(false) if recorded.iter().chain([&id]).all(|id| id.starts_with(DEVELOPMENT)) => {
-            Standing::Destination
-        }
-        Some(false) if reader.da_destination().map_err(unreadable)?.as_ref() == Some(&id) => {
+        Some(false)
+            if may_move(
+                recorded.as_deref(),
+                &id,
+                reader.da_destination().map_err(unreadable)?.as_deref(),
+            ) =>
+        {
             Standing::Destination
         }
         Some(false) => Standing::Foreign,
     };
     Ok(Some(DaNetworkSeen { id, standing }))
+}
+
+/// Returns whether the chain may move between these networks. `allowed` is the destination of `baton da move`.
+#[must_use]
+pub fn may_move(from: Option<&str>, to: &str, allowed: Option<&str>) -> bool {
+    allowed == Some(to) || from.into_iter().chain([to]).all(|id| id.starts_with(DEVELOPMENT))
 }
 
 /// Checks the network of the layer's last head, for a command that reads DA without a [`Gate`].
@@ -69,20 +80,21 @@ pub async fn judge(
 ///
 /// Returns an error if the DA node fails, or if the chain is on another network.
 pub async fn check(layer: &dyn DaLayer, reader: &Reader, headers: Namespace) -> Result<(), DaError> {
-    judge(layer, reader, headers).await?.map_or(Ok(()), |seen| accept(&seen, reader))
+    let refusal = judge(layer, reader, headers).await?.and_then(|seen| refusal(&seen, reader));
+    refusal.map(DaError::NotSent).map_or(Ok(()), Err)
 }
 
-fn accept(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> Result<(), DaError> {
+fn refusal(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> Option<String> {
     let remedy = match standing {
-        Standing::Holds | Standing::Unknown => return Ok(()),
-        Standing::Destination => "the chain moves there once the leader and most voters use that network",
+        Standing::Holds | Standing::Unknown => return None,
+        Standing::Destination => "unless most voters move there too, correct da.address",
         Standing::Foreign => "correct da.address, or run `baton da move` on every node to move the chain",
     };
-    let chain = match reader.da_network().map_err(unreadable)? {
+    let chain = match reader.da_network().ok().flatten() {
         Some(recorded) => format!("the chain is on {recorded:?}"),
         None => "lacks the chain's last final header".to_owned(),
     };
-    Err(DaError::NotSent(format!("the DA node is on the network {id:?}, but {chain}: {remedy}")))
+    Some(format!("the DA node is on the network {id:?}, but {chain}: {remedy}"))
 }
 
 /// Returns whether the last final header is at its recorded DA height, or `None` if that cannot be known.
@@ -126,15 +138,21 @@ fn unsent(error: DaError) -> DaError {
     }
 }
 
+/// The outgoing messages of a member's gate.
+#[derive(Clone, Debug)]
+pub struct Links {
+    pub seen: Recipient<DaNetworkSeen>,
+    pub reasons: Recipient<ReasonsFound>,
+}
+
 /// A DA layer that serves only while it is on the chain's network.
 pub struct Gate {
     layer: Rc<dyn DaLayer>,
     store: Store,
     headers: Namespace,
     /// `None` on a full node, which decides alone.
-    raft: Option<Recipient<DaNetworkSeen>>,
+    member: Option<Links>,
     replied_at: Cell<Option<Instant>>,
-    is_refusing: Cell<bool>,
 }
 
 impl Gate {
@@ -144,23 +162,16 @@ impl Gate {
         layer: Rc<dyn DaLayer>,
         store: Store,
         headers: Namespace,
-        raft: Option<Recipient<DaNetworkSeen>>,
+        member: Option<Links>,
     ) -> Rc<dyn DaLayer> {
-        Rc::new(Self {
-            layer,
-            store,
-            headers,
-            raft,
-            replied_at: Cell::default(),
-            is_refusing: Cell::default(),
-        })
+        Rc::new(Self { layer, store, headers, member, replied_at: Cell::default() })
     }
 
     /// Fails on another network. Returns whether this member still waits for the first record.
     async fn review(&self, notifies: bool) -> Result<bool, DaError> {
         let reader = self.store.reader();
         let Some(mut seen) = judge(&*self.layer, &reader, self.headers).await? else { return Ok(false) };
-        if self.raft.is_none() && seen.standing == Standing::Destination {
+        if self.member.is_none() && seen.standing == Standing::Destination {
             seen.standing = Standing::Holds;
         }
         if let Some(id) =
@@ -168,15 +179,13 @@ impl Gate {
         {
             self.store.keep_da_network(&id).await.map_err(unreadable)?;
         }
-        let (accepted, waits) =
-            (accept(&seen, &reader), self.raft.is_some() && seen.standing == Standing::Unknown);
-        if let (false, Err(error)) = (self.is_refusing.replace(accepted.is_err()), &accepted) {
-            warn!("{error}");
+        let refusal = refusal(&seen, &reader);
+        let waits = self.member.is_some() && seen.standing == Standing::Unknown;
+        if let Some(member) = self.member.as_ref().filter(|_| notifies || waits) {
+            member.reasons.do_send(Kind::DaNetwork.found(refusal.clone()));
+            member.seen.do_send(seen);
         }
-        if let Some(raft) = self.raft.as_ref().filter(|_| notifies || waits) {
-            raft.do_send(seen);
-        }
-        accepted.map(|()| waits)
+        refusal.map(DaError::NotSent).map_or(Ok(waits), Err)
     }
 
     /// Like `review`, but first renews the id if the DA node has been silent for this long.
@@ -215,7 +224,9 @@ impl DaLayer for Gate {
 
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
         let began = Instant::now();
-        while self.admit(Duration::ZERO).await? {
+        // The first election, and so the record, may depend on a marker.
+        let is_marker = blobs.iter().all(|blob| blob.namespace == Namespace::of(MARKERS));
+        while self.admit(Duration::ZERO).await? && !is_marker {
             if began.elapsed() >= RECORD_WITHIN {
                 return Err(DaError::NotSent(
                     "the voters have not agreed on its network: compare their da.address".to_owned(),

@@ -130,6 +130,7 @@ table! {
     Majority "majority" as Connections, [Votes], Own, OnRepair, "New connections reach a majority only with the leader";
     Da "da" as Da, [Posts], Own, OnRepair, "A follower's DA node fails, or its account cannot pay one fee, while the leader posts";
     DaNode "da_node" as Da, [Posts], Own, OnRecovery, "Blocks waited for the member's DA node, which fails or lags while another works";
+    DaNetwork "da_network" as Da, [Posts], Own, OnRepair, "The member's DA node is on another network than the chain";
     Refused "refused" as Da, [Posts], Own, InTime, "DA took no block from the member, and none from another since";
     Unproven "unproven", [Unproven], Own, InTime, "DA took no block from the member, but took its successor's";
     Clock "clock" as Settings, [Advisory], Own, OnRecovery, "The clock is wrong";

@@ -1,5 +1,6 @@
 //! The DA network that holds the chain: the log's record, and this node's copy (ADR 66).
 
+use std::path::Path;
 use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
@@ -11,6 +12,7 @@ use crate::follow;
 use crate::jobs::Kind;
 use crate::reader::Reader;
 use crate::records::{decode, meta};
+use crate::rocks::Rocks;
 use crate::store::Store;
 
 impl Reader {
@@ -49,6 +51,14 @@ impl Reader {
 }
 
 impl Store {
+    /// Reads this node's copy and the allowed destination, if possible, from a store that may be in use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek_da_network(path: &Path) -> Option<(String, Option<String>)> {
+        let peek = |key| decode("DA network", &Rocks::peek(path, Family::Meta, key).ok()??).ok();
+        Rocks::exists(path).then(|| Some((peek(meta::DA_NETWORK)?, peek(meta::DA_DESTINATION))))?
+    }
+
     /// Durably updates this node's copy. That completes a move to this network.
     ///
     /// # Errors

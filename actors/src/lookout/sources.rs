@@ -17,6 +17,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::verdict::{Finding, PATIENCE};
+use crate::da_network::MARKERS;
 use crate::da_reader::DaReader;
 
 /// Number of DA blocks in one search, and the number of concurrent requests.
@@ -30,8 +31,6 @@ const HEAD_RETRIES_FOR: Duration = Duration::from_millis(300);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Number of gaps that are retried. The later ones are read again once one of these has closed.
 const MAX_GAPS: usize = 4;
-/// The namespace of markers, which no node reads.
-const MARKERS: &str = "baton-marker";
 
 /// The places outside the cluster that may know later blocks.
 #[doc(hidden)]

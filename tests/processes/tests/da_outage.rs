@@ -193,6 +193,10 @@ async fn nodes_keep_their_da_network_until_the_chain_is_moved() {
     full.terminate().await;
     assert_eq!(node.terminate().await, Some(0));
 
+    let refusals = || std::fs::read_to_string(site.log()).expect("the log").matches(REFUSAL).count();
+    let before = refusals();
+    assert_ne!(site.command("doctor", &[]).await, Some(0));
+    assert!(refusals() > before, "{}", site.tail());
     assert_ne!(site.command("da move", &[]).await, Some(0), "it needs --yes");
     assert_eq!(site.command("da move", &["--yes"]).await, Some(0), "{}", site.tail());
     let node = site.started().await;

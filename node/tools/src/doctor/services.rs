@@ -37,7 +37,9 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
     match in_time(async { client.head().await.map_err(|error| error.to_string()) }).await {
         Ok(head) => {
             let mut findings = vec![
-                Finding::ok("da", format!("{address} is at DA height {}", head.height)),
+                other_network(config, &client).unwrap_or_else(|| {
+                    Finding::ok("da", format!("{address} is at DA height {}", head.height))
+                }),
                 clock::against_da(clock::world().now(), head.time, config.da.block_time),
             ];
             if config.node.aggregator {
@@ -57,6 +59,17 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
             vec![Finding::failure("da", format!("{address}: {}", quoted(&error)), remedy)]
         }
     }
+}
+
+/// Compares the network of the client's last head with the store's.
+fn other_network(config: &Config, client: &Celestia) -> Option<Finding> {
+    let (id, (chain, allowed)) =
+        client.network().zip(baton_storage::Store::peek_da_network(&config.files.store()))?;
+    let found = format!("the DA node is on the network {id:?}, but the chain is on {chain:?}");
+    (id != chain).then(|| match baton_actors::da_network::may_move(Some(&chain), &id, allowed.as_deref()) {
+        true => Finding::warning("da", found, "unless most voters move there too, correct da.address"),
+        false => Finding::failure("da", found, "correct da.address, or run `baton da move` on every node"),
+    })
 }
 
 pub(super) async fn engine(config: &Config) -> Option<Finding> {

@@ -8,7 +8,7 @@ use baton_actors::archive::Archive;
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
 use baton_actors::da_meter::{self, DaMeter};
-use baton_actors::da_network::Gate;
+use baton_actors::da_network::{self, Gate};
 use baton_actors::engine;
 use baton_actors::executor;
 use baton_actors::history::{self, History};
@@ -200,6 +200,7 @@ impl Wiring {
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
         let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
         let clock_health = port(supervisor);
+        let gate_links = da_network::Links { seen: port(&raft), reasons: port(supervisor) };
         let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
         let planned = self.settings.reads.map(PlannedBarrier::new);
         let barrier = planned.as_ref().map(PlannedBarrier::address);
@@ -220,7 +221,7 @@ impl Wiring {
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => {
                 let headers = self.settings.da_submitter.header_namespace;
-                let layer = Gate::around(layer, builder.store.clone(), headers, Some(port(&raft)));
+                let layer = Gate::around(layer, builder.store.clone(), headers, Some(gate_links));
                 DaPorts::of(da_actor.insert(start_da(layer, &self.settings.da, &self.metrics.da)))
             }
             None => DaPorts::of(&Absent.start()),
