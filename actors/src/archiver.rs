@@ -141,7 +141,7 @@ struct Task {
 /// The outcome of a round.
 enum Round {
     /// Another member uploads. The archive may be empty.
-    Watched(Option<Head>),
+    Watched(Box<Option<Head>>),
     Uploaded(Box<Upload>),
 }
 
@@ -262,7 +262,7 @@ impl Archiver {
                 };
                 let wrote_last = upload.as_ref().is_some_and(|upload| Some(&upload.head) == head.as_ref());
                 if !wrote_last && stuck_rounds < HELP_AFTER_ROUNDS {
-                    return Ok(Round::Watched(head));
+                    return Ok(Round::Watched(Box::new(head)));
                 }
             }
             let may_skip = leads && stuck_rounds >= SKIP_AFTER_ROUNDS;
@@ -280,6 +280,7 @@ impl Archiver {
         let mut next = None;
         match round {
             Ok(Round::Watched(head)) => {
+                let head = *head;
                 next = Some(head.as_ref().map_or(Height(0), |head| head.last).next());
                 (self.head, self.chore_trouble.0) = (head, None);
             }
