@@ -355,6 +355,7 @@ impl KvHttp {
         timeout: Duration,
         receipt: Receipt,
         since: Height,
+        meter: &Meter,
     ) -> Response {
         let dropped = |reason: String| {
             Answer::new("dropped", hash).with_reason(reason).respond(StatusCode::UNPROCESSABLE_ENTITY)
@@ -391,7 +392,7 @@ impl KvHttp {
             }
             Ok(Err(AwaitError::TooLong)) | Err(MailboxError::Timeout) => {
                 let word = wait.word();
-                let cause = self.meter.limit().await.map(|limit| format!(": {limit}")).unwrap_or_default();
+                let cause = meter.limit().await.map(|limit| format!(": {limit}")).unwrap_or_default();
                 let reason =
                     format!("not {word} within {timeout:?}{cause}; the transaction stays {location}");
                 (StatusCode::GATEWAY_TIMEOUT, reason)
@@ -512,7 +513,7 @@ async fn post_tx(
         None => accepted(since),
         // Box this future, because it is large. An unboxed future is stored inside the handler's future, so
         // even requests that do not wait would pay for its memory.
-        Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since)).await,
+        Some(wait) => Box::pin(api.wait_and_respond(hash, wait, timeout, receipt, since, &api.meter)).await,
     }
 }
 
