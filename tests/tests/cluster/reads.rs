@@ -120,7 +120,8 @@ impl Transport for WithoutCommits {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
-        let mut request = wire::request(&request).expect("a member sends valid requests");
+        // Queries are no `Request`.
+        let Ok(mut request) = wire::request(&request) else { return self.0.call(to, class, request, within) };
         if let Request::Raft(RaftCall { call: Call::Append(append), .. }) = &mut request {
             append.committed.take_if(|_| self.1.load(Ordering::Relaxed));
         }
