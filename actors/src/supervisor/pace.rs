@@ -219,7 +219,7 @@ impl Supervisor {
             let survey = pace.survey.send(SurveyStepTimes::default()).timeout(self.config.reply_within);
             ctx.spawn(survey.into_actor(self).map(|others, this, ctx| {
                 this.pace.iter_mut().for_each(|pace| pace.is_surveying = false);
-                // Without a reply, the last verdict stands.
+                // Without a reply, keep the last verdict.
                 if let Some(others) = others.ok().filter(|others| !others.is_empty()) {
                     debug!(own = ?this.pace, ?others, "compared the times of steps");
                     this.end_survey(&others, ctx);

@@ -1,4 +1,4 @@
-//! The policy: one pure function decides who should lead and who should vote (ADR 67).
+//! The policy: one pure function chooses the leader and the voters (ADR 67).
 //!
 //! ```text
 //! reasons -> table of effects -> Harm -> decide -> a successor, and changes of the membership
@@ -28,6 +28,10 @@ const RANKING: [Effect; 8] = [
     Effect::Produces,
     Effect::Votes,
 ];
+
+/// Time for which a spare must be better than a sick voter. On a busy chain, brief lags would keep interrupting a
+/// longer one.
+const SPARE_PROBATION: Duration = Duration::from_secs(10);
 
 /// A set of effects. The lesser set is the better one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -185,7 +189,7 @@ pub(super) struct Decision {
     pub(super) changes: Vec<Repair>,
 }
 
-/// Decides who should lead and who should vote.
+/// Chooses the leader and the voters.
 pub(super) fn decide(leader: &Leader, others: &[Standing]) -> Decision {
     let is_preferred = |it: &Standing| {
         it.succeeds(Wish::Stop, leader.harm) && it.rank() > leader.priority && is_steady(leader, it)
@@ -234,7 +238,7 @@ fn changes(leader: &Leader, others: &[Standing], after: Duration) -> Vec<Repair>
     for &old in all.iter().filter(|it| is_sick(it)) {
         let better_for =
             |new: &Standing| if old.defect.is_grave() { new.ages.usable } else { new.ages.healthy };
-        let successors = spares_for(*old).filter(|new| better_for(new) >= after);
+        let successors = spares_for(*old).filter(|new| better_for(new) >= after.min(SPARE_PROBATION));
         steps.extend(successors.map(|new| Repair::Relieve { old: old.id, new: new.id }));
     }
     // While a voter is sick, the spare is kept for it.
