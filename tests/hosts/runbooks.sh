@@ -159,7 +159,7 @@ other_days() {
     [ -z "$(sort <<<"$before"$'\n'"$(processes)" | uniq -d)" ]
 
     # Root adds a key as `--help` shows it. The plan lacks that key, so a rotation must not lock it away.
-    key=$(ssh root@node1 baton keys add --generate --home /var/lib/baton --signer.passphrase_file /etc/baton.passphrase)
+    key=$(ssh root@node1 'baton keys add --generate --home /var/lib/baton --signer.passphrase_file /etc/baton.passphrase')
     refuses 'which the plan lacks' command sh cluster/rotate.sh cluster.yaml --insecure-fast-kdf
     on node1 keys retire "$key"
     ssh root@node4 systemctl stop baton

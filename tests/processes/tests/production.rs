@@ -56,8 +56,8 @@ impl Stage {
 }
 
 #[test]
-fn five_commands_give_three_hosts_a_cluster() {
-    if Apart::of("production::five_commands_give_three_hosts_a_cluster") == Apart::Done {
+fn three_commands_give_three_hosts_a_cluster() {
+    if Apart::of("production::three_commands_give_three_hosts_a_cluster") == Apart::Done {
         return;
     }
     let stage = Stage::new();

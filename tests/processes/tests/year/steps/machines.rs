@@ -1,4 +1,4 @@
-//! Machines fail, and return or are replaced: `deploy.md`, sections 7 and 11.
+//! Machines fail, and return or are replaced: `membership.md`.
 
 use crate::hosts::{Host, Role};
 use crate::year::Year;

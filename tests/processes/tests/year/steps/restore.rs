@@ -1,4 +1,4 @@
-//! Loses every voter, and restores the chain: `recovery.md`, and `deploy.md`, section 10.
+//! Loses every voter, and restores the chain: `recovery.md`.
 
 use rustix::process::Signal;
 use tokio::time::sleep;

@@ -1,4 +1,4 @@
-//! Upgrades from the last release: `upgrade.md`, and `deploy.md`, section 8.
+//! Upgrades from the last release: `upgrade.md`.
 
 use sim::process::baton;
 
