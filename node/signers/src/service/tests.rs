@@ -150,6 +150,8 @@ async fn the_service_signs_its_chain_while_it_has_a_guard() {
     for message in [first.encode(), signed(&first).encode(), data(CHAIN, &[b"a"]).encode(), PROBE.to_vec()] {
         assert_eq!(sign(&client, &message).await, Ok(key().sign(&message).unwrap()));
     }
+    let challenge = baton_messages::key_proof::message(first.hash());
+    assert_eq!(sign(&client, &challenge).await, Ok(key().sign(&challenge).unwrap()));
     assert_refused(sign(&client, b"anything").await, "InvalidArgument");
     std::fs::remove_file(rig.directory.path().join("guard")).unwrap();
     assert_refused(sign(&client, PROBE).await, "DataLoss");
