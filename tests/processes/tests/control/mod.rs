@@ -5,6 +5,7 @@ mod backup;
 mod blue_green;
 mod clients;
 mod cluster;
+mod key_proof;
 mod roster;
 
 use std::fs;
