@@ -24,6 +24,8 @@ const ASSUMED_RATE: f64 = 16_384.0;
 const MIN_SHARE: f64 = 0.25;
 /// The share of its target from which a backlog keeps DA saturated.
 const SATURATED_SHARE: f64 = 0.75;
+/// The number of submissions after which saturation is no accident.
+const SATURATED_RUN: u64 = 2;
 /// Every block has room for about a header's size, which holds a few transfers.
 const MIN_BLOCK_BYTES: f64 = 512.0;
 const MAX_SAMPLES: usize = 16;
@@ -97,8 +99,10 @@ pub(super) struct Rule {
     busy: (f64, f64),
     /// Newest first.
     samples: VecDeque<Sample>,
-    /// The number of consecutive submissions that left DA saturated, and the lowest backlog that they left.
-    saturated: Option<(u32, f64)>,
+    /// The number of consecutive submissions that left DA saturated.
+    saturated: u64,
+    /// The number of the last of these during which the backlog grew.
+    growing: u64,
     limit: Option<Limit>,
 }
 
@@ -114,7 +118,8 @@ impl Rule {
             flight: None,
             busy: (f64::NEG_INFINITY, 0.0),
             samples: VecDeque::new(),
-            saturated: None,
+            saturated: 0,
+            growing: 0,
             limit: None,
         }
     }
@@ -122,7 +127,8 @@ impl Rule {
     /// Continues after a restart. The blocks of the last recorded submission had `bytes`, and spanned the time `took`.
     pub(super) fn resume(&mut self, bytes: f64, took: f64) {
         self.samples.push_front(Sample { bytes, took });
-        self.saturated = self.is_saturated(self.pending, self.measured_rate()).then_some((2, self.pending));
+        self.saturated =
+            if self.is_saturated(self.pending, self.measured_rate()) { SATURATED_RUN } else { 0 };
     }
 
     /// Advances the time. The following events happen at `now`.
@@ -156,7 +162,7 @@ impl Rule {
         if self.flight.is_none() && !self.blocks.is_empty() {
             self.flight = Some(Flight { began: self.now, pending: self.pending });
             if self.now - self.busy.1 > self.period / PERIOD_DA_BLOCKS {
-                (self.busy.0, self.saturated) = (self.now, None);
+                (self.busy.0, self.saturated, self.growing) = (self.now, 0, 0);
             }
         }
     }
@@ -172,28 +178,30 @@ impl Rule {
         self.samples.push_front(Sample { bytes, took: (self.now - flight.began).max(0.001) });
         self.fit_period();
         let (rate, growth) = (self.measured_rate(), self.pending - flight.pending);
-        let (run, lowest) = self.saturated.unwrap_or((0, self.pending));
-        self.saturated = (self.is_saturated(self.pending, rate) && growth > -bytes / 2.0)
-            .then_some((run.saturating_add(1), lowest.min(self.pending)));
+        let is_saturated = self.is_saturated(self.pending, rate) && growth > -bytes / 2.0;
+        self.saturated = if is_saturated { self.saturated + 1 } else { 0 };
+        self.growing = if is_saturated && growth > 0.0 { self.growing + 1 } else { 0 };
+        // An outage or a higher latency raises the backlog once, and by chance again. A lack of throughput keeps
+        // raising it. Near the pause there is no time to tell them apart.
+        let is_near_pause =
+            self.pending > (self.best_rate() * self.bounds.max_lag / 4.0).min(self.bounds.max_bytes / 2.0);
         if let Some(limit) = &mut self.limit {
             limit.rate = rate;
-        } else if self.saturated.is_some() && growth > 0.0 && self.pending > 1.5 * lowest && self.is_late() {
-            // An outage or a higher latency raises the backlog once. Only a lack of throughput raises it again.
+        } else if self.growing >= (if is_near_pause { 2 } else { 4 }) && self.is_late() {
             self.begin_limit(rate);
         }
     }
 
     /// Returns whether the size of the queue decides if DA is the limit.
     pub(super) fn needs_queue(&self) -> bool {
-        self.limit.is_none() && self.flight.is_some() && self.saturated.is_some_and(|(run, _)| run >= 2)
+        self.limit.is_none() && self.flight.is_some() && self.saturated >= SATURATED_RUN
     }
 
     /// Records the size of the queue. A backlog does not grow under a limit, so a member that has missed the limit's
     /// start recognises it by the transactions that wait.
     pub(super) fn queued(&mut self, bytes: f64) {
-        let rate = self.measured_rate();
-        if self.needs_queue() && bytes > MIN_BACKLOG_BYTES.max(rate * self.period) {
-            self.begin_limit(rate);
+        if self.needs_queue() && bytes > MIN_BACKLOG_BYTES.max(self.best_rate() * self.period) {
+            self.begin_limit(self.measured_rate());
         }
     }
 
@@ -214,8 +222,7 @@ impl Rule {
     /// Returns DA's presumed rate if blocks outrun it so far that the end of the submission would come too late.
     fn rate_in_surge(&self) -> Option<f64> {
         let (flight, (_, oldest, _)) = (self.flight.filter(|_| self.is_late())?, self.blocks.front()?);
-        let rates = self.samples.iter().take(3).map(|sample| sample.bytes / sample.took);
-        let rate = rates.fold(ASSUMED_RATE, f64::max);
+        let rate = self.best_rate();
         let is_surge = self.pending > 2.0 * rate * (self.now - oldest + self.bounds.block_time);
         let is_outrun = self.pending > 2.0 * self.in_flight(flight);
         (is_surge && (is_outrun || self.pending > rate * self.bounds.max_lag / 3.0)).then_some(rate)
@@ -251,6 +258,11 @@ impl Rule {
             }
         }
         if took > 0.0 { bytes / took } else { ASSUMED_RATE }
+    }
+
+    /// Returns the best recent rate, which an outage does not lower.
+    fn best_rate(&self) -> f64 {
+        self.samples.iter().take(5).map(|sample| sample.bytes / sample.took).fold(ASSUMED_RATE, f64::max)
     }
 
     fn in_flight(&self, flight: Flight) -> f64 {

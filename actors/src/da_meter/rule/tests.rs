@@ -167,3 +167,12 @@ fn a_restarted_member_recognises_the_limit_by_its_queue() {
         assert_eq!(rule.decide().map(|budget| budget.da_rate), expected);
     }
 }
+
+#[test]
+fn an_outage_after_a_slow_submission_starts_no_limit() {
+    let mut model = Model { tx_bytes: 200.0, ..Model::new(CELESTIA) };
+    for (seconds, latency) in [(60.0, 3.0), (13.0, 12.0), (61.0, 60.0), (60.0, 3.0)] {
+        let seen = model.run(seconds, 5e4, 1e9, latency);
+        assert!(seen.limited <= 0.0, "{latency}: {seen:?}");
+    }
+}
