@@ -39,8 +39,8 @@ baton() {
     command baton "$@"
 }
 
-declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the' [restore]='waiting: '
-    [replace]='wait until' [upgrade]='^.2/')
+declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the'
+    [restore]='waiting: \|with the plan' [replace]='wait until' [upgrade]='^.2/')
 has_printed() { grep -qs "$1" "$2" || ! kill -0 "$3" 2>/dev/null; }
 sh() {
     local name=${1#cluster/} began=$SECONDS pid
