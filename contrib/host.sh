@@ -65,7 +65,10 @@ case $verb in
                     case $name in "" | *[!A-Za-z0-9_]*) ;; *) export "$name=$value" ;; esac
                 done </etc/baton.env
             fi
-            if [ -e /etc/baton.passphrase ]; then exec </etc/baton.passphrase; export BATON_SIGNER_PASSPHRASE_FILE=-; fi
+            if [ -e /etc/baton.passphrase ]; then
+                exec </etc/baton.passphrase; export BATON_SIGNER_PASSPHRASE_FILE=-
+                if [ "${1:-}" = doctor ]; then set -- "$@" --signer.passphrase_file -; fi
+            fi
             exec setpriv --reuid baton --regid baton --init-groups baton "$@"' "$@" </dev/null
         ;;
     state)

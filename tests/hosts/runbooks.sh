@@ -65,7 +65,8 @@ runbook() {
     . <(awk '/^```$/ && open { exit } open; /^```sh$/ { open = 1 }' "${guide%/*}/$1")
 }
 refuses() { # text of the refusal, command...
-    local said
+    local - said
+    set +x
     if said=$("${@:2}" 2>&1); then echo "not refused: ${*:2}" >&2 && return 1; fi
     grep -E "$1" <<<"$said" || { echo "another refusal: $said" >&2 && return 1; }
 }
@@ -94,26 +95,26 @@ lose() { # hosts
 
 # Stands in for a multisig, which sends the call some time after the script has printed it.
 send_printed_call() {
-    until grep -qs 'send this call' rotate.out; do sleep 1; done
-    baton keys rotate "$(awk '/send this call/ { print $5 }' rotate.out)" --key-file admin.key \
+    until grep -qs 'send this call for' rotate.out; do sleep 1; done
+    baton keys rotate "$(awk '/send this call for/ { print $5 }' rotate.out)" --key-file admin.key \
         --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332
 }
 
 old_secrets_open_nothing() {
     local host key
     for host in node{1..4} node6; do
-        refuses '' grep -rF -e "$(field pub_key <before/chain/config/signer.json)" -f before/chain/passphrase \
+        refuses '^$' grep -rF -e "$(field pub_key <before/chain/config/signer.json)" -f before/chain/passphrase \
             "$STAGE/$host"/{etc/baton.*,var/lib/baton/config}
-        refuses '' grep -E 'trusted_|rotated_address|catchup_timeout:' "$STAGE/$host/var/lib/baton/config/evnode.yaml"
+        refuses '^$' grep -E 'trusted_|rotated_address|catchup_timeout:' "$STAGE/$host/var/lib/baton/config/evnode.yaml"
     done
     key=$(cd cluster/chain && echo config/keys/*)
     baton keys status | grep "^proposer  *${key##*/}"
-    refuses passphrase baton keys export --home cluster/chain --signer.signer_path "$key" --signer.passphrase_file before/chain/passphrase
+    refuses 'wrong passphrase' baton keys export --home cluster/chain --signer.signer_path "$key" --signer.passphrase_file before/chain/passphrase
     # The clients trust the current authority, so that it is the members that refuse.
     cp cluster/ca/ca.pem before/operators/bob
-    refuses 'revoked|certificate' baton pause --remote 10.0.0.1:7332 --remote-tls before/operators/bob
-    cp cluster/ca/ca.pem "$STAGE/node5/var/lib/baton/config/tls"
-    refuses 'revoked|refuses the connection' sh before/host.sh node5 baton doctor
+    refuses 'is revoked|UnknownCA' baton pause --remote 10.0.0.1:7332 --remote-tls before/operators/bob
+    cat cluster/ca/ca.pem >>"$STAGE/node5/var/lib/baton/config/tls/ca.pem"
+    refuses 'node1 .* refuses the connection' sh before/host.sh node5 baton doctor
     [ "$(baton cluster roster | grep '^revoke' | xargs)" = 'revoke bob revoke node5' ]
 }
 
@@ -128,6 +129,7 @@ worst_day() {
 
     (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
     runbook keys.md
+    grep 'send this calldata to 0x' rotate.out
     . cluster/operators/alice/env
     has_voters node{1..4} node6
     old_secrets_open_nothing

@@ -127,10 +127,13 @@ impl Run<'_> {
         this_thread().ok()?.block_on(drill::status(&self.node(host).dial(table::RPC_ADDRESS)?)).ok()
     }
 
-    /// Ends a wait for a node that has exited for good.
+    /// Ends a wait for a node that systemd does not start again.
     fn check_alive(&self, host: &str) -> Result<(), ExitError> {
         match self.on(host, &["state"])?.trim() {
-            "running" | "starting" => Ok(()),
+            "running" => Ok(()),
+            "starting" => {
+                Err(ExitError::retry_later(format!("{host} is starting: see `journalctl -u baton` there")))
+            }
             _ => Err(ExitError::other(format!("{host} has stopped: see `journalctl -u baton` there"))),
         }
     }

@@ -121,7 +121,13 @@ impl Run<'_> {
             }
             Some(file) => self.patiently(|| self.send(&address, file, args))?,
             None => {
-                let call = self.patiently(|| self.rotate_on_member(&address, "--calldata"))?;
+                // The recipient and the admin are on stderr.
+                let call = self.patiently(|| {
+                    let member = self.status()?.node;
+                    let mut command =
+                        self.command(&member, &["baton", "keys", "rotate", &address, "--calldata"]);
+                    output(&member, command.stderr(Stdio::inherit()))
+                })?;
                 if !call.is_empty() {
                     print(&format!("  send this call for {new} from the proposer admin's account:\n{call}"))?;
                 }
