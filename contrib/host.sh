@@ -40,7 +40,7 @@ copy_program() {
         sync $new; mv $new /usr/local/bin/baton' "$sum" <"$program"
 }
 
-# Prints the warnings, or everything after a failure. An interrupted run may still hold the lock.
+# Prints the warnings, or the causes of a failure. An interrupted run may still hold the lock.
 install_with() { # variables of a restore, flags of install.sh
     copy_program
     tar -C "$from" -cf - . | remote '
@@ -51,7 +51,7 @@ install_with() { # variables of a restore, flags of install.sh
         if said=$(sh $d/install.sh "$@" 2>&1); then
             printf "%s\n" "$said" | grep -i "^warn" | grep -v "is not reachable" || true
         else
-            code=$?; printf "%s\n" "$said" >&2; exit $code
+            code=$?; printf "%s\n" "$said" | sed "/^ok /d" >&2; exit $code
         fi' "$@"
 }
 

@@ -90,7 +90,7 @@ impl Run<'_> {
     }
 
     fn install(&self, host: &str, words: &[&str]) -> Result<(), ExitError> {
-        let findings = self.patiently(|| self.on(host, words))?;
+        let findings = self.patiently(|| output(host, self.command(host, words).stderr(Stdio::inherit())))?;
         findings.lines().for_each(|line| note(&format!("  {line}")));
         Ok(())
     }

@@ -15,7 +15,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time between two reports of the reason for a wait.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Runs a command, and returns its stdout. An error has the command's exit code, and its output unless that asks for a retry.
+/// Runs a command, and returns its stdout. An error has the command's exit code, and the last line of its stderr.
 pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitError> {
     let output =
         command.output().map_err(|error| ExitError::other(format!("cannot run {command:?}: {error}")))?;
@@ -26,9 +26,8 @@ pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitE
         codes.into_iter().find(|code| output.status.code() == Some(*code as i32)).unwrap_or(ExitCode::Other);
     let text = match code {
         ExitCode::Clean => return Ok(stdout.into_owned()),
-        _ if stderr.is_empty() => output.status.to_string(),
-        ExitCode::RetryLater => stderr.lines().next_back().unwrap_or_default().to_owned(),
-        _ => format!("{stdout}{stderr}"),
+        _ if stderr.is_empty() => format!("failed ({})", output.status),
+        _ => stderr.lines().next_back().unwrap_or_default().to_owned(),
     };
     Err(ExitError::new(code, format!("{place}: {}", text.trim().trim_start_matches("baton: "))))
 }
