@@ -107,13 +107,20 @@ impl Run<'_> {
             if !may_be_needed || self.on(host, &["state"])?.trim() != "running" {
                 return Ok(());
             }
+            let members = self.query::<Status>(host, "cluster")?.members;
             // A restored node is the only voter, and a new one knows none.
-            if self.query::<Status>(host, "cluster")?.members.iter().filter(|line| line.voter).count() > 1 {
-                self.wait(host, "--can-stop").map_err(|error| {
-                    ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))
-                })?;
+            if members.iter().filter(|line| line.voter).count() <= 1 {
+                return Ok(());
             }
-            Ok(())
+            let verdict = match seats::relies_on_stolen(&members, &self.plan.stolen, host) {
+                true => {
+                    Err(ExitError::usage(format!("the chain stops without {host}: add a host to the plan")))
+                }
+                false => self.wait(host, "--can-stop"),
+            };
+            verdict.map_err(|error| {
+                ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))
+            })
         })?;
         self.start(host)
     }

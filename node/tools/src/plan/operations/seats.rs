@@ -1,5 +1,7 @@
 //! Decides which change brings the members closer to the plan. The leader still checks each one.
 
+use std::collections::BTreeSet;
+
 use baton_ports::health::MIN_SILENCE;
 
 use crate::admin::status::Line;
@@ -11,6 +13,17 @@ const MIN_VOTERS: usize = 3;
 /// Returns whether a member reports, and has no obstacle.
 pub(super) fn is_fit(line: &Line) -> bool {
     line.told_ms_ago.is_some_and(|ms| u128::from(ms) <= MIN_SILENCE.as_millis()) && line.obstacles().is_none()
+}
+
+/// Returns whether the voters other than `host` need a stolen one for a majority. That voter still counts as connected
+/// for some seconds after its revocation.
+pub(super) fn relies_on_stolen(members: &[Line], stolen: &BTreeSet<String>, host: &str) -> bool {
+    let voters = members.iter().filter(|line| line.voter);
+    let (lost, left): (Vec<&Line>, Vec<&Line>) = voters
+        .clone()
+        .filter(|line| line.name != host)
+        .partition(|line| stolen.contains(&line.name.to_lowercase()));
+    !lost.is_empty() && left.len() <= voters.count() / 2
 }
 
 /// Returns the members that the plan lacks.
@@ -64,6 +77,17 @@ pub(super) fn next<'a>(plan: &Plan, members: &'a [Line], skipped: &[String]) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stolen_voter_does_not_cover_a_restart() {
+        let members = ["x", "a", "b", "c", "d"].map(|name| Line {
+            name: name.to_owned(),
+            voter: true,
+            ..Line::default()
+        });
+        let stolen = BTreeSet::from(["x".to_owned()]);
+        assert!(relies_on_stolen(&members[..3], &stolen, "a") && !relies_on_stolen(&members, &stolen, "a"));
+    }
 
     #[test]
     fn votes_go_to_planned_hosts_and_then_to_spares() {
