@@ -17,7 +17,7 @@ use baton_storage::Store;
 use tracing::debug;
 
 use super::Supervisor;
-use super::peers::Moment;
+use super::peers::{Moment, Times};
 
 /// Duration of a round, unless the block time is longer.
 const MIN_ROUND: Duration = Duration::from_secs(1);
@@ -69,8 +69,7 @@ impl Series {
 #[derive(Debug, Default)]
 struct Watch {
     block_time: Duration,
-    /// The time for a sync or a round trip above which this member's vote may come too late for an election.
-    vote_limit: Option<Duration>,
+    raft: Times,
     series: [Series; Step::ALL.len()],
     /// The total time for which this node has owed a block.
     due_for: Duration,
@@ -119,8 +118,14 @@ impl Watch {
             let (series, is_known) = (&self.series[step as usize], self.slow == Some(step));
             let time = if is_known { series.high() } else { series.low() }?;
             let limit = if is_known || self.is_late() { self.block_time / 8 } else { self.block_time };
-            let vote_limit = self.vote_limit.filter(|_| matches!(step, Step::Disk | Step::Link));
-            let limit = vote_limit.map_or(limit, |it| limit.min(if is_known { it / END_RATIO } else { it }));
+            // A vote must be synced within an election, and a heartbeat acknowledged within one interval.
+            let for_raft =
+                |timeout: Duration| limit.min(timeout * 3 / 4 / if is_known { END_RATIO } else { 1 });
+            let limit = match step {
+                Step::Disk => for_raft(self.raft.election_min),
+                Step::Link => for_raft(self.raft.heartbeat),
+                _ => limit,
+            };
             (time >= limit.max(MIN_SLOW_STEP)).then_some((step, time))
         })
     }
@@ -178,11 +183,7 @@ impl Supervisor {
     #[must_use]
     pub fn pacing(mut self, block_time: Duration, store: Store, survey: Recipient<SurveyStepTimes>) -> Self {
         self.pace = Some(Pace {
-            watch: Watch {
-                block_time,
-                vote_limit: Some(self.config.times.election_min * 3 / 4),
-                ..Watch::default()
-            },
+            watch: Watch { block_time, raft: self.config.times, ..Watch::default() },
             survey,
             store,
             last_tick: (0, Moment::ZERO),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_storage::memory::Keep;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::history::Tuning;
@@ -240,7 +241,7 @@ fn history(seed: u64, has_spare: bool) {
         let lost = ward.victim(rng);
         ward.note_reasons();
         ward.note(&format!("n{lost} is lost"));
-        ward.cluster.kill(lost);
+        ward.cluster.crash(lost, if rng.random_bool(0.5) { Keep::All } else { Keep::None });
         ward.recover("the loss of another voter");
     }
     ward.discharge();
@@ -248,12 +249,41 @@ fn history(seed: u64, has_spare: bool) {
 
 #[test]
 fn the_chain_recovers_beside_a_sick_minority() {
-    listed_seeds("sick", Ailment::KINDS, |seed| cluster_run(seed, |seed| history(seed, false)));
+    listed_seeds("sick", 4, |seed| cluster_run(seed, |seed| history(seed, false)));
 }
 
 #[test]
 fn with_a_spare_the_chain_then_survives_another_loss() {
-    listed_seeds("sick_with_spare", Ailment::KINDS, |seed| cluster_run(seed, |seed| history(seed, true)));
+    listed_seeds("sick_with_spare", 3, |seed| cluster_run(seed, |seed| history(seed, true)));
+}
+
+/// In a random history, a grave ailment or a restart often moves the lead before a subtle ailment matters.
+#[test]
+fn each_ailment_alone_costs_the_lead() {
+    use Ailment::{NoFunds, SlowDisk, SlowEngine, SlowLink, SlowSigner};
+    for ailment in [SlowDisk(140), SlowEngine(60), SlowSigner(300), SlowLink(55), NoFunds] {
+        cluster_run(1, move |seed| {
+            let mut ward = Ward::start(seed, 3, None, false, 1);
+            ward.infect(0, ailment);
+            ward.recover("the sickness");
+            assert_ne!(ward.cluster.leader(), Some(0), "{ailment:?}");
+        });
+    }
+}
+
+/// These voters keep the block time, but no stable leader could be elected with them.
+#[test]
+fn a_voter_too_slow_for_rafts_timeouts_is_replaced() {
+    for ailment in [Ailment::SlowLink(21), Ailment::SlowDisk(300)] {
+        cluster_run(1, move |seed| {
+            let mut ward = Ward::start(seed, 3, None, true, 5);
+            ward.infect(1, ailment);
+            ward.recover("the sickness");
+            assert!(ward.cluster.votes(3) && !ward.cluster.votes(1), "{ailment:?}");
+            ward.cluster.kill(0);
+            ward.recover("the loss of the leader");
+        });
+    }
 }
 
 /// All machines are too slow for the block time, and their speeds vary independently, as under a heavy load.
