@@ -112,7 +112,10 @@ async fn has_final_header(
     };
     match DaReader::direct(layer, &[headers], REPLY_WITHIN).without_retries().block(place).await {
         Ok(blobs) => Ok(Some(blobs.iter().any(|blob| is_header(&blob.data, &header)))),
-        Err(DaError::FromTheFuture(_)) => Ok(Some(false)),
+        // The DA node may only lag, which is no reason to move the chain.
+        Err(DaError::FromTheFuture(_)) => Err(DaError::NotSent(format!(
+            "the DA node has not reached block {place}, which has the chain's last final header"
+        ))),
         Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(None),
         Err(error) => Err(error),
     }

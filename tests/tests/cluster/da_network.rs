@@ -179,6 +179,26 @@ fn an_older_chain_records_the_network_with_its_header() {
 }
 
 #[test]
+fn a_da_node_that_may_only_lag_starts_no_move() {
+    cluster_run(1, |_| {
+        let (mut cluster, networks) = start(1, None, ClusterPlan::default());
+        (0..400).for_each(|_| cluster.machine(0).ledger.make_block());
+        cluster.reach(15);
+        cluster.kill(0);
+        networks.ids.set(Some(DEVELOPMENT));
+        networks.on_second[0].set(true);
+        cluster.restart(0);
+        cluster.pass(SECOND * 12);
+        assert_eq!(cluster.reader(0).da_network(), Ok(None));
+        assert_unused(&networks);
+
+        let all = baton_messages::cluster::Repost { from: Height(1), to: Height(u64::MAX) };
+        cluster.ask(0, async move |node| node.ports().repost.send(all).await).unwrap().unwrap().unwrap();
+        finalize_on(&mut cluster, DEVELOPMENT[1]);
+    });
+}
+
+#[test]
 fn another_network_confirms_no_tip() {
     cluster_run(1, |_| {
         let (mut cluster, networks) = start(1, Some(PUBLIC), ClusterPlan::default());
