@@ -180,7 +180,7 @@ impl DaMeter {
         limit
     }
 
-    /// Reports the limit until it has ended. The timer also ends it on a lazy chain, whose log may stand still.
+    /// Reports the limit until it has ended. The timer also ends it on a lazy chain, whose log may be idle.
     fn report(&mut self, ctx: &mut Context<Self>) {
         let limit = self.limit();
         self.is_reporting = limit.is_some();

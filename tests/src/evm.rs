@@ -31,6 +31,8 @@ use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
+#[doc(hidden)]
+pub use self::pools::pass;
 use crate::app::{Sender, SimApp, SimPools};
 use crate::history::{Form, History, Limits, add_late_full_node};
 

@@ -137,8 +137,11 @@ impl Rule {
         let Some(mut limit) = self.limit else { return };
         let allowed = self.allowed_rate(limit.rate);
         let most = allowed * (2.0 * self.bounds.block_time).max(0.5);
-        limit.credit = (limit.credit + allowed * passed).min(most);
-        limit.slack += if self.is_saturated(self.backlog(limit.rate), limit.rate) { -passed } else { passed };
+        let is_saturated = self.is_saturated(self.backlog(limit.rate), limit.rate);
+        // A debt ends when DA has room. One from before a fall of the rate could otherwise never be repaid.
+        let credit = if is_saturated { limit.credit } else { limit.credit.max(0.0) };
+        limit.credit = (credit + allowed * passed).min(most);
+        limit.slack += if is_saturated { -passed } else { passed };
         // While the rate still rises, DA has room because of the budget, and not for lack of demand.
         if limit.slack <= 0.0 || limit.rate > 1.1 * limit.tight_rate {
             (limit.slack, limit.tight_rate) = (0.0, limit.rate);
@@ -182,11 +185,12 @@ impl Rule {
         self.saturated = if is_saturated { self.saturated + 1 } else { 0 };
         self.growing = if is_saturated && growth > 0.0 { self.growing + 1 } else { 0 };
         // An outage or a higher latency raises the backlog once, and by chance again. A lack of throughput keeps
-        // raising it. Near the pause there is no time to tell them apart.
+        // raising it. Near the pause there is no time to distinguish them.
         let is_near_pause =
             self.pending > (self.best_rate() * self.bounds.max_lag / 4.0).min(self.bounds.max_bytes / 2.0);
         if let Some(limit) = &mut self.limit {
-            limit.rate = rate;
+            // The newest submission shows a rise first. It may also be an outlier.
+            limit.rate = (bytes / self.samples[0].took).clamp(rate, 2.0 * rate);
         } else if self.growing >= (if is_near_pause { 2 } else { 4 }) && self.is_late() {
             self.begin_limit(rate);
         }
@@ -235,25 +239,29 @@ impl Rule {
         self.pending > MIN_BACKLOG_BYTES && (waited >= grace || self.pending > self.bounds.max_bytes / 2.0)
     }
 
-    /// Lengthens the period if DA's latency fills it, which shows in smaller submissions that take just as long.
+    /// Lengthens the period if DA's latency exceeds it, which shows in smaller submissions that take just as long.
     /// A shorter period would shrink the blocks for nothing.
     fn fit_period(&mut self) {
-        let (Some(new), Some(old)) = (self.samples.front(), self.samples.get(2)) else { return };
-        let times = || self.samples.iter().take(3).map(|sample| sample.took);
-        let (shortest, longest) = (times().fold(f64::INFINITY, f64::min), times().fold(0.0, f64::max));
-        let is_small = new.bytes < (0.75 * old.bytes * new.took / old.took).max(2.0 * MIN_TARGET_BYTES);
-        if self.limit.is_some() && is_small && shortest > (0.75 * self.period).max(0.6 * longest) {
-            self.period = self.bounds.period(2.0 * shortest);
+        let Some(new) = self.samples.front() else { return };
+        let is_alike =
+            |old: &&Sample| old.took > self.period && old.took.min(new.took) > 0.7 * old.took.max(new.took);
+        let has_shrunk = |old: &Sample| {
+            new.bytes < (0.75 * old.bytes * (new.took / old.took).min(1.0)).max(2.0 * MIN_TARGET_BYTES)
+        };
+        let longest = self.samples.iter().take(3).map(|sample| sample.took).fold(0.0, f64::max);
+        if self.limit.is_some() && self.samples.iter().take_while(is_alike).skip(2).any(has_shrunk) {
+            self.period = self.bounds.period(2.0 * new.took);
         } else if PERIOD_DA_BLOCKS * longest < self.period {
             self.period = self.bounds.period(PERIOD_DA_BLOCKS * longest);
         }
     }
 
-    /// Returns the rate of the latest submissions that together took half a period.
+    /// Returns the rate of the latest submissions that together took half a period. They are at least two, because a
+    /// large and a small one can alternate, and each would then reinforce the pattern.
     fn measured_rate(&self) -> f64 {
         let (mut bytes, mut took) = (0.0, 0.0);
-        for sample in &self.samples {
-            if took < self.period / 2.0 {
+        for (index, sample) in self.samples.iter().enumerate() {
+            if index < 2 || took < self.period / 2.0 {
                 (bytes, took) = (bytes + sample.bytes, took + sample.took);
             }
         }

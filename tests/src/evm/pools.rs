@@ -224,7 +224,7 @@ impl Pools {
 }
 
 /// Like `Cluster::pass`, but skips idle time.
-pub(super) fn pass(cluster: &mut Cluster, time: Duration) {
+pub fn pass(cluster: &mut Cluster, time: Duration) {
     let until = cluster.elapsed() + time;
     while cluster.elapsed() < until {
         cluster.run_until(until);

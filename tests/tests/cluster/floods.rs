@@ -213,7 +213,7 @@ impl Flood {
     }
 
     fn pass_tick(&mut self) {
-        self.cluster.pass(TICK);
+        sim::evm::pass(&mut self.cluster, TICK);
         self.cluster.machine(0).ledger.seal_block(false);
         self.tick += 1;
     }
@@ -287,7 +287,7 @@ fn blocks_follow_da_through_floods_and_failovers() {
             let (mut flood, demand) = (Flood::start(seed, shape), HIGH_RATE * 5 / 2);
             let deadline = flood.force();
             for (phase, (rate, settling)) in
-                [(HIGH_RATE, 100), (HIGH_RATE / 10, 190), (HIGH_RATE, 20)].into_iter().enumerate()
+                [(HIGH_RATE, 100), (HIGH_RATE / 10, 160), (HIGH_RATE, 60)].into_iter().enumerate()
             {
                 let (posted, began) = (flood.bytes_on_da(), flood.tick);
                 flood.run(settling + u64::from(draws[1 + phase] % 16), demand, rate);

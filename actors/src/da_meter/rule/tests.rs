@@ -147,7 +147,7 @@ fn a_surge_that_da_takes_is_not_limited() {
 
 #[test]
 fn a_high_latency_does_not_empty_the_blocks() {
-    for latency in [8.0, 11.0, 13.0, 14.0, 20.0, 50.0] {
+    for latency in (5..20).chain([26, 35, 50]).map(f64::from) {
         let mut model = Model { tx_bytes: 200.0, ..Model::new(CELESTIA) };
         model.run(200.0, 3e6, 1e9, 2.6);
         model.run(40.0 * latency, 3e6, 1e9, latency);

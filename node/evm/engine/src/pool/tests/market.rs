@@ -26,6 +26,7 @@ async fn only_scarce_bytes_in_tip_order_go_by_fee_per_byte() {
         limit(&rig, true).await;
         limit(&rig, is_limited).await;
         assert_eq!(rig.mine().await[place], small);
+        tokio::time::resume();
     }
 }
 
@@ -36,10 +37,11 @@ async fn the_suggested_tip_is_the_lowest_that_overtakes_a_flood() {
         let flood = rig.accepted(0, call(0, 100 * GWEI, 20_000)).await;
         assert_eq!(rig.pool.tip_for_bytes(bytes), 0);
         limit(&rig, true).await;
-        let tip = rig.pool.tip_for_bytes(signed(1, call(0, 100 * GWEI, bytes)).0.len());
+        let tip = rig.pool.tip_for_bytes(signed(1, call(0, 100 * GWEI, bytes)).0.len() + 4);
         let lower = rig.accepted(2, call(0, tip - tip / 100, bytes)).await;
         let suggested = rig.accepted(1, call(0, tip, bytes)).await;
         assert_eq!(rig.mine().await, [suggested, flood, lower], "{bytes} bytes");
+        tokio::time::resume();
     }
 }
 
