@@ -280,6 +280,9 @@ impl Reading {
             debug!(%error, next, "cannot continue to read DA yet: retrying");
         } else {
             warn!(%error, next, "cannot read DA: retrying");
+        }
+        // The cause can change: a DA node that was away may return on another network.
+        if let Error::Da(error) = error {
             self.links.state.do_send(RetrievalChanged { trouble: Some(error.to_string()) });
         }
         (self.checked, self.head, self.polls) = (false, None, false);
