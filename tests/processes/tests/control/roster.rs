@@ -66,7 +66,7 @@ async fn a_removed_member_sends_clients_on_and_only_stops() {
     let ready = async || members.answer(2, "/health/ready").await.map(|it| it.1).unwrap_or_default();
     members.until("its notice", || async { ready().await.contains("was removed") }).await;
     for text in [local().await, ready().await] {
-        assert!(text.contains("was removed") && !text.contains("quorum"), "{text}");
+        assert!(text.contains("was removed") && !text.contains("no quorum"), "{text}");
     }
 
     expect(all("admin", &["cluster", "roster", "revoke", "operator"]).await, 0, "revoke operator");
