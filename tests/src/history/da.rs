@@ -81,7 +81,7 @@ pub struct DaHistory {
     /// Time from the mark of the DA nodes' faults to the chain's continuation, and from there to the members' return.
     pub(crate) before: u64,
     pub(crate) after: u64,
-    /// The network halts when the members return, and is then congested.
+    /// The network halts when the members return, and is then congested. So it is before the faults, for half as long.
     pub(crate) halt: u64,
     congestion: u64,
 }
@@ -120,7 +120,7 @@ impl DaHistory {
             before: rng.pick(&[0, 8, 60, 300]),
             after: rng.pick(&[2, 40, 300]),
             halt: rng.pick(&[0, 0, 4, 20]),
-            congestion: rng.pick(&[0, 0, 4, 12]),
+            congestion: rng.pick(&[0, 0, 4, 24]),
         }
     }
 

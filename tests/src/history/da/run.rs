@@ -59,6 +59,12 @@ impl<'a> Run<'a> {
     pub(super) fn go(&mut self) -> BTreeSet<String> {
         let history = self.history;
         self.sim.cluster.submit(self.machines[0], "key=value");
+        for _ in 0..history.congestion / 2 {
+            self.sim.run_halted();
+            if self.sim.seal(true) {
+                self.reach("Expiry");
+            }
+        }
         if history.has_short_log && matches!(history.plot, Plot::PowerCut | Plot::OldDisks) {
             self.sim.cluster.kill(self.machines[1]);
         }
