@@ -288,10 +288,9 @@ impl Sources {
     /// that this node's log lacks. `known` is the last search's header, whose member may be gone.
     pub(super) async fn search_members(&self, members: &[MemberTip], known: Option<HeaderSeen>) -> Search {
         let (mut search, end) = (Search::default(), log_end(&self.store));
+        let members = if planted(Mutation::DeafToEvidence) { &[][..] } else { members };
         let shown = || members.iter().filter_map(|member| member.evidence.as_ref());
-        let headers = shown()
-            .filter_map(|evidence| evidence.header.clone())
-            .filter(|_| !planted(Mutation::DeafToEvidence));
+        let headers = shown().filter_map(|evidence| evidence.header.clone());
         for seen in headers.map(|signed| HeaderSeen::new(signed, "a member".to_owned())).chain(known.clone())
         {
             let Ok(finding) = self.examine(&seen.signed).await else {
