@@ -110,7 +110,7 @@ pub struct Engine {
     health: Health,
     patience: Patience,
     timed: Option<Recipient<StepTimed>>,
-    /// The duration of the last build since a block was executed.
+    /// The part of the last build that followers repeat, until its block is executed.
     built_in: Duration,
     /// Number of calls begun.
     calls: u64,

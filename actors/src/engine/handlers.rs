@@ -67,6 +67,7 @@ impl Handler<BuildBlock> for Engine {
             (engine, answer.and_then(|built| check_count(&built.statuses, tx_count).map(|()| built)))
         };
         let end = |this: &mut Self, ctx: &mut Context<Self>, answer: &Answer<Built>| {
+            this.built_in = this.built_in.mul_f64(answer.as_ref().map_or(0.0, repeated_share));
             if answer.as_ref().is_ok_and(|built| built.is_executed) {
                 this.begin_finishing_build(ctx);
             }
@@ -86,6 +87,16 @@ impl Engine {
         // The call is queued at once, and runs although its result is not awaited.
         drop(self.queue_call(ctx, "finish_build", no_lookup, call, unchanged));
     }
+}
+
+/// Returns the share of a build that the followers repeat. The rest, such as the work on a flood of invalid
+/// candidates, would burden any leader, and must not make this one look slow.
+fn repeated_share(built: &Built) -> f64 {
+    let tried =
+        built.statuses.iter().filter(|it| !matches!(it, FilterStatus::Postpone | FilterStatus::Later));
+    let included =
+        tried.clone().filter(|it| !matches!(it, FilterStatus::Remove | FilterStatus::Hold)).count();
+    if built.is_executed { included as f64 / tried.count().max(1) as f64 } else { 0.0 }
 }
 
 /// Checks that the engine returned one status per transaction.
@@ -199,5 +210,19 @@ impl Handler<SubmitTxs> for Engine {
         let answer = self.queue_call(ctx, super::SUBMIT, no_lookup, call, unchanged);
         let refused = |error: EngineError| Err(SubmitError::NotReady(error.to_string()));
         Box::pin(answer.map(move |answer| answer.unwrap_or_else(refused)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_included_candidates_count_towards_the_engines_time() {
+        use FilterStatus::{Hold, Later, Remove};
+        let statuses = vec![FilterStatus::Ok, Remove, Remove, Hold, Later];
+        assert_eq!(repeated_share(&Built { statuses: statuses.clone(), is_executed: true }), 0.25);
+        assert_eq!(repeated_share(&Built { statuses, is_executed: false }), 0.0);
+        assert_eq!(repeated_share(&Built { statuses: vec![], is_executed: true }), 0.0);
     }
 }

@@ -9,7 +9,7 @@ use crate::members::denial::Denial;
 use crate::members::question;
 use crate::members::shared::ClusterState;
 
-/// Timeout of a request, which must also cross a slow link.
+/// Timeout of a request, which must cross a slow link, and end before the supervisor's `reply_within`.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn survey(shared: &ClusterState) -> Vec<StepTimes> {
