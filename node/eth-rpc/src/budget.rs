@@ -65,7 +65,9 @@ impl Work {
             Self::ParityTrace => {
                 "page trace_filter with after and count, use ots_getInternalOperations, omit vmTrace"
             }
-            Self::Proof => "request a more recent block, use a node with eth.proof_checkpoints",
+            Self::Proof => {
+                "request a more recent block, use a node with closer checkpoints (eth.proof_changes)"
+            }
             Self::Search => "request a smaller page",
             Self::BlockTrace => {
                 "trace each transaction with debug_traceTransaction, use a cheaper tracer or ots_getInternalOperations"

@@ -30,6 +30,7 @@ async fn proofs(flag: &str) -> (Value, Result<Value, EthError>) {
             nonce,
             gas_limit: 15_000_000,
             max_fee_per_gas: 10_000_000_000,
+            max_priority_fee_per_gas: 1_000_000,
             to: TxKind::Call(PAYER),
             input: U256::from((nonce + 1) << 32).to_be_bytes_vec().into(),
             ..TxEip1559::default()
@@ -46,7 +47,7 @@ async fn proofs(flag: &str) -> (Value, Result<Value, EthError>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoints_keep_an_old_proof_within_its_budget() {
-    for flag in ["--node.archive=true", "--eth.proof_checkpoints=true"] {
+    for flag in ["--node.archive=true", "--eth.proof_changes=1000"] {
         let (early, late) = proofs(flag).await;
         assert_eq!(late.expect(flag), early);
     }
@@ -54,6 +55,6 @@ async fn checkpoints_keep_an_old_proof_within_its_budget() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proof_beyond_its_budget_recommends_checkpoints() {
-    let refusal = proofs("--node.archive=false").await.1.expect_err("it reverts all accounts");
-    assert!(refusal.message.contains("eth.proof_checkpoints"), "{refusal:?}");
+    let refusal = proofs("--eth.proof_changes=0").await.1.expect_err("it reverts all accounts");
+    assert!(refusal.message.contains("eth.proof_changes"), "{refusal:?}");
 }

@@ -94,7 +94,7 @@ eth.announced_proposer: text
 eth.tx_lifetime: duration
 eth.client_filters: number
 eth.proof_blocks: number
-eth.proof_checkpoints: bool
+eth.proof_changes: number
 eth.strict_lookups: bool
 eth.address_index: text
 evm.eth_url: text

@@ -263,8 +263,10 @@ pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::C
 }
 
 fn trie_checkpoints(settings: &Settings) -> Option<checkpoints::Config> {
-    let is_enabled = settings.value(table::NODE_ARCHIVE) || settings.value(table::ETH_PROOF_CHECKPOINTS);
-    is_enabled.then(|| checkpoints::Config::keeping(settings.value(table::ETH_PROOF_BLOCKS)))
+    let mut config = checkpoints::Config::keeping(settings.value(table::ETH_PROOF_BLOCKS));
+    let most = if settings.value(table::NODE_ARCHIVE) { config.max_changes } else { usize::MAX };
+    config.max_changes = usize::try_from(settings.value(table::ETH_PROOF_CHANGES)).unwrap_or(most).min(most);
+    (config.max_changes > 0).then_some(config)
 }
 
 /// Converts an error from opening the engine with the genesis file at `path`.

@@ -10,10 +10,10 @@
 //! p                      the range of blocks that have records
 //! ```
 
-use std::collections::HashSet;
 use std::ops::Bound;
 
 use alloy_primitives::B256;
+use alloy_primitives::map::HashSet;
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use baton_storage::backend::Operation;
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
@@ -42,7 +42,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the default spacing, with the given `keep_blocks`.
+    /// Returns an archive node's spacing, with the given `keep_blocks`.
     #[must_use]
     pub const fn keeping(keep_blocks: u64) -> Self {
         Self { keep_blocks, max_changes: 2_048 }
@@ -114,7 +114,7 @@ struct Interval {
     /// Their changes, without the first block's, which no proof reverts.
     changes: usize,
     /// The keys of the nodes that they have written or removed.
-    touched: HashSet<Bytes>,
+    touched: HashSet<Box<[u8]>>,
 }
 
 /// Writes checkpoints. It must be recreated after an error or if a batch is not written, and then begins with a
@@ -201,12 +201,12 @@ impl Interval {
         number: u64,
     ) -> Result<(), StoreError> {
         let written = batch.operations.iter().filter_map(|operation| match operation {
-            Operation::Put(Family::KvTree, key, _) | Operation::Delete(Family::KvTree, key) => {
-                Some(key.clone())
-            }
+            Operation::Put(Family::KvTree, key, _) | Operation::Delete(Family::KvTree, key) => Some(key),
             _ => None,
         });
-        let keys: Vec<Bytes> = written.filter(|key| self.touched.insert(key.clone())).collect();
+        let is_first =
+            |key: &&Bytes| !self.touched.contains(&key[..]) && self.touched.insert(Box::from(&key[..]));
+        let keys: Vec<Bytes> = written.filter(is_first).cloned().collect();
         let mut saved: Vec<Bytes> = vec![];
         for (node, key) in backend.get_many(Family::KvTree, &keys)?.into_iter().zip(keys) {
             if let Some(node) = node {
