@@ -57,14 +57,31 @@ fn tenfold_later_changes_at_most_double_a_proofs_reads() {
 }
 
 #[test]
-fn a_node_without_checkpoints_pays_one_read_per_start() {
-    let [plain, archive] = [Mode::Disabled, ARCHIVE].map(|mode| {
-        let mut node = Node::open(&Disk::new(), mode, 0);
-        node.meter.take();
-        node.traffic(10_000);
-        (node.meter.take(), node.header(node.head().number))
+fn checkpoints_add_few_writes_while_the_same_accounts_change() {
+    let mut wide = checkpoints::Config::keeping(4_096);
+    wide.max_changes = 32_768;
+    let [plain, kept] = [Mode::Disabled, Mode::Checkpoints(wide)].map(|mode| {
+        let (disk, calls) = (Disk::new(), [(PAYER, [1 << 32, 0], 2_000_000)]);
+        let mut node = Node::open(&disk, mode, 0);
+        (0..20).for_each(|_| node.execute(&calls).unwrap());
+        // A start makes a checkpoint, which has all the accounts.
+        let mut node = Node::open(&disk, mode, 0);
+        (0..40).for_each(|_| node.execute(&calls).unwrap());
+        node.meter.take()
     });
-    println!("without checkpoints: {:?}; with them: {:?}", plain.0, archive.0);
-    assert_eq!((plain.0.of_checkpoints, &plain.1), (1, &archive.1));
-    assert!(archive.0.writes < 2 * plain.0.writes && archive.0.written_bytes < 2 * plain.0.written_bytes);
+    println!("without checkpoints: {plain:?}; with them: {kept:?}");
+    assert_eq!(plain.of_checkpoints, 1);
+    assert!(100 * kept.writes <= 105 * plain.writes && 100 * kept.written_bytes <= 105 * plain.written_bytes);
+}
+
+#[test]
+fn a_quiet_chain_saves_no_nodes() {
+    let mut config = checkpoints::Config::keeping(10);
+    config.max_changes = 100;
+    let mut node = Node::open(&Disk::new(), Mode::Checkpoints(config), 0);
+    for number in 1..=60 {
+        node.execute(&[]).unwrap();
+        node.finalize(number);
+        assert!(number < 30 || node.meter.recorded_blocks().is_empty(), "block {number}");
+    }
 }

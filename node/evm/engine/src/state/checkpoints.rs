@@ -10,6 +10,7 @@
 //! p                      the range of blocks that have records
 //! ```
 
+use std::collections::VecDeque;
 use std::ops::Bound;
 
 use alloy_primitives::B256;
@@ -111,7 +112,11 @@ pub(super) fn next(backend: &dyn Backend, number: u64, head: u64) -> Result<Opti
 /// The blocks since the newest checkpoint.
 #[derive(Debug, Default)]
 struct Interval {
-    /// Their changes, without the first block's, which no proof reverts.
+    /// The checkpoint's child.
+    first: u64,
+    /// The blocks that a proof may revert, each with its number of changes. `first` is never one of them.
+    revertible: VecDeque<(u64, usize)>,
+    /// The sum of their changes.
     changes: usize,
     /// The keys of the nodes that they have written or removed.
     touched: HashSet<Box<[u8]>>,
@@ -155,21 +160,20 @@ impl Writer {
         self.is_empty = config.is_none();
         let Some(config) = config else { return Ok(()) };
 
-        let changes = changes(batch)?;
-        let interval = match self.interval.take() {
-            Some(open) if open.changes + changes <= config.max_changes => {
-                Interval { changes: open.changes + changes, ..open }
-            }
-            Some(_) | None => {
-                batch.put(Family::KvUndo, block_key(MARK, number), Bytes::new());
-                Interval::default()
-            }
-        };
-        self.interval.insert(interval).save_nodes(backend, batch, number)?;
-
         let stored = coverage.map_or(number, |coverage| coverage.first);
         let first = (config.oldest(head) + 1).clamp(stored, stored + PRUNED_PER_BLOCK);
         (stored..first).try_for_each(|old| forget(backend, batch, old))?;
+
+        let (changes, oldest) = (changes(batch)?, config.oldest(head));
+        self.interval.take_if(|open| open.extend(number, changes, oldest) > config.max_changes);
+        let interval = self.interval.get_or_insert_with(|| {
+            batch.put(Family::KvUndo, block_key(MARK, number), Bytes::new());
+            Interval { first: number, ..Interval::default() }
+        });
+        // On a quiet chain, the newest checkpoint is pruned before another one is needed.
+        if interval.first >= first {
+            interval.save_nodes(backend, batch, number)?;
+        }
         Coverage { first, last: number, hash: block.hash }.write(batch);
         Ok(())
     }
@@ -193,6 +197,15 @@ impl Writer {
 }
 
 impl Interval {
+    /// Adds a block, and returns the most changes that a proof of block `oldest` or a later one reverts up to it.
+    fn extend(&mut self, number: u64, changes: usize, oldest: u64) -> usize {
+        self.revertible.push_back((number, changes));
+        self.changes += changes;
+        let expired = self.revertible.partition_point(|(number, _)| *number <= oldest);
+        self.changes -= self.revertible.drain(..expired).map(|(_, changes)| changes).sum::<usize>();
+        self.changes
+    }
+
     /// Saves the stored nodes that `batch` is the first to replace.
     fn save_nodes(
         &mut self,
