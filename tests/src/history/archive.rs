@@ -34,6 +34,11 @@ pub fn run(seed: u64) -> Option<Broken> {
                 history.deed();
                 at = history.cluster.elapsed();
             }
+            if seed.is_multiple_of(2) {
+                // The oldest objects, as after an expiry rule.
+                history.damage(|name| name.starts_with("files/"));
+                history.damage(|name| first_block_in(name) == Some(Height(1)));
+            }
             history.recover();
             let (chain, bucket) = (history.cluster.machine(0), history.bucket.clone());
             drop(history);

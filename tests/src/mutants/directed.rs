@@ -93,9 +93,8 @@ pub(super) fn of(mutation: M) -> Directed {
         M::PauseOutlivesSnapshot => Rare(include_str!("snapshot-lifts-no-pause.json")),
         M::ForcedLeftBehind => Rare(include_str!("snapshot-without-forced-position.json")),
         M::TellBeforeExecution => Rare(include_str!("tell-before-execution.json")),
-        M::PruneOnHead | M::LossUnreported | M::GenesisUnchecked => {
-            Store(|| (0..2).find_map(crate::history::archive::run))
-        }
+        M::LossUnreported | M::GenesisUnchecked => Store(|| crate::history::archive::run(0)),
+        M::PruneOnHead => Store(|| (0..2).find_map(crate::history::archive::run)),
         M::WindowFromTip => Rare(include_str!("window-not-rebuilt.json")),
         M::SkipAbovePruned => Directed::DaNodes(|it| {
             is(it, Plot::OldDisks, false, &[DaState::Pruned]) && it.before == 8 && it.after == 300

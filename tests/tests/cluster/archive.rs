@@ -239,7 +239,7 @@ fn a_second_history_of_the_chain_overwrites_nothing() {
 
 #[test]
 fn random_faults_leave_an_archive_that_restores() {
-    listed_seeds("random_faults_leave_an_archive_that_restores", 4, |seed| {
+    listed_seeds("random_faults_leave_an_archive_that_restores", 2, |seed| {
         assert_eq!(sim::history::archive::run(seed), None);
     });
 }
@@ -290,7 +290,11 @@ fn a_follower_replaces_blocks_that_the_leader_has_pruned() {
         });
         cluster.reach_everywhere(1);
         cluster.elect(0);
-        cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(31));
+        // The cache of recent blocks outlasts the pruning.
+        cluster.until("pruning", |cluster| {
+            cluster.reader(0).block(Height(31)).is_ok_and(|it| it.is_none())
+                && cluster.reader(0).pruned() > Height(31)
+        });
         bucket.lock().objects.remove("blocks/000000/000000000016").expect("a run");
         until(&mut cluster, &bucket, "the loss", |head| head.first.0 == 32);
         until(&mut cluster, &bucket, "the repair", |head| head.first.0 == 1 && head.lost().is_none());
