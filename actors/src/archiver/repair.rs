@@ -82,7 +82,10 @@ impl Task {
         let Some((profile, file)) = (self.setup.profile)().ok().filter(|(own, _)| is_named(own.as_bytes()))
         else {
             // During a change of the rules, this member cannot replace the cluster's files.
-            return Ok(is_named(&self.setup.archive.get(PROFILE, MAX_TEXT_BYTES).await?));
+            return match is_named(&self.setup.archive.get(PROFILE, MAX_TEXT_BYTES).await?) {
+                true => Ok(true),
+                false => Err(archive::Error::damaged(PROFILE, "the head names another hash").into()),
+            };
         };
         let file = file.filter(|file| file.len() <= max_bytes && !planted(Mutation::GenesisUnchecked));
         let file = file.map(|file| (file_name(Hash::of(&file)), file));
