@@ -3,9 +3,7 @@
 //!
 //! By default it makes a block for each submission. `mempool` makes it behave like Celestia.
 
-mod cluster;
 mod mempool;
-mod node;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,8 +20,6 @@ use uuid::Uuid;
 
 use crate::key::Keys;
 use crate::power::Power;
-pub use cluster::DaCluster;
-pub use node::DaState;
 
 /// A header that was included on DA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -84,10 +84,10 @@ pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 pub use bucket::{Bucket, Contents as BucketContents};
 pub use client::{Ack, Oracle};
 pub use cluster::{
-    AdjustNode, Cluster, ClusterPlan, HEARTBEAT, Readers, Reading, Sources, Way, address, cluster_run,
-    member, name,
+    AdjustNode, Cluster, ClusterPlan, DaCluster, DaState, HEARTBEAT, Readers, Reading, Sources, Way, address,
+    cluster_run, member, name,
 };
-pub use da::{DaCluster, DaState, FakeDa, Ledger};
+pub use da::{FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};
 pub use following::{FollowPlan, FollowingNode, check_follows};
 pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};

@@ -51,7 +51,7 @@ impl Ledger {
     }
 
     /// Returns the number of submissions in the mempool.
-    pub(super) fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.lock().mempool.as_ref().map_or(0, |mempool| mempool.waiting.len())
     }
 

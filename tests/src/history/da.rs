@@ -14,8 +14,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use super::{Broken, SeededRng, drive, panics};
+use crate::cluster::DaState;
 use crate::cluster_run;
-use crate::da::DaState;
 
 /// What histories count. A state of a DA node counts once a member has sent that node a request.
 pub const SITUATIONS: [&str; 19] = [

@@ -5,7 +5,7 @@
 use baton_messages::mutation::Mutation as M;
 use futures::executor::block_on;
 
-use crate::da::DaState;
+use crate::cluster::DaState;
 use crate::history::da::{DaHistory, Plot};
 use crate::history::{Broken, History};
 use crate::stage::Stage;

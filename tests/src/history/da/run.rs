@@ -9,7 +9,7 @@ use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::memory::Keep;
 
 use super::{DaHistory, Plot};
-use crate::da::{DaCluster, DaState};
+use crate::cluster::{DaCluster, DaState};
 
 /// Number of DA blocks in which a member notices another one, or a change of its DA node.
 const NOTICE_BLOCKS: u64 = 12;

@@ -1,5 +1,7 @@
 //! A cluster in which each member has its own DA node, on a network that has a mempool and makes blocks by itself.
 
+mod node;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,9 +13,10 @@ use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 
-use super::Ledger;
-use super::node::{Control, DaNode, DaState};
-use crate::cluster::{Cluster, ClusterPlan};
+pub use self::node::DaState;
+use self::node::{Control, DaNode};
+use super::{Cluster, ClusterPlan};
+use crate::da::Ledger;
 use crate::node::{Node, START};
 
 /// The block time of both the DA network and the chain.

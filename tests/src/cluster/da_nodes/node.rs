@@ -10,8 +10,8 @@ use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash};
 use tokio::time::{Instant, sleep};
 
-use super::FakeDa;
-use super::cluster::Network;
+use super::Network;
+use crate::da::FakeDa;
 use crate::power::Power;
 
 /// Additional latency of a slow node.
