@@ -429,7 +429,7 @@ async fn dashboard_and_alerts_use_only_metrics_that_a_cluster_exports() {
 }
 
 /// Creates a node outside the devnet with `baton init --member --join`, and starts it.
-async fn joiner(site: &Path, first: &Value, name: &str, port: u16) -> tokio::process::Child {
+async fn joiner(site: &Path, first: &Value, da: &str, name: &str, port: u16) -> tokio::process::Child {
     let home = site.join(name).display().to_string();
     let first_home = first["home"].as_str().expect("a home");
     let (genesis, keys) = (format!("{first_home}/config/genesis.json"), format!("{first_home}/config"));
@@ -459,7 +459,7 @@ async fn joiner(site: &Path, first: &Value, name: &str, port: u16) -> tokio::pro
     ];
     let log = std::fs::File::create(site.join(format!("{name}.log"))).expect("a log");
     let mut command = Command::new(baton());
-    let command = command.args(start).args(["--da.address", "http://127.0.0.1:1"]).stdin(Stdio::null());
+    let command = command.args(start).args(["--da.address", da]).stdin(Stdio::null());
     command.stdout(Stdio::null()).stderr(log).kill_on_drop(true).spawn().expect("the program can be started")
 }
 
@@ -467,14 +467,15 @@ async fn joiner(site: &Path, first: &Value, name: &str, port: u16) -> tokio::pro
 async fn a_single_node_grows_to_three_voters_and_shrinks_by_command() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut devnet = Devnet::start(&directory.path().join("net"), free_ports(14), &[]);
-    devnet.listening().await;
+    let da = devnet.listening().await;
+    let da = da["rpc"].as_str().expect("a URL");
     let node = devnet.listening().await;
     devnet.event("producing").await;
     let nodes = BTreeMap::from([("node1".to_owned(), node.clone())]);
     let client = Client::builder().timeout(Duration::from_secs(5)).build().expect("an HTTP client");
     let port = free_ports(6);
-    let _second = joiner(directory.path(), &node, "node2", port).await;
-    let _third = joiner(directory.path(), &node, "node3", port + 3).await;
+    let _second = joiner(directory.path(), &node, da, "node2", port).await;
+    let _third = joiner(directory.path(), &node, da, "node3", port + 3).await;
     let site = Site { directory, devnet, nodes, client };
 
     let learners = |status: &Value| {
