@@ -159,6 +159,8 @@ async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     copy(&snapshot.path().join("data"), members.home(reverted).root());
     for _ in 0..3 {
         members.start(reverted, &[]);
+        // Only a start that opens the store raises the boot counter.
+        members.until("an open store", || async { members.status(reverted).await.is_some() }).await;
         sleep(Duration::from_secs(2)).await;
         members.kill(reverted).await;
     }
