@@ -19,9 +19,9 @@ pub mod da_backlog;
 mod da_clock;
 pub mod da_cost;
 #[doc(hidden)]
-pub mod da_network;
-#[doc(hidden)]
 pub mod da_meter;
+#[doc(hidden)]
+pub mod da_network;
 pub mod da_pace;
 #[doc(hidden)]
 pub mod da_reader;
