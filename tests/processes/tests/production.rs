@@ -85,22 +85,34 @@ fn five_commands_give_three_namespaces_a_cluster() {
     assert!(stage.json("posted.json")["height"].as_u64() > Some(0));
 }
 
+/// Launches the production guide's cluster, and then runs a command of `runbooks.sh`.
+///
 /// The archive is in SeaweedFS if `BATON_WEED` names that program, and otherwise in a directory.
-#[test]
-fn the_runbooks_survive_a_theft_and_a_total_loss() {
+fn launch_and_run(test: &'static str, command: &str) {
     if Haproxy::program().is_none() {
-        return skip("the_runbooks_survive_a_theft_and_a_total_loss", "haproxy", "haproxy is not installed");
+        return skip(test, "haproxy", "haproxy is not installed");
     }
-    if Apart::of("production::the_runbooks_survive_a_theft_and_a_total_loss") == Apart::Done {
+    if Apart::of(&format!("production::{test}")) == Apart::Done {
         return;
     }
     let stage = Stage::new();
     stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/runbooks.sh'"));
-    stage.write("after.sh", "worst_day");
+    stage.write("after.sh", command);
     let shown = stage.follow("deploy.md", "5. Monitoring");
     assert!((1..=6).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
     assert!(shown.contains(r#""result":"0xd3c21bcecceda1000000""#), "the owner has a million ether: {shown}");
     println!("{shown}");
+}
+
+#[test]
+fn the_production_guide_starts_five_members() {
+    launch_and_run("the_production_guide_starts_five_members", "has_voters node{1..5}");
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn the_runbooks_survive_a_theft_and_a_total_loss() {
+    launch_and_run("the_runbooks_survive_a_theft_and_a_total_loss", "worst_day");
 }
 
 /// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.

@@ -35,7 +35,7 @@ fn first_seed() -> u64 {
 
 #[test]
 fn a_short_year_keeps_every_promise() {
-    let script = "three pruning forced fees control: restore+interrupt";
+    let script = "three pruning forced fees control: back-up rotate-key+repeat restore+interrupt";
     batch::run(&[Script::parse(1, script)]);
 }
 
