@@ -135,6 +135,9 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
         (Stopwatch::resume(&args.scratch)?, reachable(&live.settings.value(table::RPC_ADDRESS)));
     let given = Settings::gather(None, &flags, &Env::default())?;
     let (archive, head, mut profile) = archived::connect(&given).await?;
+    if let Some(lost) = head.lost() {
+        note(&loss_warning(lost));
+    }
     let newest = header(&rpc, 0).await?;
     let expected = header(&rpc, head.last.0.min(newest.height)).await?;
     let lag = Duration::from_nanos(newest.time.saturating_sub(expected.time));
@@ -164,6 +167,12 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
         watch.save()?,
         height.saturating_sub(1)
     ))
+}
+
+fn loss_warning((from, to): (Height, Height)) -> String {
+    format!(
+        "warning: the archive has lost blocks from {from} to {to}, so the drill covers only later ones: run `baton backup verify`"
+    )
 }
 
 async fn request(rpc: &str, path: &str, body: Option<Value>) -> reqwest::Result<Value> {
@@ -319,6 +328,11 @@ mod tests {
         let drill = settings(&isolated(&settings(&given), &given).unwrap());
         assert!(!drill.value(table::NODE_AGGREGATOR) && !drill.setting(table::DB_PATH).is_set());
         assert_eq!([table::DA_ADDRESS, table::P2P_LISTEN_ADDRESS].map(|key| drill.value(key)), ["", ""]);
+    }
+
+    #[test]
+    fn a_drill_names_the_lost_blocks() {
+        assert!(loss_warning((Height(8), Height(15))).contains("lost blocks from 8 to 15"));
     }
 
     #[test]
