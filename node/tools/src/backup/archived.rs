@@ -280,7 +280,13 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
         }
         let head = check_contents(&archive, head, &mut faults).await?;
         if let Some((from, to)) = head.lost() {
-            faults.add::<()>(Err(archive::Error::Missing(format!("blocks from {from} to {to}"))))?;
+            if has_returned(&archive, &head, from).await? {
+                note(&format!(
+                    "warning: the lost blocks from {from} to {to} are back, but a restore uses them only after the leader's next check"
+                ));
+            } else {
+                faults.add::<()>(Err(archive::Error::Missing(format!("blocks from {from} to {to}"))))?;
+            }
         }
         if faults.0 > 0 {
             return Err(damaged());
@@ -293,6 +299,16 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
             snapshots.len()
         ))
     })
+}
+
+/// Returns whether the lost blocks, which begin at `from`, are intact and lead to the head's first block.
+async fn has_returned(archive: &Archive, head: &Head, from: Height) -> Result<bool, ExitError> {
+    let (mut gap, mut faults) = (head.clone(), Faults(0));
+    gap.first = from;
+    gap.last = head.first.min(head.last);
+    gap.snapshots.clear();
+    let is_read = check_pass(archive, &gap, &mut faults).await?.is_none();
+    Ok(is_read && faults.0 == 0)
 }
 
 fn damaged() -> ExitError {
@@ -431,5 +447,6 @@ mod tests {
         }
         assert_eq!(check_contents(&archive, head(1, Some(280)), &mut faults).await.unwrap(), now);
         assert_eq!(faults.0, 2, "snapshot 300 and block 256");
+        assert!(!has_returned(&archive, &now, Height(1)).await.unwrap());
     }
 }
