@@ -128,6 +128,13 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
         "The archive has {} revocations, which the node keeps. Check them with `baton cluster roster` once it produces.",
         head.revoked.split_whitespace().count()
     ));
+    if planned.is_none() {
+        note(
+            "warning: the archive lacks the rest of the roster. Unless raft.roster says otherwise, any node certificate can \
+             join, and self-repair is off. Once the node produces, run `baton cluster roster admission named` and, for \
+             self-repair, `baton cluster roster repair-after 10m`.",
+        );
+    }
     if given.value(table::P2P_PEERS).is_empty() && !given.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS) {
         note(
             "A full node can be ahead of the archive: start with --p2p.peers or, if none is left, with --archive.restore_without_peers.",

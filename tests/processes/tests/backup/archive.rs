@@ -140,6 +140,8 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
         [&["backup", "restore", show(archive.path()), &da, &token, "--da.mempool_ttl=1"], &key[..]].concat();
     run_in(&safe.path().join("home"), 64, &restore).await.reports("--others-are-gone");
     let restore = [&restore[..], &["--others-are-gone"]].concat();
+    let other = tempfile::tempdir().expect("a directory");
+    run_in(&other.path().join("home"), 0, &restore).await.reports("roster admission named");
     let restored = Newcomer::made_by(&restore).await;
     let waiting = restored.start(&[]);
     let asks = |status: &Value| status["reasons"].to_string().contains("archive.restore_without_peers");
