@@ -39,14 +39,35 @@ pub struct ForceArgs {
 ///
 /// # Errors
 ///
-/// Returns an error if a required setting is missing or the submission to DA fails.
+/// Returns an error if a required setting is missing, the DA node is on another network, or the submission fails.
 pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
-    let settings = StoppedNode::of(&args.node)?.settings;
+    let place = StoppedNode::of(&args.node)?;
+    let settings = place.settings;
     let namespace = setting(&settings, table::DA_FORCED_INCLUSION_NAMESPACE)?;
     let blobs = blobs(&args, Namespace::of(&namespace))?;
     let layer = Celestia::new(config(&settings)?).map_err(ExitError::config)?;
+    // With the namespace as a flag, the default home may belong to another chain.
+    let uses_home = args.node.home.is_some()
+        || !args.node.flags.0.contains_key(table::DA_FORCED_INCLUSION_NAMESPACE.name);
+    if uses_home
+        && let Some((chain, destination)) = baton_storage::Store::peek_da_network(&place.files.store())
+        && layer.head().await.is_ok()
+        && let Some(id) = layer.network()
+    {
+        check_network(&id, &chain, destination.as_deref())?;
+    }
     let posted = layer.submit(&blobs).await.map_err(refused)?;
     print(&format_posted(&blobs, posted))
+}
+
+/// Refuses a network that is neither the chain's nor the destination of `baton da move`.
+fn check_network(id: &str, chain: &str, destination: Option<&str>) -> Result<(), ExitError> {
+    if id == chain || destination == Some(id) {
+        return Ok(());
+    }
+    Err(ExitError::config(format!(
+        "nothing was posted: the DA node is on the network {id:?}, but the chain is on {chain:?}; correct da.address"
+    )))
 }
 
 fn setting(settings: &Settings, key: TypedKey<String>) -> Result<String, ExitError> {
@@ -142,6 +163,11 @@ mod tests {
         assert_eq!(blobs.iter().map(|blob| &blob.data[..]).collect::<Vec<_>>(), [b"a=1", b"b=2"]);
         let output = format_posted(&blobs, DaHeight(7));
         assert!(output.starts_with(&format!("{} at DA height 7\n", Hash::of(b"a=1"))), "{output}");
+    }
+
+    #[test]
+    fn another_network_is_refused() {
+        assert_eq!(["a", "b", "c"].map(|id| check_network(id, "a", Some("b")).is_ok()), [true, true, false]);
     }
 
     #[test]
