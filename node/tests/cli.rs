@@ -120,6 +120,7 @@ fn a_port_in_use_names_its_setting() {
 
 #[test]
 fn help_and_version_exit_0_and_usage_errors_exit_64() {
+    assert!(run(&["da", "--help"]).1.contains("Not with"));
     for args in [&["--help"][..], &["--version"], &["version"], &["start", "-h"], &["init", "--help"]] {
         assert_eq!(run(args).0, 0, "{args:?}");
     }

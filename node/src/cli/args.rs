@@ -134,7 +134,7 @@ pub struct DaArgs {
     #[arg(long, value_name = "D", default_value = "1s", value_parser = humantime::parse_duration)]
     pub block_time: Duration,
 
-    /// The maximum size of a blob.
+    /// The maximum size of a blob. Not with `--strict`, which has the limit of Celestia.
     #[arg(long, value_name = "BYTES", default_value_t = 7 << 20, conflicts_with = "strict")]
     pub max_blob_size: usize,
 
