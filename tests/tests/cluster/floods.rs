@@ -308,6 +308,9 @@ fn blocks_follow_da_through_floods_and_failovers() {
                 flood.cluster.machine(0).ledger.data_places()[&forced_in] <= deadline,
                 "E7: it came late"
             );
+            // The check requires each accepted transaction in a block.
+            flood.run(40, 0, HIGH_RATE);
+            (0..4).for_each(|_| flood.pass_tick());
             flood.cluster.check();
         });
     });
