@@ -23,6 +23,7 @@ mod metrics;
 mod ranking;
 mod relayed;
 mod run;
+mod scarcity;
 mod select;
 mod sender;
 mod sponsors;

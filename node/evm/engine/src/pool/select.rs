@@ -6,17 +6,9 @@ use std::sync::Arc;
 
 use super::entry::{Entry, Stage};
 use super::index::Index;
+use super::market::{TRANSFER_GAS, least_gas_of};
 use super::sender::Sender;
 use super::{Order, PendingTx};
-
-/// Gas of a plain transfer, the minimum for any transaction.
-pub(super) const TRANSFER_GAS: u64 = 21_000;
-
-/// Minimum gas per byte of calldata.
-const BYTE_GAS: u64 = 4;
-
-/// Upper bound of the bytes of a transaction that are neither calldata nor lists, and so cost no gas.
-const ENVELOPE_BYTES: u64 = 256;
 
 /// A transaction is doubtful if it declares more than one part in this many of a block. Any other one fits unless the
 /// block is well above its gas target, which raises the base fee.
@@ -25,11 +17,6 @@ pub(super) const DOUBTFUL_SHARE: u64 = 3;
 /// Returns an estimate of the least gas that a transaction uses.
 pub(super) fn least_gas(tx: &PendingTx) -> u64 {
     least_gas_of(tx.raw.0.len()).min(tx.gas_limit)
-}
-
-/// Returns an estimate of the least gas that a transaction of this size uses.
-pub(super) const fn least_gas_of(bytes: usize) -> u64 {
-    TRANSFER_GAS + BYTE_GAS * (bytes as u64).saturating_sub(ENVELOPE_BYTES)
 }
 
 /// The gas and bytes that further candidates may take.

@@ -12,7 +12,8 @@ use alloy_primitives::Address;
 
 use super::entry::Entry;
 use super::index::Index;
-use super::select::{DOUBTFUL_SHARE, TRANSFER_GAS, least_gas};
+use super::market::TRANSFER_GAS;
+use super::select::{DOUBTFUL_SHARE, least_gas};
 use super::{Order, PendingTx};
 
 /// Assigns each transaction a later turn than the earlier ones of its sender and of its sponsor.
