@@ -6,9 +6,9 @@
 //! entry. So if a restarted member's log ends below its watermark, its disk has been rolled back. The
 //! member's votes and replies are then ignored until it has caught up.
 //!
-//! The watermark advances when a member reports the last entry of its durable log. Suppose that this entry
-//! has the same term as a committed entry, and the same or a higher index. The member's log must then contain
-//! the committed entry, which becomes the new watermark.
+//! The watermark advances when a member reports the last entry of its durable log. If that entry has the
+//! term of a committed entry, one leader wrote both. The earlier of the two is then committed and in the member's
+//! log, and becomes the new watermark.
 //!
 //! A *boot* is one run of a member's process. Boot counters increase with each restart.
 
@@ -129,12 +129,10 @@ impl RollbackDetector {
             (known.boot, known.before) = (boot, known.before.max(known.term));
         }
         known.term = known.term.max(term);
-        let has =
-            |entry: &LogIdRecord| end.is_some_and(|end| end.term == entry.term && end.index >= entry.index);
-        if let Some(entry) = committed.filter(has)
-            && order(Some(entry)) > order(known.at)
-        {
-            known.at = Some(entry);
+        let stored = end.zip(committed).filter(|(end, committed)| end.term == committed.term);
+        let stored = stored.map(|(end, committed)| if end.index < committed.index { end } else { committed });
+        if order(stored) > order(known.at) {
+            known.at = stored;
         }
         Ok(())
     }
@@ -234,6 +232,14 @@ mod tests {
         assert_eq!(caught_up().on_vote(M, 2, at(3, 8)), lost, "in an election");
         assert_eq!(caught_up().on_vote(M, 2, at(2, 50)), lost, "with a longer log of an older term too");
         assert_eq!(caught_up().on_conflict(M, 2, 3, at(3, 9)), lost, "in an answer to entries");
+    }
+
+    #[test]
+    fn a_report_behind_the_commit_advances_the_watermark() {
+        let detector = caught_up();
+        assert_eq!(detector.on_status(M, 1, 3, at(3, 50), at(3, 52)), Ok(()));
+        assert_eq!(detector.on_vote(M, 2, at(3, 50)), Ok(()));
+        assert_eq!(detector.on_vote(M, 2, at(3, 49)), Err(Rollback { boot: 2, had: 50 }));
     }
 
     #[test]
