@@ -152,7 +152,13 @@ async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     members.start(reverted, &[]);
     let height = members.height().await;
     members.reach(height + 20).await;
-    members.until("it is level", || async { members.height_of(reverted).await > height + 10 }).await;
+    // A follower learns only from status reports what another one has stored.
+    let is_reported = || async {
+        let status = members.status(other).await.unwrap_or_default();
+        let rows = status["cluster"]["members"].as_array();
+        rows.is_some_and(|rows| rows.iter().all(|row| row["height"].as_u64() > Some(height + 10)))
+    };
+    members.until("it has reported its progress", is_reported).await;
     members.kill(reverted).await;
     let data = members.home(reverted).root().join("data");
     fs::remove_dir_all(&data).expect("there is a store");
