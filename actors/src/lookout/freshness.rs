@@ -1,6 +1,6 @@
 //! Decides whether a DA node's head was made after the tip became unconfirmed. This module does no I/O.
 //!
-//! A DA node that is behind replies like one that is current. The head's time tells them apart, unless the clock is
+//! A DA node that is behind replies like one that is current. The head's time distinguishes them, unless the clock is
 //! wrong. So if heads advance and never fit the clock, the member posts a *marker*, whose height is the present.
 
 use std::time::Duration;

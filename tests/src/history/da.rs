@@ -17,7 +17,7 @@ use super::{Broken, SeededRng, drive, panics};
 use crate::cluster::DaState;
 use crate::cluster_run;
 
-/// What histories count. A state of a DA node counts once a member has sent that node a request.
+/// The counted situations. A state of a DA node counts once a member has sent that node a request.
 pub const SITUATIONS: [&str; 19] = [
     "Current",
     "Slow",

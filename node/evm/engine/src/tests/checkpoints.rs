@@ -56,7 +56,7 @@ fn checkpoints_stay_out_of_a_snapshot_and_begin_at_it() {
     assert_eq!(manifest.chunks, plain.chunks);
     let (backend, address) = (store.backend(), Key::of(1).address());
     let header = records::block_record(backend.as_ref(), 1).unwrap().unwrap().header;
-    // Reverting a block would ask for memory.
+    // Reverting a block would request memory.
     let prove = || state::proof::attempt(backend.as_ref(), &header, address, &[], &|_| false).unwrap().nodes;
     let before = prove();
     now(engine.with_checkpoints(ENABLED).execute_block(rig.block(vec![transfer(0, 1, 1, 1)]))).unwrap();
