@@ -35,6 +35,11 @@ struct Target {
 
 impl Target {
     async fn new() -> Self {
+        Self::prepared(async |site| site).await
+    }
+
+    /// Like `new`, but changes the site before the node starts and records its DA network.
+    async fn prepared(prepare: impl AsyncFnOnce(Site) -> Site) -> Self {
         let metrics = format!("127.0.0.1:{}", free_ports(1));
         let flags = [
             "--node.block_time",
@@ -45,7 +50,7 @@ impl Target {
             "--instrumentation.max_open_connections",
             "200",
         ];
-        let site = Site::new(&flags).await;
+        let site = prepare(Site::new(&flags).await).await;
         let node = site.started().await;
         Self { site, node, metrics }
     }
@@ -328,8 +333,7 @@ async fn bad_transactions_and_keys_are_refused_with_a_specific_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_dev_da_requests_are_refused_with_a_specific_error() {
-    let mut target = Target::new().await;
-    target.site = target.site.with_lenient_da().await;
+    let target = Target::prepared(Site::with_lenient_da).await;
     let da = target.da();
     let namespace = Namespace::of("hostile").to_base64();
     let submit = |data: &str, more: &str| {

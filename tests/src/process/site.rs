@@ -167,6 +167,8 @@ impl Site {
     }
 
     /// Restarts the DA server without its strict mode: it makes a block for each submission, and one each second.
+    ///
+    /// The modes are different DA networks, so a node that has already started may refuse the new server.
     pub async fn with_lenient_da(mut self) -> Self {
         self.take_da().kill().await;
         self.is_da_strict = false;
