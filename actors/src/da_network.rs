@@ -3,7 +3,7 @@
 //! Every request to DA passes the [`Gate`], which makes a DA node on another network look unavailable. Posting,
 //! finality, forced inclusion and the lookout therefore need no check of their own.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::types::{DaHeight, Hash};
 use baton_ports::da::{DaLayer, Proof};
 use baton_storage::{Reader, Store, StoreError};
+use futures::future::{FutureExt, LocalBoxFuture, Shared};
 use tokio::time::{Instant, sleep};
 
 use crate::da_reader::DaReader;
@@ -31,6 +32,15 @@ const MAX_SILENCE: Duration = Duration::from_secs(1);
 const RECORD_WITHIN: Duration = Duration::from_secs(2);
 const RECORD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_WITHIN: Duration = Duration::from_secs(60);
+/// A read of the last final header that shows nothing is repeated after this multiple of its duration.
+const UNREADABLE_BACKOFF: u32 = 5;
+
+/// Whether a network has the last final header, or `None` if that cannot be known.
+type Holds = Result<Option<bool>, DaError>;
+/// A network's id, and the DA height and hash of the last final header.
+type Subject = (Option<String>, DaHeight, Hash);
+/// A read of the last final header. It yields its result, and the time until which that is reused.
+type Lookup = Shared<LocalBoxFuture<'static, (Holds, Instant)>>;
 
 /// Judges the network of the layer's last head, if it has an id. `headers` is the namespace of headers.
 ///
@@ -42,6 +52,14 @@ pub async fn judge(
     reader: &Reader,
     headers: Namespace,
 ) -> Result<Option<DaNetworkSeen>, DaError> {
+    judge_by(layer, reader, |place, header| has_header(layer, headers, place, header)).await
+}
+
+async fn judge_by<F: Future<Output = Holds>>(
+    layer: &dyn DaLayer,
+    reader: &Reader,
+    has_header: impl FnOnce(DaHeight, Header) -> F,
+) -> Result<Option<DaNetworkSeen>, DaError> {
     let Some(id) = layer.network() else { return Ok(None) };
     if id.len() > MAX_NETWORK_ID_BYTES {
         return Err(DaError::NotSent(format!("its network's id has more than {MAX_NETWORK_ID_BYTES} bytes")));
@@ -49,8 +67,14 @@ pub async fn judge(
     let recorded = reader.da_network().map_err(unreadable)?;
     let holds = match &recorded {
         Some(recorded) => Some(*recorded == id),
-        None => has_final_header(layer, reader, headers).await.map_err(unsent)?,
+        None => match final_header(reader).map_err(unreadable)? {
+            Some((place, header)) => has_header(place, header).await.map_err(unsent)?,
+            None => None,
+        },
     };
+    if layer.network().as_ref() != Some(&id) {
+        return Err(DaError::NotSent("its network changed during the check".to_owned()));
+    }
     let standing = match holds {
         Some(true) => Standing::Holds,
         None => Standing::Unknown,
@@ -97,26 +121,24 @@ fn refusal(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> O
     Some(format!("the DA node is on the network {id:?}, but {chain}: {remedy}"))
 }
 
-/// Returns whether the last final header is at its recorded DA height, or `None` if that cannot be known.
-async fn has_final_header(
-    layer: &dyn DaLayer,
-    reader: &Reader,
-    headers: Namespace,
-) -> Result<Option<bool>, DaError> {
+/// Returns the last final header with its recorded DA height.
+fn final_header(reader: &Reader) -> Result<Option<(DaHeight, Header)>, StoreError> {
     let height = reader.da_progress().included;
     let is_lost = reader.da_notes(Lane::Header).lost.iter().any(|(from, to)| (*from..=*to).contains(&height));
-    let place =
-        reader.da_height(Lane::Header, height).map_err(unreadable)?.filter(|place| place.0 > 0 && !is_lost);
-    let Some((place, header)) = place.zip(reader.header(height).map_err(unreadable)?) else {
-        return Ok(None);
-    };
-    match DaReader::direct(layer, &[headers], REPLY_WITHIN).without_retries().block(place).await {
+    let place = reader.da_height(Lane::Header, height)?.filter(|place| place.0 > 0 && !is_lost);
+    Ok(place.zip(reader.header(height)?))
+}
+
+async fn has_header(layer: &dyn DaLayer, headers: Namespace, place: DaHeight, header: Header) -> Holds {
+    let da = DaReader::direct(layer, &[headers], REPLY_WITHIN).without_retries();
+    match da.block(place).await {
         Ok(blobs) => Ok(Some(blobs.iter().any(|blob| is_header(&blob.data, &header)))),
         // The DA node may only lag, which is no reason to move the chain.
         Err(DaError::FromTheFuture(_)) => Err(DaError::NotSent(format!(
             "the DA node has not reached block {place}, which has the chain's last final header"
         ))),
         Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(None),
+        Err(DaError::Unavailable(_)) if da.lacks(place).await => Ok(None),
         Err(error) => Err(error),
     }
 }
@@ -156,6 +178,7 @@ pub struct Gate {
     /// `None` on a full node, which decides alone.
     member: Option<Links>,
     replied_at: Cell<Option<Instant>>,
+    lookup: RefCell<Option<(Subject, Lookup)>>,
 }
 
 impl Gate {
@@ -167,13 +190,38 @@ impl Gate {
         headers: Namespace,
         member: Option<Links>,
     ) -> Rc<dyn DaLayer> {
-        Rc::new(Self { layer, store, headers, member, replied_at: Cell::default() })
+        Rc::new(Self {
+            layer,
+            store,
+            headers,
+            member,
+            replied_at: Cell::default(),
+            lookup: RefCell::default(),
+        })
+    }
+
+    /// Reads the last final header's DA block. All requests share one read, which can outlast their timeouts.
+    fn look_up(&self, place: DaHeight, header: Header) -> impl Future<Output = Holds> + use<> {
+        let subject = (self.layer.network(), place, header.hash());
+        let kept = self.lookup.take().filter(|(of, lookup)| {
+            *of == subject && lookup.peek().is_none_or(|(_, until)| Instant::now() < *until)
+        });
+        let (layer, headers, began) = (self.layer.clone(), self.headers, Instant::now());
+        let read = async move {
+            let holds = has_header(&*layer, headers, place, header).await;
+            let backoff = if holds == Ok(None) { UNREADABLE_BACKOFF } else { 0 };
+            (holds, Instant::now() + began.elapsed() * backoff)
+        };
+        let lookup = kept.map_or_else(|| read.boxed_local().shared(), |(_, lookup)| lookup);
+        self.lookup.replace(Some((subject, lookup.clone())));
+        async move { lookup.await.0 }
     }
 
     /// Fails on another network. Returns whether this member still waits for the first record.
     async fn review(&self, notifies: bool) -> Result<bool, DaError> {
         let reader = self.store.reader();
-        let Some(mut seen) = judge(&*self.layer, &reader, self.headers).await? else { return Ok(false) };
+        let seen = judge_by(&*self.layer, &reader, |place, header| self.look_up(place, header)).await?;
+        let Some(mut seen) = seen else { return Ok(false) };
         if self.member.is_none() && seen.standing == Standing::Destination {
             seen.standing = Standing::Holds;
         }

@@ -24,6 +24,9 @@ use crate::da_tail;
 /// Number of retries of a failed read, and the pause between them, with which a backoff begins too.
 const RETRIES: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Time for which a DA node must keep failing on one block before it counts as lacking it, and the pause between reads.
+const LACKING_AFTER: Duration = Duration::from_secs(30);
+const LACKING_PAUSE: Duration = Duration::from_secs(1);
 /// Size of a large block's blobs. DA blocks can hold 128 MB (CIP-38), and filling them is cheap.
 const LARGE_BLOCK_BYTES: usize = 8 << 20;
 /// Number of heights that a scan reads one at a time after a large block, or a failure that concurrency may have caused.
@@ -97,6 +100,20 @@ impl<'a> DaReader<'a> {
             sleep(RETRY_PAUSE).await;
         }
         self.request(height).await
+    }
+
+    /// Returns whether a block that was [`DaError::Unavailable`] stays so while the DA node serves its header. A light
+    /// node that cannot find a block times out, and only this distinguishes it from one that is away.
+    pub(crate) async fn lacks(&self, height: DaHeight) -> bool {
+        let (probe, mut since) = (Self::of(self.source.clone(), &[], self.within), None);
+        while probe.request(height).await.is_ok() {
+            if since.get_or_insert_with(Instant::now).elapsed() >= LACKING_AFTER {
+                return true;
+            }
+            let Err(DaError::Unavailable(_)) = self.request(height).await else { break };
+            sleep(LACKING_PAUSE).await;
+        }
+        false
     }
 
     /// Returns the height at which reading continues above `pruned`; at most the one after `head`.
@@ -240,6 +257,7 @@ mod tests {
             let blocks = da.blocks([99, 149, 150, 151, 152].into_iter(), 1);
             let gaps: Vec<_> = blocks.map(|(_, blobs)| blobs.err().map(|gap| gap.reason())).collect().await;
             assert_eq!(gaps, [Some("pruned"), Some("timeout"), None, None, None]);
+            assert!(!da.lacks(DaHeight(149)).await, "a DA node that also fails otherwise proves nothing");
         };
         tokio::task::LocalSet::new().run_until(test).await;
     }

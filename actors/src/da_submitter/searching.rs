@@ -55,12 +55,16 @@ impl Posting {
                 }
                 // A later search covers the remaining heights.
                 Err(Gap::Lagging) => break,
-                // One unreadable block must not stop all submissions. Full nodes ignore duplicates.
-                Err(Gap::Unreadable(error @ DaError::Other(_))) => {
+                Err(Gap::Unreadable(error)) => {
+                    match error {
+                        DaError::Other(_) => {}
+                        DaError::Unavailable(_) if scan.da.lacks(scan.position()).await => {}
+                        _ => return Err(Error::Da(error).into()),
+                    }
+                    // One unreadable block must not stop all submissions. Full nodes ignore duplicates.
                     warn!(height = %scan.position(), %error, "cannot read a DA block: its blobs may be posted twice");
                     scan.seek(DaHeight(scan.position().0 + 1));
                 }
-                Err(Gap::Unreadable(error)) => return Err(Error::Da(error).into()),
             }
         }
         let to = DaHeight(scan.position().0 - 1).max(searched);
@@ -165,6 +169,7 @@ impl Posting {
             {
                 Err(Error::Da(error))
             }
+            Err(DaError::Unavailable(_)) if self.da().lacks(place).await => Ok(None),
             Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_))) => Err(Error::Da(error)),
             Err(_) => Ok(None),
         }

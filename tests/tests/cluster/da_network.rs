@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_actors::da::{DaLayer, Proof};
-use baton_messages::command::Command;
+use baton_messages::command::{Command, Lane};
 use baton_messages::control::KeyEntry;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::da_network::DA_NETWORK_KEY;
@@ -17,6 +17,8 @@ use sim::{Cluster, ClusterPlan, FakeDa, Ledger, cluster_run};
 use super::highest_tip;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// Time for which a light node searches for a block.
+const HANG: Duration = Duration::from_secs(45);
 const PUBLIC: [&str; 2] = ["celestia", "mocha-4"];
 const DEVELOPMENT: [&str; 2] = ["local-da-1", "local-da-2"];
 
@@ -29,6 +31,8 @@ struct Networks {
     second: Ledger,
     /// Number of requests for forced transactions on the second network.
     forced_reads: Cell<u64>,
+    /// A DA block whose reads take `HANG`, and whether they then fail.
+    hanging: Cell<Option<(DaHeight, bool)>>,
 }
 
 struct DaNode {
@@ -53,6 +57,14 @@ impl DaLayer for DaNode {
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        if let Some((_, fails)) =
+            self.networks.hanging.get().filter(|(at, _)| *at == height && !namespaces.is_empty())
+        {
+            tokio::time::sleep(HANG).await;
+            if fails {
+                return Err(DaError::Unavailable("no blob found".to_owned()));
+            }
+        }
         let is_forced = self.side() == 1 && namespaces.contains(&Namespace::of("forced"));
         self.networks.forced_reads.set(self.networks.forced_reads.get() + u64::from(is_forced));
         self.layers[self.side()].get_all(height, namespaces).await
@@ -174,6 +186,41 @@ fn an_older_chain_records_the_network_with_its_header() {
             cluster.restart(index);
         }
         finalize_on(&mut cluster, PUBLIC[0]);
+        assert_unused(&networks);
+    });
+}
+
+/// Upgrades a sole voter, whose DA node hangs on the block with the last final header.
+fn upgrade_with_a_hanging_block(fails: bool, is_on_second: bool) -> (Cluster, Rc<Networks>) {
+    let (mut cluster, networks) = start(1, None, ClusterPlan::default());
+    cluster.until("finality", |cluster| cluster.reader(0).da_progress().included >= Height(5));
+    cluster.cut_da(0, true);
+    cluster.pass(SECOND * 2);
+    let place = cluster.reader(0).da_height(Lane::Header, cluster.reader(0).da_progress().included);
+    networks.hanging.set(Some((place.unwrap().unwrap(), fails)));
+    cluster.kill(0);
+    networks.ids.set(Some(PUBLIC));
+    networks.on_second[0].set(is_on_second);
+    cluster.restart(0);
+    cluster.cut_da(0, false);
+    (cluster, networks)
+}
+
+#[test]
+fn an_older_chain_posts_although_its_last_da_block_hangs() {
+    cluster_run(1, |_| {
+        let (mut cluster, _) = upgrade_with_a_hanging_block(true, false);
+        cluster.pass(HANG * 5);
+        finalize_on(&mut cluster, PUBLIC[0]);
+    });
+}
+
+#[test]
+fn a_slow_da_node_on_another_network_is_not_recorded() {
+    cluster_run(1, |_| {
+        let (mut cluster, networks) = upgrade_with_a_hanging_block(false, true);
+        cluster.pass(HANG * 3);
+        assert_eq!(cluster.reader(0).da_network(), Ok(None));
         assert_unused(&networks);
     });
 }
