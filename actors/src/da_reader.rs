@@ -47,7 +47,7 @@ enum Source<'a> {
 pub struct DaReader<'a> {
     source: Source<'a>,
     namespaces: Vec<Namespace>,
-    /// Timeout of one request. No retry begins later than this.
+    /// Timeout of one request. No retry begins after half of it.
     within: Duration,
     retries: u32,
 }
@@ -92,7 +92,7 @@ impl<'a> DaReader<'a> {
         for _ in 0..self.retries {
             match self.request(height).await {
                 gap @ Err(DaError::Pruned(_) | DaError::FromTheFuture(_)) => return gap,
-                Err(error) if began.elapsed() < self.within => {
+                Err(error) if began.elapsed() < self.within / 2 => {
                     debug!(%error, %height, "cannot read a DA block: retrying");
                 }
                 result => return result,

@@ -31,6 +31,8 @@ const HEAD_RETRIES_FOR: Duration = Duration::from_millis(300);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Number of gaps that are retried. The later ones are read again once one of these has closed.
 const MAX_GAPS: usize = 4;
+/// Duration from which a retry of the gaps is too slow for every search.
+const SLOW_RETRY: Duration = Duration::from_secs(1);
 
 /// The places outside the cluster that may know later blocks.
 #[doc(hidden)]
@@ -62,8 +64,12 @@ pub(super) struct Head {
 pub(super) struct Cursor {
     /// The first unread DA height.
     pub(super) next: DaHeight,
-    /// The first heights that were skipped, and the reasons. Each search retries them, and continues there on success.
+    /// The first heights that were skipped, and the reasons. A search retries them, and continues there on success.
     pub(super) gaps: Vec<(DaHeight, DaError)>,
+    /// Whether the last retry was slow. Only a search that can reach the head repeats it then.
+    has_slow_gap: bool,
+    /// Whether the last search reached the head. Until then, production may wait for the next one.
+    is_at_head: bool,
     /// The first DA height with a finding, and the gravest header since. Once the chain has that header, the search
     /// returns to that height, because the key that counts may have changed.
     pub(super) found: Option<(DaHeight, SignedHeader)>,
@@ -203,6 +209,7 @@ impl Sources {
             };
         }
         search.reach = reach.unwrap_or(Reach::Failure);
+        search.cursor.is_at_head = search.reach == Reach::Head;
         search
     }
 
@@ -232,11 +239,16 @@ impl Sources {
             let age = now.max(head.time).distance(self.store.reader().genesis().start_time);
             cursor.next.0 = newest.saturating_sub(STEP + age.as_secs()).max(1);
         }
-        let once = da.clone().without_retries();
-        let retried = join_all(cursor.gaps.iter().map(|(height, _)| once.block(*height))).await;
-        if let Some(closed) = retried.iter().position(Result::is_ok).filter(|_| !planted(Mutation::GapStays))
+        if (!cursor.has_slow_gap || newest <= cursor.next.0.saturating_add(STEP))
+            && !planted(Mutation::GapStays)
         {
-            cursor.rewind(cursor.gaps[closed].0);
+            let (began, within) = (Instant::now(), if cursor.is_at_head { REPLY_WITHIN } else { PATIENCE });
+            let once = DaReader::new(&self.blobs, &[self.namespace], within).without_retries();
+            let retried = join_all(cursor.gaps.iter().map(|(height, _)| once.block(*height))).await;
+            cursor.has_slow_gap = began.elapsed() >= SLOW_RETRY;
+            if let Some(closed) = retried.iter().position(Result::is_ok) {
+                cursor.rewind(cursor.gaps[closed].0);
+            }
         }
         // A layer that was reset counts from the beginning again.
         cursor.rewind(DaHeight(newest.saturating_add(1)));

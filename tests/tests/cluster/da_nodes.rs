@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use baton_messages::da::Namespace;
 use baton_messages::types::Hash;
 use sim::DaState::{
-    self, Away, CatchingUp, Current, Foreign, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
+    self, Away, CatchingUp, Current, Foreign, Hangs, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
 };
 use sim::history::da::{DaHistory, SITUATIONS};
 use sim::{DaCluster, cluster_run, listed_seeds};
@@ -133,14 +133,14 @@ fn a_majority_with_one_current_da_node_finalizes() {
 
 #[test]
 fn a_repaired_da_node_ends_the_wait() {
-    for state in [Pruned, LacksBlock] {
+    for state in [Pruned, LacksBlock, Hangs] {
         cluster_run(1, move |seed| {
             let mut sim = DaCluster::start(1, seed, true);
             let (end, mark) = (sim.cut_power(), sim.head());
             sim.pass(60);
             sim.set(0, state, mark);
             sim.cluster.restart(0);
-            sim.pass(40);
+            sim.pass(if state == Hangs { 120 } else { 40 });
             assert!(sim.tip() <= end, "{state:?} counts as empty");
             sim.set(0, Current, mark);
             sim.finalize();
@@ -164,4 +164,29 @@ fn a_restart_continues_the_search_of_a_paused_leader() {
         let requests = sim.take_requests(0);
         assert!((60..700).contains(&requests), "{requests} requests");
     });
+}
+
+/// Returns the number of DA blocks for which a start with `try` waits, below 20 searches' worth of DA blocks.
+fn blocks_until_a_start(seed: u64, state: DaState, is_old: bool) -> Option<u64> {
+    let mut sim = DaCluster::start(1, seed, false);
+    let (end, mark) = (sim.cut_power(), sim.head());
+    sim.make_blocks(5_000);
+    if is_old {
+        sim.continue_elsewhere(end.next());
+    }
+    sim.set(0, state, mark);
+    sim.cluster.restart(0);
+    (0..300).find(|_| {
+        sim.pass(1);
+        sim.tip() > end
+    })
+}
+
+#[test]
+fn a_hanging_da_block_delays_a_start_only_once() {
+    let start = |state, is_old| cluster_run(1, move |seed| blocks_until_a_start(seed, state, is_old));
+    let (usual, delayed) = (start(Current, false).unwrap(), start(Hangs, false).unwrap());
+    // The first read takes 13 s with its retries, and each later one 2 s.
+    assert!(delayed <= usual + 80, "{delayed} DA blocks instead of {usual}");
+    assert_eq!(start(Hangs, true), None, "P13: the header above the gap counts");
 }

@@ -16,6 +16,8 @@ use crate::power::Power;
 
 /// Additional latency of a slow node.
 const SLOW: Duration = Duration::from_millis(200);
+/// Time for which a node searches for a block that it lacks.
+const HANG: Duration = Duration::from_secs(45);
 /// A rate-limited node serves one request per interval, after a burst.
 const LIMIT_INTERVAL: Duration = Duration::from_millis(10);
 const LIMIT_BURST: u32 = 10;
@@ -32,6 +34,8 @@ pub enum DaState {
     Pruned,
     /// Cannot serve the block after the mark.
     LacksBlock,
+    /// Like `LacksBlock`, but searches for the blobs first, and then looks unavailable, as a light node does.
+    Hangs,
     Away,
     /// Stays at the mark.
     Stuck,
@@ -72,6 +76,9 @@ impl Control {
             _ if height.0 > self.head(newest) => Some(DaError::FromTheFuture(height.to_string())),
             DaState::Pruned if height.0 <= after_mark => Some(DaError::Pruned(height.to_string())),
             DaState::LacksBlock if height.0 == after_mark => Some(DaError::Other("no shares".to_owned())),
+            DaState::Hangs if height.0 == after_mark => {
+                Some(DaError::Unavailable("no blob found".to_owned()))
+            }
             _ => None,
         }
     }
@@ -131,7 +138,15 @@ impl DaLayer for DaNode {
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
-        self.admit_at(height).await?.get_all(height, namespaces).await
+        let layer = match self.admit_at(height).await {
+            Err(DaError::Unavailable(_)) if namespaces.is_empty() => &*self.own,
+            Err(error @ DaError::Unavailable(_)) => {
+                sleep(HANG).await;
+                return Err(error);
+            }
+            layer => layer?,
+        };
+        layer.get_all(height, namespaces).await
     }
 
     async fn get(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
