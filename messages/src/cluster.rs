@@ -428,7 +428,7 @@ pub enum ChangeError {
         /// The config version that the operator expected.
         expected: LogIndex,
     },
-    /// Another change is in progress.
+    /// Another change is in progress, or the check before a resume is.
     #[error("another change of the membership is in progress")]
     InProgress,
     /// The change would lose the quorum or violate another rule.

@@ -56,9 +56,9 @@ pub struct GetDaEvidence;
 
 /// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's lookout.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Result<(), String>")]
+#[rtype(result = "Result<(), crate::cluster::ChangeError>")]
 pub struct CheckResume {
-    /// Time after which the reply is a refusal. The check continues, and the next request gets its result.
+    /// Time after which the reply is `InProgress`. The check continues, and the next request gets its result.
     pub within: Duration,
 }
 

@@ -1,10 +1,11 @@
 //! Checks a paused chain before it resumes. A paused copy keeps its leader, and so its confirmation, for ever.
 //!
 //! DA, the members, the peers and the archive are read anew, each until it has replied or failed. That can outlast the
-//! command, which is then refused, and its repetition gets the result.
+//! request, whose reply is then `InProgress`, and its repetition gets the result.
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
 use baton_messages::archive::GetArchiveView;
+use baton_messages::cluster::ChangeError;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::tips::{CheckResume, SurveyTips};
 use futures::future::{FutureExt, LocalBoxFuture, Shared};
@@ -128,7 +129,7 @@ async fn read_da(sources: &Sources, mut cursor: Cursor, world: &World, needs_da:
 }
 
 impl Handler<CheckResume> for Lookout {
-    type Result = ResponseActFuture<Self, Result<(), String>>;
+    type Result = ResponseActFuture<Self, Result<(), ChangeError>>;
 
     fn handle(&mut self, CheckResume { within }: CheckResume, ctx: &mut Context<Self>) -> Self::Result {
         let Some(sources) = self.links.sources.clone().filter(|_| !planted(Mutation::ResumeUnchecked)) else {
@@ -148,10 +149,7 @@ impl Handler<CheckResume> for Lookout {
             this.resume_check.take_if(|_| checked.ended_at.is_some());
             match doubt {
                 None => Ok(()),
-                Some(Doubt::Looking) => {
-                    Err("the members are still reading DA, peers or the archive: repeat the command"
-                        .to_owned())
-                }
+                Some(Doubt::Looking) => Err(ChangeError::InProgress),
                 Some(doubt) if this.code(&doubt) == this.setup.trusted_tip => {
                     let trusted = this.overrule(&doubt);
                     this.setup.metrics.confirmed.set(1);
@@ -159,7 +157,10 @@ impl Handler<CheckResume> for Lookout {
                     Ok(())
                 }
                 Some(doubt) => {
-                    Err(format!("the chain stays paused: {doubt} (code {}); see {GUIDE}", this.code(&doubt)))
+                    let code = this.code(&doubt);
+                    Err(ChangeError::Refused(format!(
+                        "the chain stays paused: {doubt} (code {code}); see {GUIDE}"
+                    )))
                 }
             }
         }))

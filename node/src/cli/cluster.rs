@@ -1,17 +1,19 @@
 //! Commands for a running node: hand-off, stop, pause, log level, cluster status and membership changes.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use baton_messages::cluster::PlannedChange;
 use baton_messages::types::{RECORD_NAME, is_record_address};
 use clap::{Args, Subcommand};
+use tokio::time::{Instant, sleep};
 
 use crate::admin::history::{Histories, last_copy};
-use crate::admin::protocol::{Answer, Change, Command, Prepared};
+use crate::admin::protocol::{Answer, Change, Command, Kind, Prepared};
 use crate::admin::queue::Hex;
 use crate::admin::show;
 use crate::admin::status::differences;
-use crate::cli::running::{RunningNodeArgs, ask, reply, unexpected_reply};
+use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
 use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
 use crate::config::cluster::{is_dialled, is_name};
@@ -251,9 +253,18 @@ pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the command was committed.
 pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
-    match ask(&node, Command::Resume).await? {
-        Answer::Resumed => print("resumed\n"),
-        other => Err(unexpected_reply(&other)),
+    // The leader's check can take two request timeouts of a source, and its result expires unless it is collected.
+    let deadline = Instant::now() + Duration::from_secs(150);
+    loop {
+        match reply(&node, Command::Resume).await? {
+            Answer::Resumed => return print("resumed\n"),
+            Answer::Refused(refusal) if refusal.kind == Kind::InProgress && Instant::now() < deadline => {
+                note("waiting: the leader is still checking the last block");
+                sleep(Duration::from_secs(1)).await;
+            }
+            Answer::Refused(refusal) => return Err(refused(&refusal)),
+            other => return Err(unexpected_reply(&other)),
+        }
     }
 }
 

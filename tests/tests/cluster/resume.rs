@@ -7,7 +7,7 @@ use std::time::Duration;
 use baton_actors::archive::{HEAD, Head};
 use baton_actors::archiver::Retention;
 use baton_messages::chain::P2pSignedHeader;
-use baton_messages::cluster::{CommandAudited, Pause, Resume};
+use baton_messages::cluster::{ChangeError, CommandAudited, Pause, Resume};
 use baton_messages::control::Principal;
 use baton_messages::types::Height;
 use baton_messages::wire::exchange::HeaderResponse;
@@ -96,7 +96,7 @@ fn a_slow_peer_contradicts_a_resume() {
         });
         net.connect("full", "n0");
         cluster.pass(3 * SECOND);
-        assert_refused(&mut cluster, "repeat the command");
+        assert_refused(&mut cluster, &ChangeError::InProgress.to_string());
         assert_refused(&mut cluster, "a peer has block");
     });
 }
@@ -117,7 +117,7 @@ fn a_resume_reads_the_archive_anew() {
         bucket.lock().objects.insert(HEAD.to_owned(), own);
         cluster.pass(2 * SECOND);
         bucket.lock().hangs = true;
-        assert_refused(&mut cluster, "repeat the command");
+        assert_refused(&mut cluster, &ChangeError::InProgress.to_string());
         let has_resumed = (0..50).any(|_| resume(&mut cluster).is_empty());
         assert!(has_resumed, "an archive that has failed contradicts nothing");
     });

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use actix::MailboxError;
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, PAUSE_VERSION, SHARED_VERSION, Verdict};
 use baton_messages::tips::CheckResume;
@@ -60,9 +61,10 @@ pub(crate) async fn record(
     if let Some(lookout) = shared.check_resume.get().filter(|_| resumes) {
         let check = CheckResume { within: shared.times.request_timeout * 3 / 4 };
         let checked = lookout.send(check).timeout(shared.times.request_timeout).await;
-        checked
-            .unwrap_or_else(|error| Err(format!("cannot check the last block: {error}")))
-            .map_err(ChangeError::Refused)?;
+        checked.map_err(|error| match error {
+            MailboxError::Timeout => ChangeError::InProgress,
+            MailboxError::Closed => ChangeError::Refused(format!("cannot check the last block: {error}")),
+        })??;
     }
     let written = async {
         if supported > active {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use baton_messages::cluster::{
-    ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop, Repost, Resume,
+    ChangeError, ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop,
+    Repost, Resume,
 };
 use baton_messages::history::CompareHistory;
 use baton_messages::reason;
@@ -15,6 +16,7 @@ use baton_messages::status::{GetNodeStatus, NodeChanged};
 use baton_messages::timing::{DURATIONS, MeasureTiming, OVERTIME, TimingError};
 use baton_messages::types::{Height, LogIndex};
 use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
 
 use crate::admin::checkpoint::Checkpoints;
 use crate::admin::history::Histories;
@@ -204,10 +206,7 @@ impl AdminService {
                 ask("raft", pause, Pause { reason: or_default_reason(reason) }, long).await??;
                 Ok(Answer::Paused)
             }
-            Command::Resume => {
-                ask("raft", resume, Resume, long).await??;
-                Ok(Answer::Resumed)
-            }
+            Command::Resume => resume_when_checked(resume, Resume, long).await,
             Command::Stop { force } => {
                 let spared = ask("the supervisor", prepare_stop, PrepareStop { force }, look).await;
                 match spared {
@@ -314,6 +313,30 @@ where
             format!("no reply from {actor} within {within:?} ({error}): check `baton cluster status`");
         Refusal::new(Kind::Unavailable, message)
     })
+}
+
+/// Repeats a resume while the leader checks the last block. The refusal comes before a caller's timeout of `within`.
+pub(super) async fn resume_when_checked<M>(
+    link: &Recipient<M>,
+    resume: M,
+    within: Duration,
+) -> Result<Answer, Refusal>
+where
+    M: Message<Result = Result<LogIndex, ChangeError>> + Clone + Send + 'static,
+{
+    const PAUSE: Duration = Duration::from_millis(100);
+    let deadline = Instant::now() + within / 2;
+    while Instant::now() < deadline {
+        match ask("raft", link, resume.clone(), within).await? {
+            Ok(_) => return Ok(Answer::Resumed),
+            Err(ChangeError::InProgress) => sleep(PAUSE).await,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(Refusal::new(
+        Kind::InProgress,
+        "the members are still reading DA, peers or the archive: repeat the command",
+    ))
 }
 
 /// Checks the number and length of a command's strings. They are limited because they are written to audit

@@ -12,7 +12,7 @@ use baton_messages::types::Term;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::admin::answer::{AdminService, BY_OPERATOR, ask, or_default_reason};
+use crate::admin::answer::{AdminService, BY_OPERATOR, ask, or_default_reason, resume_when_checked};
 use crate::admin::call::Call;
 use crate::admin::protocol::{Answer, Command, Head, Kind, Prepared, Refusal};
 use crate::admin::queue::Hex;
@@ -75,9 +75,11 @@ impl AdminService {
     }
 
     async fn pause_in(&self, term: Term, reason: Option<String>) -> Result<Answer, Refusal> {
-        let answer = if reason.is_some() { Answer::Paused } else { Answer::Resumed };
-        ask("raft", &self.control()?.ports.pause, PauseInTerm { term, reason }, self.patience.change)
-            .await??;
-        Ok(answer)
+        let (link, message) = (&self.control()?.ports.pause, PauseInTerm { term, reason });
+        if message.reason.is_none() {
+            return resume_when_checked(link, message, self.patience.change).await;
+        }
+        ask("raft", link, message, self.patience.change).await??;
+        Ok(Answer::Paused)
     }
 }
