@@ -34,7 +34,7 @@ pub(crate) async fn answer(services: &Services) -> Option<DaHeight> {
     own(services).await
 }
 
-async fn own(services: &Services) -> Option<DaHeight> {
+pub(super) async fn own(services: &Services) -> Option<DaHeight> {
     // The query must end before the requesting member's timeout.
     let within = services.cluster.times.request_timeout / 2;
     Some(services.da_head.as_ref()?.send(GetDaHead).timeout(within).await.ok()?.ok()?.height)

@@ -5,15 +5,20 @@ use std::time::Duration;
 
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
 use baton_messages::sync::Mutex;
+use baton_messages::types::Member;
+use futures::future::join_all;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Services, Slots, da_heads};
 use crate::members::question;
 use crate::members::shared::View;
+use crate::members::transport::CallError;
 
 /// Time for which the first record waits for a majority. Then the voters that have a DA node decide.
 const MAJORITY_WITHIN: Duration = Duration::from_secs(10);
+/// Maximum distance between the heads of two DA nodes that count as one network's, if one of them has no id.
+const MAX_HEAD_DISTANCE: u64 = 100;
 
 #[derive(Default)]
 pub(super) struct Poll {
@@ -48,12 +53,55 @@ pub(crate) async fn agreed(services: &Services, view: &View, seen: &DaNetworkSee
     };
     let others =
         membership.voter_ids().filter(|id| *id != shared.id()).filter_map(|id| membership.get_node(&id));
-    let others: Vec<_> = others.filter(|it| !it.witness && !it.is_record()).cloned().collect();
+    let others: Vec<_> = others.filter(|it| !it.witness && !it.is_record()).collect();
     let voters = others.len() + 1;
-    let replies = shared.ask_all(others, &question::da_network()).await;
-    let ids = replies.filter_map(|(_, id)| id).filter(|id| id.len() <= MAX_NETWORK_ID_BYTES);
-    let ids: Vec<_> = ids.chain([seen.id.clone()]).collect();
-    let counted =
-        if seen.standing == Standing::Unknown && waited >= MAJORITY_WITHIN { ids.len() } else { voters };
-    ids.iter().find(|id| ids.iter().filter(|other| other == id).count() > counted / 2).cloned()
+    let votes = join_all(others.into_iter().map(|voter| vote(services, voter, seen))).await;
+    let votes: Vec<_> = votes.into_iter().flatten().chain([Vote::For(seen.id.clone())]).collect();
+    let falls_back = seen.standing == Standing::Unknown && waited >= MAJORITY_WITHIN;
+    winner(&votes, if falls_back { votes.len() } else { voters })
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Vote {
+    For(String),
+    /// The voter cannot name its network, which may be any other.
+    Against,
+}
+
+/// Requests a voter's network. Returns `None` if the voter or its DA node is away.
+async fn vote(services: &Services, voter: &Member, seen: &DaNetworkSeen) -> Option<Vote> {
+    match services.cluster.ask(voter, &question::da_network()).await {
+        Ok(id) => id.filter(|id| id.len() <= MAX_NETWORK_ID_BYTES).map(Vote::For),
+        // An earlier release knows no ids, but two networks are unlikely to have the same height.
+        Err(CallError::Denied(_)) if seen.standing == Standing::Unknown => {
+            let theirs = services.cluster.ask(voter, &question::da_head()).await.ok().flatten();
+            let heads = theirs.zip(da_heads::own(services).await);
+            let is_near = heads.is_some_and(|(theirs, own)| theirs.0.abs_diff(own.0) <= MAX_HEAD_DISTANCE);
+            Some(if is_near { Vote::For(seen.id.clone()) } else { Vote::Against })
+        }
+        Err(_) => None,
+    }
+}
+
+/// Returns the network with more than half of `counted` votes.
+fn winner(votes: &[Vote], counted: usize) -> Option<String> {
+    votes.iter().find_map(|vote| match vote {
+        Vote::For(id) if votes.iter().filter(|other| *other == vote).count() > counted / 2 => {
+            Some(id.clone())
+        }
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voters_of_an_earlier_release_outvote_a_leader() {
+        let own = || Vote::For("mocha-4".to_owned());
+        assert_eq!(winner(&[Vote::Against, Vote::Against, own()], 3), None);
+        assert_eq!(winner(&[Vote::Against, own()], 2), None);
+        assert_eq!(winner(&[Vote::Against, own(), own()], 3).as_deref(), Some("mocha-4"));
+    }
 }
