@@ -178,9 +178,11 @@ async fn nodes_keep_their_da_network_until_the_chain_is_moved() {
     let node = site.started().await;
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &["--da.block_time", "300ms"]).await;
     full.start();
+    // The full node records its network at the first DA request after it has a final block.
     for _ in 0..2 {
         let goal = site.height().await + LIMIT;
-        full.until("blocks", || async { full.status().await["tip"]["height"].as_u64() > Some(goal) }).await;
+        full.until("finality", || async { full.status().await["da"]["included"].as_u64() > Some(goal) })
+            .await;
     }
 
     // The two modes of the server have different ids.
