@@ -91,6 +91,11 @@ impl DaCluster {
         node.since.set(self.network.newest());
     }
 
+    /// Makes a member's DA node refuse the next submission, like HTTP 429.
+    pub fn refuse_once(&self, index: usize) {
+        self.nodes[index].refuses_once.set(true);
+    }
+
     /// Returns the number of requests to a member's DA node since the last call.
     pub fn take_requests(&self, index: usize) -> u64 {
         self.nodes[index].requests.take()

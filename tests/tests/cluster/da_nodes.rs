@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use baton_messages::da::Namespace;
 use baton_messages::types::Hash;
@@ -189,4 +190,43 @@ fn a_hanging_da_block_delays_a_start_only_once() {
     // The first read takes 13 s with its retries, and each later one 2 s.
     assert!(delayed <= usual + 80, "{delayed} DA blocks instead of {usual}");
     assert_eq!(start(Hangs, true), None, "P13: the header above the gap counts");
+}
+
+#[test]
+fn one_refused_submission_delays_finality_briefly() {
+    let slowest = |refuses| {
+        cluster_run(1, move |seed| {
+            let mut sim = DaCluster::start(1, seed, true);
+            sim.pass(20);
+            if refuses {
+                sim.refuse_once(0);
+            }
+            let rounds = (0..4).map(|_| {
+                let began = sim.head();
+                sim.finalize();
+                sim.head().0 - began.0
+            });
+            rounds.max().unwrap()
+        })
+    };
+    // An unknown outcome would wait for the mempool's expiry, which takes 9 DA blocks.
+    let (usual, delayed) = (slowest(false), slowest(true));
+    assert!(delayed <= usual + 4, "{delayed} DA blocks instead of {usual}");
+}
+
+#[test]
+fn members_frozen_during_a_da_halt_wait_only_with_wait() {
+    for waits in [true, false] {
+        cluster_run(1, move |seed| {
+            let mut sim = DaCluster::start(3, seed, waits);
+            (0..3).for_each(|index| sim.cluster.freeze(index, true));
+            sim.cluster.pass(Duration::from_secs(33));
+            // A block that was in flight may still be committed.
+            let end = sim.tip().next();
+            (0..3).for_each(|index| sim.cluster.freeze(index, false));
+            sim.cluster.pass(Duration::from_secs(15));
+            assert_eq!(sim.tip() <= end, waits, "{}", sim.cluster.describe());
+            sim.finalize();
+        });
+    }
 }

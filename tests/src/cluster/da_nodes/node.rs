@@ -55,6 +55,8 @@ pub(super) struct Control {
     /// The network's head when the state began.
     pub(super) since: Cell<u64>,
     pub(super) requests: Cell<u64>,
+    /// Whether the next submission hits a rate limit.
+    pub(super) refuses_once: Cell<bool>,
 }
 
 impl Control {
@@ -130,6 +132,9 @@ impl DaNode {
 #[async_trait(?Send)]
 impl DaLayer for DaNode {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        if self.control.refuses_once.take() {
+            return Err(DaError::NotSent("429".to_owned()));
+        }
         let (layer, newest) = (self.admit().await?, self.network.newest());
         if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
             return Err(DaError::Unavailable("syncing in progress".to_owned()));
