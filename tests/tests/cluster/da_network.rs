@@ -197,7 +197,7 @@ fn upgrade_with_a_hanging_block(fails: bool, is_on_second: bool) -> (Cluster, Rc
     cluster.cut_da(0, true);
     cluster.pass(SECOND * 2);
     let place = cluster.reader(0).da_height(Lane::Header, cluster.reader(0).da_progress().included);
-    networks.hanging.set(Some((place.unwrap().unwrap(), fails)));
+    networks.hanging.set(Some((place.ok().flatten().expect("a final header has a DA height"), fails)));
     cluster.kill(0);
     networks.ids.set(Some(PUBLIC));
     networks.on_second[0].set(is_on_second);
