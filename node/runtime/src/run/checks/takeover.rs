@@ -151,17 +151,21 @@ fn judge(
     let voters = view.members.iter().filter(|line| line.voter);
     let connected = tried.iter().filter(|(_, error)| error.is_none()).map(|(line, _)| &line.member.name);
     let has_leader = view.leader.as_ref().is_some_and(|it| connected.clone().any(|name| *name == it.name));
-    let votes = 1 + connected.count() + voters.clone().filter(|line| line.member.is_record()).count();
-    let quorum = voters.count() / 2 + 1;
+    let (records, voters) = (voters.clone().filter(|line| line.member.is_record()).count(), voters.count());
+    // No verdict counts on a voter that reports its own fault.
+    let is_at_fault = |line: &MemberView| {
+        line.condition.iter().flat_map(|it| it.kinds()).any(|kind| kind == Kind::Connections)
+    };
+    // A learner adds a vote only in place of a silent or faulty voter. Otherwise it may replace a connected one.
+    let staying = tried.iter().filter(|(line, error)| error.is_none() || !is_at_fault(line)).count();
+    let votes = usize::from(staying + records < voters) + connected.count() + records;
+    let quorum = voters / 2 + 1;
     tried.iter().find_map(|(line, error)| {
         let (name, error) = (&line.member.name, error.as_ref()?);
         // A voter that has sent nothing since the first failure has ended, which the status reports.
         let has_sent = line.told_ms_ago.is_some_and(|ms| Duration::from_millis(ms) < failing_for);
         let is_alive = matches!(error, InquiryError::Refused(_)) || (has_sent && is_running(view, line));
-        // No verdict counts on a voter that reports its own fault.
-        let is_at_fault =
-            line.condition.iter().flat_map(|it| it.kinds()).any(|kind| kind == Kind::Connections);
-        let needs_leader = votes == quorum && has_leader && !is_at_fault;
+        let needs_leader = votes == quorum && has_leader && !is_at_fault(line);
         let (kind, limit) =
             if needs_leader { (Kind::Majority, NEEDS_LEADER) } else { (Kind::Connections, "") };
         (is_alive && (votes < quorum || needs_leader))
@@ -192,8 +196,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the verdict of `a`, which has failed to connect to `c` for two seconds. `b` leads.
-    fn verdict(reaches_leader: bool, heard_ms: u64, reason: &str) -> Option<String> {
+    /// Returns a view of the voters `a`, `b` and `c`. `b` leads.
+    fn three_voters(heard_ms: u64, reason: &str) -> ClusterView {
         let voter = |name: &str| {
             let member = baton_messages::types::Member { name: name.to_owned(), ..Default::default() };
             let condition = Some(Condition { reasons: vec![reason.to_owned()], ..Condition::default() });
@@ -207,8 +211,16 @@ mod tests {
         };
         let leader = Some(LeaderHint { name: "b".to_owned(), ..LeaderHint::default() });
         let members = ["a", "b", "c"].map(voter).to_vec();
-        let view = ClusterView { leader, members, silent_after_ms: 5_000, ..ClusterView::default() };
-        let error = || InquiryError::Unreachable("x".to_owned());
+        ClusterView { leader, members, silent_after_ms: 5_000, ..ClusterView::default() }
+    }
+
+    fn error() -> InquiryError {
+        InquiryError::Unreachable("x".to_owned())
+    }
+
+    /// Returns the verdict of `a`, which has failed to connect to `c` for two seconds.
+    fn verdict(reaches_leader: bool, heard_ms: u64, reason: &str) -> Option<String> {
+        let view = three_voters(heard_ms, reason);
         let tried = [(&view.members[1], (!reaches_leader).then(error)), (&view.members[2], Some(error()))];
         judge(&view, &tried, 2 * TICK).map(|reason| reason.to_string())
     }
@@ -223,6 +235,20 @@ mod tests {
         );
         for reason in ["", "majority: x"] {
             assert!(verdict(true, 10, reason).unwrap().starts_with("majority: if the leader fails, "));
+        }
+    }
+
+    #[test]
+    fn a_learner_is_judged_as_the_voter_it_would_become() {
+        for (fails, reason, expected) in [
+            ([false, false, false], "", None),
+            ([false, false, true], "", Some(Kind::Majority)),
+            ([false, true, true], "", Some(Kind::Connections)),
+            ([false, false, true], "connections: expired", None),
+        ] {
+            let view = three_voters(10, reason);
+            let tried: Vec<_> = view.members.iter().zip(fails.map(|it| it.then(error))).collect();
+            assert_eq!(judge(&view, &tried, 2 * TICK).map(|it| it.kind), expected, "{fails:?} {reason}");
         }
     }
 }
