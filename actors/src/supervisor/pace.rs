@@ -23,6 +23,8 @@ use super::peers::{Moment, Times};
 const MIN_ROUND: Duration = Duration::from_secs(1);
 /// Number of consecutive rounds in which a step must be slow. Rounds without that step do not count.
 const ROUNDS: usize = 5;
+/// Number of rounds without a step after which its times give no reason. It spans two probes of an idle Vault key.
+const MAX_IDLE_ROUNDS: u32 = 30;
 /// Shorter times are scheduling noise, whatever the block time.
 const MIN_SLOW_STEP: Duration = Duration::from_millis(20);
 /// The ratios to the other members' time at which the reason begins and ends.
@@ -42,11 +44,14 @@ struct Series {
     /// Sum and number of the times in this round.
     current: (Duration, u32),
     means: VecDeque<Duration>,
+    /// Number of rounds since the last time.
+    idle_rounds: u32,
 }
 
 impl Series {
     fn end_round(&mut self) {
         let (sum, count) = std::mem::take(&mut self.current);
+        self.idle_rounds = if count == 0 { self.idle_rounds.saturating_add(1) } else { 0 };
         self.means.extend(sum.checked_div(count));
         if self.means.len() > ROUNDS {
             self.means.pop_front();
@@ -58,7 +63,8 @@ impl Series {
         self.means.iter().copied().min().filter(|_| self.means.len() == ROUNDS)
     }
 
-    /// Returns an estimate that rises at once.
+    /// Returns an estimate that rises at once. It never expires, or a step that only leaders take would look fast on
+    /// every follower.
     fn high(&self) -> Option<Duration> {
         let mean = self.means.iter().sum::<Duration>() / ROUNDS as u32;
         self.means.back().map(|last| mean.max(*last))
@@ -116,13 +122,17 @@ impl Watch {
     fn suspects(&self) -> impl Iterator<Item = (Step, Duration)> + '_ {
         Step::ALL.iter().filter_map(|&step| {
             let (series, is_known) = (&self.series[step as usize], self.slow == Some(step));
-            let time = if is_known { series.high() } else { series.low() }?;
-            let limit = if is_known || self.is_late() { self.block_time / 8 } else { self.block_time };
+            let time = if is_known { series.means.back().copied() } else { series.low() };
+            let time = time.filter(|_| series.idle_rounds < MAX_IDLE_ROUNDS)?;
+            let is_strict = is_known || self.is_late();
+            let limit = if is_strict { self.block_time / 8 } else { self.block_time };
             // A vote must be synced within an election, and a heartbeat acknowledged within one interval.
             let for_raft =
                 |timeout: Duration| limit.min(timeout * 3 / 4 / if is_known { END_RATIO } else { 1 });
             let limit = match step {
                 Step::Disk => for_raft(self.raft.election_min),
+                // Distance never recovers, so a healthy distant voter must be below this limit.
+                Step::Link if is_strict => self.block_time.min(self.raft.heartbeat) / 2,
                 Step::Link => for_raft(self.raft.heartbeat),
                 _ => limit,
             };
@@ -290,5 +300,58 @@ mod tests {
             let verdict = watch.judge(&others.map(|time| StepTimes::new(|_| Some(at(time)))));
             assert_eq!(verdict.is_some(), is_slow, "{own:?} {block_gap} {others:?}");
         }
+    }
+
+    /// Runs rounds in which a step takes `ms`, and 1 ms on the other members. Returns whether the member is slow.
+    fn is_slow_after(watch: &mut Watch, step: Step, ms: Option<u64>, rounds: u32) -> bool {
+        for _ in 0..rounds {
+            if let Some(ms) = ms {
+                watch.record(step, at(ms));
+            }
+            watch.series.iter_mut().for_each(Series::end_round);
+            watch.judge(&[StepTimes::new(|_| Some(at(1)))]);
+        }
+        watch.slow.is_some()
+    }
+
+    fn calm_watch() -> Watch {
+        Watch {
+            block_time: at(250),
+            raft: Times { heartbeat: at(150), ..Times::default() },
+            ..Watch::default()
+        }
+    }
+
+    #[test]
+    fn a_reason_ends_with_the_first_good_time() {
+        for (step, ms, stays) in [
+            (Step::Link, 40, false),
+            (Step::Link, 80, true),
+            (Step::Signer, 5, false),
+            (Step::Signer, 40, true),
+        ] {
+            let mut watch = calm_watch();
+            assert!(is_slow_after(&mut watch, step, Some(900), 5));
+            assert_eq!(is_slow_after(&mut watch, step, Some(ms), 1), stays, "{step:?} {ms}");
+        }
+    }
+
+    #[test]
+    fn late_blocks_are_not_blamed_on_a_moderate_distance() {
+        for (ms, is_slow) in [(40, false), (80, true)] {
+            let mut watch = calm_watch();
+            (1..=5).for_each(|height| watch.produced(Height(height), at(400)));
+            assert_eq!(is_slow_after(&mut watch, Step::Link, Some(ms), 5), is_slow, "{ms}");
+        }
+    }
+
+    #[test]
+    fn old_times_give_no_reason_but_are_still_reported() {
+        let mut watch = calm_watch();
+        assert!(is_slow_after(&mut watch, Step::Engine, Some(900), 5));
+        assert!(is_slow_after(&mut watch, Step::Engine, None, MAX_IDLE_ROUNDS - 1));
+        assert!(!is_slow_after(&mut watch, Step::Engine, None, 1));
+        assert_eq!(watch.times().of(Step::Engine), Some(at(900)));
+        assert!(is_slow_after(&mut watch, Step::Engine, Some(900), 1), "the cause has stayed");
     }
 }
