@@ -13,7 +13,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use baton_messages::reason::{Effect, Kind, Scope};
+use baton_messages::reason::{Effect, Ends, Kind, Scope};
 use baton_messages::repair::Repair;
 use baton_messages::types::MemberId;
 
@@ -59,6 +59,12 @@ impl Harm {
         own.flat_map(|row| row.effects).fold(Self::NONE, |harm, effect| harm.with(*effect))
     }
 
+    /// Returns the effects that can cost a vote. A reason that ends in time recalls an earlier term, and its cause may
+    /// have been shared.
+    pub(super) fn of_defects(kinds: impl IntoIterator<Item = Kind>) -> Self {
+        Self::of(kinds.into_iter().filter(|kind| !matches!(kind.row().ends, Ends::ByItself | Ends::InTime)))
+    }
+
     /// Returns the effects on a running leader. Its stall ranks with that of an earlier leader.
     pub(super) fn of_leader(kinds: impl IntoIterator<Item = Kind>) -> Self {
         let each = kinds.into_iter().map(|kind| match Self::of([kind]) {
@@ -95,7 +101,7 @@ pub(super) struct Standing {
     pub(super) is_record: bool,
     pub(super) is_silent: bool,
     pub(super) harm: Harm,
-    /// The harm that does not end by itself, unlike a lag or a rollout.
+    /// The harm that ends neither by itself nor in time, unlike a lag, a rollout or an earlier refusal.
     pub(super) defect: Harm,
     /// Whether an operator may make it the leader.
     pub(super) takes_hand_off: bool,

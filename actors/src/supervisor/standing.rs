@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::{Condition, HandOffError};
 use baton_messages::command::SHARED_VERSION;
-use baton_messages::reason::{Effect, Ends, Kind};
+use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::{Hash, Member, MemberId};
 
 use super::Supervisor;
@@ -50,7 +50,7 @@ impl Peers {
             let has_other_settings = !absent.is_witness && cluster.is_some_and(|it| it != report.config);
             Standing {
                 harm: Harm::of(kinds.clone().chain(has_other_settings.then_some(Kind::Settings))),
-                defect: Harm::of(kinds.filter(|kind| kind.row().ends != Ends::ByItself)),
+                defect: Harm::of_defects(kinds),
                 takes_hand_off: self.fitness(id, cluster, now, within).is_ok(),
                 has_other_settings,
                 is_far_behind: !position.is_near(report),

@@ -120,6 +120,19 @@ fn a_voter_keeps_its_vote_through_brief_and_shared_trouble() {
 }
 
 #[test]
+fn a_reason_that_ends_unaided_costs_no_vote() {
+    use Kind::{Da, DaNode, Execution, Refused, Slow, Stalled, Unproven};
+    for (kinds, moves) in [(&[Execution, Refused, Stalled, Unproven][..], false), (&[Da, DaNode, Slow], true)]
+    {
+        for &kind in kinds {
+            let voter = Standing { defect: Harm::of_defects([kind]), ..member(1, Harm::of([kind])) };
+            let changes = repairs(Harm::NONE, &[voter, spare(2, Harm::NONE)]);
+            assert_eq!(changes.len(), usize::from(moves), "{kind:?}");
+        }
+    }
+}
+
+#[test]
 fn only_a_vote_that_was_taken_returns() {
     let voters = [member(1, Harm::NONE), member(2, Harm::NONE)];
     for (priority, stand_in, old) in
