@@ -173,3 +173,19 @@ fn the_manual_has_the_table_of_reasons() {
         "docs/reference/reasons.md needs these rows:\n{table}"
     );
 }
+
+#[test]
+fn the_alerts_name_the_reasons_of_the_table() {
+    let alerts = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/alerts.yml")).unwrap();
+    let selectors = alerts.split("evnode_failover_ineligible{part=").skip(1);
+    let names: Vec<_> = selectors.flat_map(|rest| rest.split('"').nth(1).unwrap().split('|')).collect();
+    for name in &names {
+        assert!(Kind::named(name).is_some_and(|kind| !kind.is_warning()), "the metric has no part {name}");
+    }
+    // A member that does not serve raises the alert for readiness.
+    for kind in Kind::ALL.iter().filter(|kind| !kind.has(Effect::Serves)) {
+        let effects = [Effect::TakesOver, Effect::Posts, Effect::Unproven, Effect::Pace, Effect::Votes];
+        let needs_alert = effects.into_iter().any(|effect| kind.has(effect));
+        assert!(!needs_alert || names.contains(&kind.name()), "no alert names {kind:?}");
+    }
+}

@@ -65,13 +65,27 @@ fn settle_with_priorities(mut all: [Standing; 3], first: usize) {
 
 #[test]
 fn a_best_of_three_members_leads_and_stays() {
-    // A member that cannot produce is no successor whatever else it has, as the test with a witness shows.
+    // A member that cannot produce is no successor whatever else it has, as the next test shows.
     let mut harms = combinations(&RANKING[..6]);
     harms.extend(&combinations(&RANKING[6..])[1..]);
     for &a in &harms {
         for &b in &harms {
             for &c in &harms {
                 settle_with_priorities([member(0, a), member(1, b), member(2, c)], 0);
+            }
+        }
+    }
+}
+
+#[test]
+fn three_members_settle_with_every_combination_of_effects() {
+    let harms = combinations(&RANKING);
+    // A running leader ignores two effects, and followers of equal priority are interchangeable.
+    for &a in harms.iter().filter(|it| !it.has(Effect::TakesOver) && !it.has(Effect::Votes)) {
+        for (index, &b) in harms.iter().enumerate() {
+            let (leader, follower) = (member(0, a), member(1, b));
+            for &c in &harms[index..] {
+                settle(&[leader, follower, member(2, c)], 0);
             }
         }
     }
