@@ -618,6 +618,20 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn a_fork_is_a_warning_and_leaves_the_member_eligible() {
+        let (mut node, fork) = (node_status(), "fork: the key signed two blocks of height 5");
+        node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap().reasons = vec![fork.to_owned()];
+        node.supervisor.as_mut().unwrap().eligibility.reasons = vec![fork.to_owned()];
+        let status = status("n1", &node);
+        let page = crate::admin::show::page(&status);
+        for line in &status.members[..2] {
+            assert!(page.contains(&format!("{}: {fork}", line.name)), "{page}");
+            assert_eq!((line.eligible, line.reasons.len()), (Some(true), 0));
+        }
+        assert_eq!(behind(&status), None);
+    }
+
+    #[test]
     fn settings_that_differ_are_listed_with_every_value() {
         let settings = |pairs: &[(&str, &str)]| -> MemberSettings {
             pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
