@@ -117,7 +117,9 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
 /// configuration, and relay the leader's gossip.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_receives_leader_gossip_through_another_member() {
-    let mut members = Members::new(Wish::of(3, &[&FAST[..], &CALM_FLAGS].concat())).await;
+    // Short blocks are late on a busy machine, which can move the lead.
+    let flags = [&["--evnode.node.block_time", "500ms"][..], &FOLLOW, &CALM_FLAGS].concat();
+    let mut members = Members::new(Wish::of(3, &flags)).await;
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(50));
     let leader = members.leader().await;

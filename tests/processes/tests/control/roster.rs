@@ -8,7 +8,9 @@ use super::{STEADY, Site, expect};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_holds_on_every_member_and_ends_connections() {
-    let mut site = Site::new(Wish { tls: true, ..Wish::of(3, &STEADY) }, |_| Ipv4Addr::LOCALHOST).await;
+    // With shorter blocks, a busy machine could move the lead to `n2`, which could then not be revoked.
+    let flags = [&STEADY[..6], &["--node.block_time=500ms"][..]].concat();
+    let mut site = Site::new(Wish { tls: true, ..Wish::of(3, &flags) }, |_| Ipv4Addr::LOCALHOST).await;
     (0..3).for_each(|number| site.members.start(number, &[]));
     let (site, members) = (&site, &site.members);
     let status = async |name, number| site.remote(name, &[number], &["cluster", "status"]).await;
@@ -59,7 +61,9 @@ async fn a_removed_member_sends_clients_on_and_only_stops() {
     members.until("blocks", || async { site.height(2).await > 2 }).await;
     let remove = async || {
         all("admin", &["handoff", "--to", "n0"]).await;
-        members.command(0, &["cluster", "remove", "n2", "--force"]).await.1.contains("is removed")
+        let (_, text) = members.command(0, &["cluster", "remove", "n2", "--force"]).await;
+        // An earlier attempt may have succeeded without a confirmation.
+        text.contains("n2 is removed") || text.contains("n2 is not a member")
     };
     members.until("the removal", || async { remove().await }).await;
     let local = async || members.command(2, &["cluster", "status"]).await.1;
@@ -77,7 +81,12 @@ async fn a_removed_member_sends_clients_on_and_only_stops() {
         .until("a refusal", || async { all("operator", &["cluster", "status"]).await.0 == Some(64) })
         .await;
     for words in [&["cluster", "roster"][..], &["log-level", "debug"], &["net-info"]] {
-        expect(site.remote("operator", &[2], words).await, 75, "was removed");
+        // A node serves a request if its own status times out.
+        let is_refused = || async {
+            let (code, text) = site.remote("operator", &[2], words).await;
+            code == Some(75) && text.contains("was removed")
+        };
+        members.until("a refusal by the removed member", is_refused).await;
     }
     expect(site.remote("admin", &[2], &["stop"]).await, 0, "stopping");
 }

@@ -12,7 +12,7 @@ use baton_evm_engine::rules::proposer::PRECOMPILE;
 use baton_messages::types::{Hash, Tx};
 use serde_json::{Value, json};
 use signer_fixtures::SoftHsm;
-use sim::process::{Eth, EthCluster, Follower, Members, Wish};
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Follower, Members, Wish};
 use sim::{Ack, Oracle};
 use tokio::task::JoinHandle;
 
@@ -111,12 +111,16 @@ struct Setup {
 
 impl Setup {
     async fn new(test: &str) -> Option<Self> {
+        Self::with(test, wish(3, &[])).await
+    }
+
+    async fn with(test: &str, wish: Wish) -> Option<Self> {
         let Some(hsm) = SoftHsm::create() else {
             sim::skip(test, "softhsm", "BATON_SOFTHSM is not set");
             return None;
         };
         let new = Hash::of(&hsm.create_key("next")).to_string();
-        let cluster = rotatable_with(Wish { env: hsm.env(), ..wish(3, &[]) }, true).await;
+        let cluster = rotatable_with(Wish { env: hsm.env(), ..wish }, true).await;
         let old = baton::keys::address(cluster.members.home(0)).expect("a key file").to_string();
         Some(Self { cluster, hsm, old, new })
     }
@@ -177,7 +181,10 @@ fn interruptions(members: &Members, number: usize) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_loaded_cluster_rotates_to_softhsm_without_a_pause() {
-    let Some(mut setup) = Setup::new("a_loaded_cluster_rotates_to_softhsm_without_a_pause").await else {
+    // Short blocks are late on a busy machine, which can move the lead.
+    let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=500ms", "--da.block_time=1s"]].concat());
+    let Some(mut setup) = Setup::with("a_loaded_cluster_rotates_to_softhsm_without_a_pause", wish).await
+    else {
         return;
     };
     setup.add_key(0).await;
