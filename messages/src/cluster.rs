@@ -46,6 +46,8 @@ pub struct Condition {
     /// The member's current term.
     pub term: Term,
     /// The member's [reasons](crate::reason). There are at most eight, each up to 200 bytes long.
+    ///
+    /// They include warnings, so test eligibility with [`Condition::is_eligible`].
     pub reasons: Vec<String>,
     /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
