@@ -28,6 +28,8 @@ const SATURATED_SHARE: f64 = 0.75;
 const SATURATED_RUN: u64 = 2;
 /// Every block has room for about a header's size, which holds a few transfers.
 const MIN_BLOCK_BYTES: f64 = 512.0;
+/// The largest transaction that need not wait until another one's overdraft is repaid.
+const MAX_RESERVE_BYTES: f64 = 16_384.0;
 const MAX_SAMPLES: usize = 16;
 
 /// The settings from which the rule derives its thresholds.
@@ -43,10 +45,12 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    /// Finality lags by up to two periods, which must leave room before the pause.
-    fn period(&self, at_least: f64) -> f64 {
+    /// Finality lags by up to two periods, which must leave room before the pause. A period near DA's latency would
+    /// shrink the blocks without reducing that lag, so it may use most of that room.
+    fn period(&self, latency: f64) -> f64 {
         let usual = (PERIOD_DA_BLOCKS * self.da_block_time).max(PERIOD_BLOCKS * self.block_time);
-        usual.max(at_least).max(MIN_PERIOD).min(self.max_lag / 4.0)
+        let longest = (1.5 * latency).clamp(0.25 * self.max_lag, 0.45 * self.max_lag);
+        usual.max(2.0 * latency).max(MIN_PERIOD).min(longest)
     }
 }
 
@@ -79,6 +83,8 @@ struct Flight {
 struct Limit {
     rate: f64,
     credit: f64,
+    /// The assured bytes that recent blocks have not used.
+    reserve: f64,
     /// The time for which DA has had room, less the time for which it was saturated.
     slack: f64,
     /// The rate when the slack was last zero.
@@ -141,6 +147,7 @@ impl Rule {
         // A debt ends when DA has room. One from before a fall of the rate could otherwise never be repaid.
         let credit = if is_saturated { limit.credit } else { limit.credit.max(0.0) };
         limit.credit = (credit + allowed * passed).min(most);
+        limit.reserve = (limit.reserve + allowed * passed / 2.0).min(MAX_RESERVE_BYTES);
         limit.slack += if is_saturated { -passed } else { passed };
         // While the rate still rises, DA has room because of the budget, and not for lack of demand.
         if limit.slack <= 0.0 || limit.rate > 1.1 * limit.tight_rate {
@@ -157,6 +164,7 @@ impl Rule {
             // Forced transactions ignore the budget, and must not pile up a debt without bound.
             let lowest = limit.credit.min(-bytes.max(limit.rate * self.period));
             limit.credit = (limit.credit - bytes).max(lowest);
+            limit.reserve = (limit.reserve - bytes).max(0.0);
         }
     }
 
@@ -192,6 +200,7 @@ impl Rule {
             // The newest submission shows a rise first. It may also be an outlier.
             limit.rate = (bytes / self.samples[0].took).clamp(rate, 2.0 * rate);
         } else if self.growing >= (if is_near_pause { 2 } else { 4 }) && self.is_late() {
+            self.fit_period_to_latency();
             self.begin_limit(rate);
         }
     }
@@ -212,15 +221,18 @@ impl Rule {
     /// Returns the next block's budget, or `None` while DA keeps up.
     pub(super) fn decide(&mut self) -> Option<Budget> {
         if self.limit.is_none() {
-            self.begin_limit(self.rate_in_surge()?);
+            let rate = self.rate_in_surge()?;
+            self.fit_period_to_latency();
+            self.begin_limit(rate);
         }
-        let Limit { rate, credit, .. } = self.limit?;
-        let assured = (self.allowed_rate(rate) * self.bounds.block_time / 2.0).max(MIN_BLOCK_BYTES);
+        let Limit { rate, credit, reserve, .. } = self.limit?;
+        let half = self.allowed_rate(rate) * self.bounds.block_time / 2.0;
+        let assured = half.max(reserve).max(MIN_BLOCK_BYTES);
         Some(Budget { da_rate: rate, assured, credit })
     }
 
     fn begin_limit(&mut self, rate: f64) {
-        self.limit = Some(Limit { rate, credit: 0.0, slack: 0.0, tight_rate: rate });
+        self.limit = Some(Limit { rate, credit: 0.0, reserve: 0.0, slack: 0.0, tight_rate: rate });
     }
 
     /// Returns DA's presumed rate if blocks outrun it so far that the end of the submission would come too late.
@@ -239,6 +251,15 @@ impl Rule {
         self.pending > MIN_BACKLOG_BYTES && (waited >= grace || self.pending > self.bounds.max_bytes / 2.0)
     }
 
+    /// Takes the shortest submission before a limit for DA's latency. Under a limit, each one takes about a period.
+    fn fit_period_to_latency(&mut self) {
+        // The first samples after a start may already belong to a flood.
+        if self.samples.len() > 2 {
+            let latency = self.samples.iter().map(|sample| sample.took).fold(f64::INFINITY, f64::min);
+            self.period = self.period.max(self.bounds.period(latency));
+        }
+    }
+
     /// Lengthens the period if DA's latency exceeds it, which shows in smaller submissions that take just as long.
     /// A shorter period would shrink the blocks for nothing.
     fn fit_period(&mut self) {
@@ -250,9 +271,9 @@ impl Rule {
         };
         let longest = self.samples.iter().take(3).map(|sample| sample.took).fold(0.0, f64::max);
         if self.limit.is_some() && self.samples.iter().take_while(is_alike).skip(2).any(has_shrunk) {
-            self.period = self.bounds.period(2.0 * new.took);
+            self.period = self.bounds.period(new.took);
         } else if PERIOD_DA_BLOCKS * longest < self.period {
-            self.period = self.bounds.period(PERIOD_DA_BLOCKS * longest);
+            self.period = self.bounds.period(PERIOD_DA_BLOCKS * longest / 2.0);
         }
     }
 

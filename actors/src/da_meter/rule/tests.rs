@@ -157,6 +157,34 @@ fn a_high_latency_does_not_empty_the_blocks() {
 }
 
 #[test]
+fn a_latency_near_the_period_leaves_no_limit() {
+    let near_pause = Bounds { block_time: 0.1, max_lag: 30.0, ..CELESTIA };
+    for (bounds, latencies, usual) in [(CELESTIA, 6..20, 3e4), (near_pause, 4..10, 5e3)] {
+        for latency in latencies.map(f64::from) {
+            let mut model = Model { tx_bytes: 200.0, ..Model::new(bounds) };
+            model.run(300.0, usual, 1e9, latency);
+            let rise = model.run(600.0, 5.0 * usual, 1e9, latency);
+            assert!(rise.rate > 4.5 * usual && rise.lag < 3.0 * latency, "{latency}: {rise:?}");
+            let level = model.run(300.0, 5.0 * usual, 1e9, latency);
+            assert!(level.limited <= 0.0, "{latency}: {level:?}");
+        }
+    }
+}
+
+#[test]
+fn a_medium_transaction_does_not_wait_for_a_repayment() {
+    let mut model = Model { tx_bytes: 1.2e5, ..Model::new(CELESTIA) };
+    model.run(900.0, 5e4, 1e4, 2.6);
+    let mut waited = 0;
+    for _ in 0..600 {
+        model.run(0.99, 5e4, 1e4, 2.6);
+        let budget = model.rule.decide().expect("the flood lasts");
+        waited = if budget.credit > 0.0 || budget.assured >= 4e3 { 0 } else { waited + 1 };
+        assert!(waited <= 4, "{budget:?}");
+    }
+}
+
+#[test]
 fn a_restarted_member_recognises_the_limit_by_its_queue() {
     for (pending, queued, expected) in [(3e5, 5e6, Some(1e5)), (3e5, 5e4, None), (5e4, 5e6, None)] {
         let mut rule = Rule::new(FAST);
