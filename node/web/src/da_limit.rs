@@ -1,19 +1,17 @@
 //! The DA layer's limit on blocks, for `/status` and for clients whose transaction waits.
 
-use std::time::Duration;
-
 use actix::Recipient;
 use baton_messages::da_limit::{DaLimit, GetDaLimit};
 
-const REPLY_WITHIN: Duration = Duration::from_millis(250);
+use crate::rpc::health::BOARD_REPLIES_WITHIN;
 
 /// The DA meter. A node that never produces has none.
 #[derive(Clone, Debug, Default)]
 pub struct Meter(pub Option<Recipient<GetDaLimit>>);
 
 impl Meter {
-    /// Returns `None` if DA keeps up, or the meter does not reply.
+    /// Returns `None` if DA keeps up, or the actors are stuck, which the status reports.
     pub(crate) async fn limit(&self) -> Option<DaLimit> {
-        self.0.as_ref()?.send(GetDaLimit).timeout(REPLY_WITHIN).await.ok()?
+        self.0.as_ref()?.send(GetDaLimit).timeout(BOARD_REPLIES_WITHIN).await.ok()?
     }
 }

@@ -35,14 +35,14 @@ async fn a_flood_is_reported_and_suggested_tips_overtake_it() {
         "--eth.order=tip",
         "--eth.client_rate=0",
         "--node.block_time=200ms",
-        "--node.max_pending_headers_and_data=400",
+        "--node.max_pending_headers_and_data=1000",
         "--block.max_bytes=65536",
         "--da.max_blob_bytes=131072",
         "--da.block_time=1s",
     ])
     .await;
     site.take_da().kill().await;
-    site.start_da(&["--latency", "1s"]).await;
+    site.start_da(&["--latency", "2s"]).await;
     let _node = site.started().await;
     let flood: Vec<_> = (0..FLOOD_TXS).map(|nonce| call(0, nonce, FLOOD_TIP, 20_000)).collect();
     for batch in flood.chunks(20) {
