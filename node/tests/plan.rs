@@ -16,6 +16,19 @@ const BATON: &str = env!("CARGO_BIN_EXE_baton");
 const HEAD: &str = "chain:\n  id: one\nda: { address: 'http://DA_NODE', namespace: ns }\n";
 const HOSTS: &str = "hosts:\n  a: 10.0.0.1\n  b: 10.0.0.2\n  w: { address: 10.0.0.3, role: witness }\n";
 
+/// Stands in for `sh host.sh HOST VERB`, so that no host is reached. The files `fake/HOST.*` hold the hosts' state.
+/// An operation stops at the first command for which no file has a reply.
+const FAKE_SH: &str = r#"#!/bin/sh
+host=fake/$2
+[ ! -e "$host.down" ] || exit 255
+case "$3 $4" in
+    'state ') if [ -e "$host.store" ]; then echo stopped; else echo empty; fi ;;
+    restore* | 'install --new-chain') touch "$host.store" ;;
+    'restart ') ;;
+    *) exit 1 ;;
+esac
+"#;
+
 /// A working directory, and a port that refuses connections in place of a DA node.
 struct Site(tempfile::TempDir, TcpSocket);
 
@@ -74,6 +87,16 @@ impl Site {
     fn setting(&self, home: &str, key: &str) -> String {
         let file = config_file(&self.path(home));
         Settings::gather(Some(&file), &Flags::default(), &Env::default()).unwrap().get(key).value.to_string()
+    }
+
+    /// Runs one of the plan's scripts with [`FAKE_SH`], and returns its stdout and stderr.
+    fn operate(&self, script: &str, flags: &str) -> String {
+        fs::create_dir_all(self.path("fake")).unwrap();
+        fs::write(self.path("fake.sh"), FAKE_SH).unwrap();
+        let line = format!(
+            "install fake.sh fake/sh; PATH=$PWD/fake:$PATH /bin/sh out/{script}.sh out.yaml {flags} 2>&1 || true"
+        );
+        self.run("sh", &["-c", &line]).unwrap()
     }
 
     /// Checks that a plan is refused with all of `words`, and that no file or directory changes.
@@ -542,4 +565,41 @@ fn dry_runs_and_refused_operations_change_nothing() {
         assert!(shown.contains(expected), "{line}: {shown}");
     }
     assert!(site.files(".") == before);
+}
+
+#[test]
+fn a_resumed_restore_starts_no_second_sequencer() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
+    let restore = |flags: &str| site.operate("restore", &format!("--others-are-gone {flags}"));
+    let refuses = |flags: &str, words: &str| {
+        let shown = restore(flags);
+        assert!(shown.contains(words) && !site.path("fake/b.store").exists(), "{flags}: {shown}");
+    };
+    refuses("", "step 5 stopped");
+    refuses("", "certificates in the plan (done)");
+    refuses("--skip a", "would fork the chain");
+    refuses("--backup out/hosts/b/home", "would fork the chain");
+    fs::write(site.path("fake/w.store"), "").unwrap();
+    refuses("", "w has a store");
+    fs::write(site.path("fake/a.down"), "").unwrap();
+    refuses("--skip a", "may still run");
+
+    for name in ["a.down", "a.store", "w.store"] {
+        fs::remove_file(site.path("fake").join(name)).unwrap();
+    }
+    let shown = restore("--skip a");
+    assert!(site.path("fake/b.store").exists() && !shown.contains("(done)"), "{shown}");
+}
+
+#[test]
+fn a_resumed_launch_founds_no_second_chain() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    for _ in 0..2 {
+        let shown = site.operate("launch", "");
+        assert!(shown.contains("step 10 stopped"), "{shown}");
+    }
+    fs::remove_file(site.path("fake/b.store")).unwrap();
+    site.write(&format!("{HEAD}{HOSTS}log.level: debug\n"));
+    let shown = site.operate("launch", "");
+    assert!(shown.contains("b has lost its store") && !site.path("fake/b.store").exists(), "{shown}");
 }

@@ -121,8 +121,17 @@ impl Run<'_> {
     /// Gathers the facts that the steps depend on, and lists the steps. Changes nothing.
     fn prepare(&mut self) -> Result<Vec<steps::Step>, ExitError> {
         self.journal.compare(self.inputs());
-        let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         let first = self.first_member()?.host.name.clone();
+        if let Operation::Launch(_) = self.operation {
+            self.check_founders()?;
+        } else if let Operation::Restore { .. } = self.operation {
+            if self.continues_restore(&first)? {
+                self.journal.resume_restore();
+            } else {
+                self.journal.begin_restore(&first);
+            }
+        }
+        let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         if let Operation::Upgrade { .. } | Operation::Replace { .. } | Operation::Rotate(_) = self.operation {
             let status = self.patiently(|| self.status())?;
             self.check_members(&status)?;
@@ -136,6 +145,44 @@ impl Run<'_> {
                 self.ring()?.entries().iter().map(|it| it.address().to_string()).collect();
         }
         Ok(steps::list(self.operation, &hosts, &first, &self.journal.joining))
+    }
+
+    /// Refuses to continue a launch on a voter that has lost its store, because it would found the chain again.
+    fn check_founders(&self) -> Result<(), ExitError> {
+        let voters =
+            self.nodes.iter().map(|node| node.host).filter(|it| it.role != Role::Full && !it.is_spare);
+        for name in voters.map(|host| &host.name).filter(|name| self.journal.started.contains(*name)) {
+            if self.is_empty_host(name)? {
+                return Err(ExitError::usage(format!(
+                    "{name} has lost its store since this launch started it, and a second launch could fork the chain: \
+                     use replace.sh or restore.sh. If the chain never had a block, delete {}",
+                    self.journal.path.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether an interrupted restore has left a store on `first`. Refuses while it may have one on another
+    /// host, even a skipped one, because both nodes would sign.
+    fn continues_restore(&self, first: &str) -> Result<bool, ExitError> {
+        let Some(earlier) = self.journal.restored_host() else { return Ok(false) };
+        match self.is_empty_host(earlier) {
+            Ok(true) => {
+                note(&format!("{earlier} has no store: beginning anew"));
+                Ok(false)
+            }
+            found if earlier == first => found.map(|_| true),
+            Ok(false) => Err(ExitError::usage(format!(
+                "this restore began on {earlier}, and a second one on {first} would fork the chain: repeat the earlier \
+                 command. If {earlier} has produced no block, you can stop its node and empty /var/lib/baton instead"
+            ))),
+            Err(error) => Err(ExitError::usage(format!(
+                "this restore began on {earlier}, which may still run ({error}): once its disk can never run again, \
+                 delete {}",
+                self.journal.path.display()
+            ))),
+        }
     }
 
     /// Refuses to change the members by a plan that may be outdated.

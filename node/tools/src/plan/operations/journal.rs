@@ -17,7 +17,7 @@ const MAX_BYTES: u64 = 1 << 20;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Journal {
     #[serde(skip)]
-    path: PathBuf,
+    pub(super) path: PathBuf,
     goal: String,
     pub(super) began: String,
     /// The hash of the program and the hosts' files after the last step.
@@ -26,6 +26,10 @@ pub(super) struct Journal {
     pub(super) joining: BTreeSet<String>,
     /// The addresses of the plan's keys before a rotation.
     pub(super) earlier_keys: Vec<String>,
+    /// The member on which a restore begins.
+    first: String,
+    /// The hosts that a launch has started. Unlike the steps, they outlast a change of the plan.
+    pub(super) started: BTreeSet<String>,
     done: Vec<Step>,
 }
 
@@ -59,12 +63,33 @@ impl Journal {
         }
     }
 
+    /// Returns the member on which an interrupted restore may have started a sequencer.
+    pub(super) fn restored_host(&self) -> Option<&str> {
+        self.is_done(&Step::NewAuthority).then_some(self.first.as_str())
+    }
+
+    /// Forgets all steps of a restore, which now begins on `first`.
+    pub(super) fn begin_restore(&mut self, first: &str) {
+        first.clone_into(&mut self.first);
+        self.done.clear();
+    }
+
+    /// Makes the checks of the other hosts due again, unless the first host has produced.
+    pub(super) fn resume_restore(&mut self) {
+        if !self.is_done(&Step::Restore(self.first.clone())) {
+            self.done.retain(|step| !matches!(step, Step::CheckEmpty(host) if *host != self.first));
+        }
+    }
+
     pub(super) fn is_done(&self, step: &Step) -> bool {
         self.done.contains(step)
     }
 
     /// Records a step durably.
     pub(super) fn record(&mut self, step: &Step, inputs: String) -> Result<(), ExitError> {
+        if let Step::Start(host) = step {
+            self.started.insert(host.clone());
+        }
         self.done.push(step.clone());
         self.inputs = inputs;
         layout::write(&self.path, &serde_json::to_vec(self).map_err(ExitError::other)?)
@@ -83,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_changed_plan_repeats_restarts_but_makes_no_new_key() {
-        let text = r#"{"goal":"","began":"b","inputs":"a","joining":["n"],"earlier_keys":["k"],"done":["new_key",{"restart":"n"}]}"#;
+        let text = r#"{"goal":"","began":"b","inputs":"a","joining":["n"],"earlier_keys":["k"],"first":"n","started":["n"],"done":["new_key",{"restart":"n"}]}"#;
         let mut journal: Journal = serde_json::from_str(text).unwrap();
         journal.compare("a".to_owned());
         assert_eq!(serde_json::to_string(&journal).unwrap(), text);

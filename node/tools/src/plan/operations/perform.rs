@@ -79,8 +79,13 @@ impl Run<'_> {
         layout::remove(&bin)
     }
 
+    /// Returns whether a host has neither a store nor a running node.
+    pub(super) fn is_empty_host(&self, host: &str) -> Result<bool, ExitError> {
+        Ok(self.on(host, &["state"])?.trim() == "empty")
+    }
+
     fn check_empty(&self, host: &str) -> Result<(), ExitError> {
-        if self.on(host, &["state"])?.trim() == "empty" {
+        if self.is_empty_host(host)? {
             return Ok(());
         }
         Err(ExitError::usage(format!(
