@@ -22,9 +22,11 @@ const FAKE_SH: &str = r#"#!/bin/sh
 host=fake/$2
 [ ! -e "$host.down" ] || exit 255
 case "$3 $4" in
-    'state ') if [ -e "$host.store" ]; then echo stopped; else echo empty; fi ;;
+    'state ') if [ -e "$host.store" ]; then echo running; else echo empty; fi ;;
     restore* | 'install --new-chain') touch "$host.store" ;;
     'restart ') ;;
+    'baton config') baton config show --home "$host.home" ;;
+    'baton cluster') cat "$host.status" ;;
     *) exit 1 ;;
 esac
 "#;
@@ -602,4 +604,28 @@ fn a_resumed_launch_founds_no_second_chain() {
     site.write(&format!("{HEAD}{HOSTS}log.level: debug\n"));
     let shown = site.operate("launch", "");
     assert!(shown.contains("b has lost its store") && !site.path("fake/b.store").exists(), "{shown}");
+}
+
+#[test]
+fn members_keep_no_more_blocks_than_a_restore_has() {
+    let more = "  c: { address: 10.0.0.4, settings: { node.keep_blocks: 2000 } }\n  \
+                d: { address: 10.0.0.5, settings: { node.keep_blocks: 9000 } }\n  \
+                f: { address: 10.0.0.9, role: full }\n";
+    let site = Site::planned(&format!("{HEAD}{HOSTS}{more}archive.url: /mnt/archive\n"));
+    fs::create_dir_all(site.path("fake/a.home/config")).unwrap();
+    fs::write(config_file(&site.path("fake/a.home")), "node:\n  keep_blocks: 2500\n").unwrap();
+    let status = r#"{"node":"a","version":1,"joint":false,"command_version":1,"paused":"a test","reasons":[],"members":[]}"#;
+    fs::write(site.path("fake/a.status"), status).unwrap();
+    let shown = site.operate("restore", "--others-are-gone");
+    assert!(shown.contains("restart a with the plan's settings"), "{shown}");
+    let kept = ["a", "b", "c", "d", "f"]
+        .map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.keep_blocks"));
+    assert_eq!(kept, ["2500", "2500", "2000", "2500", "0"]);
+
+    // The journal is left over when the next total loss occurs.
+    let shown = site.operate("restore", "--others-are-gone");
+    assert!(shown.contains("restore the chain on a (done)"), "{shown}");
+    fs::remove_file(site.path("fake/a.store")).unwrap();
+    let shown = site.operate("restore", "--others-are-gone");
+    assert!(site.path("fake/a.store").exists() && !shown.contains("(done)"), "{shown}");
 }

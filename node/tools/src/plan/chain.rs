@@ -34,6 +34,8 @@ const UNFINISHED: &str = "chain.unfinished";
 const FIXED: &str = "fixed.json";
 /// The file that names the settings with a recommended value at the chain's creation, one per line.
 const ADVICE: &str = "recommended.txt";
+/// The file with the members' highest `node.keep_blocks`, after a restore without the chain's first blocks.
+pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The recommendations that a chain without that file never had.
 const LATER_ADVICE: [&str; 4] = [
     table::RAFT_ROSTER.name,

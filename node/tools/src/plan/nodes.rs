@@ -11,7 +11,7 @@ use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
 use crate::config::cluster::{is_dialled, is_loopback};
 use crate::config::key::TypedKey;
-use crate::config::{Config, ConfigError, Settings, Warning, recommended, rules, table};
+use crate::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
 use crate::exit::ExitError;
 
 const RAFT_PORT: u16 = 5001;
@@ -59,7 +59,9 @@ pub(super) fn configure<'a>(
     peer_ids: &PeerIds<'_>,
 ) -> Result<Vec<Node<'a>>, ExitError> {
     let advice = super::chain::advice(out)?;
-    let all = plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
+    let mut all =
+        plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
+    limit_history(&mut all, &super::chain::root(out))?;
     check_addresses(&all)?;
     let configure = |own: &Draft<'a>| {
         let mut draft = Draft { host: own.host, settings: own.settings.clone() };
@@ -67,6 +69,27 @@ pub(super) fn configure<'a>(
     };
     let named = |draft: &Draft<'_>, error| ExitError::config(format!("{}: {error}", draft.host.name));
     all.iter().map(|draft| configure(draft).map_err(|error| named(draft, error))).collect()
+}
+
+/// Lowers the members' `node.keep_blocks` to that of a restore. With more, they would wait for blocks that none has.
+fn limit_history(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
+    let (name, mut limit) = (super::chain::KEEP_BLOCKS, Settings::defaults());
+    let Some(text) = super::secrets::list(chain, name)?.pop_first() else { return Ok(()) };
+    let key = limit.setting(table::NODE_KEEP_BLOCKS).key;
+    limit.set(key, &text, Source::File { path: chain.join(name), line: None })?;
+    for draft in all.iter_mut().filter(|one| one.host.role == Role::Member) {
+        if keeps_more(&draft.settings, limit.value(table::NODE_KEEP_BLOCKS))
+            && !draft.settings.value(table::NODE_ARCHIVE)
+        {
+            draft.settings.put(limit.setting(table::NODE_KEEP_BLOCKS).clone());
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a node keeps more than `blocks` blocks. Zero means all.
+pub(super) fn keeps_more(settings: &Settings, blocks: u64) -> bool {
+    blocks > 0 && !(1..=blocks).contains(&settings.value(table::NODE_KEEP_BLOCKS))
 }
 
 /// Refuses a voter that the others cannot reach, and a fixed address that several hosts have inherited.
