@@ -92,15 +92,25 @@ fi
 # The home and the passphrase may belong to another node or chain.
 same() { [ ! -e "$1" ] || cmp -s "$1" "$2" || die "$1 belongs to another node or chain: nothing was changed"; }
 for name in genesis.json node_key.json; do same "$home/config/$name" "$from/home/config/$name"; done
+digest() { sha256sum | cut -d ' ' -f 1; }
+# An old copy of the plan would make the certificates of a replaced authority valid again.
+former=$home/config/tls/withdrawn
+if [ -e "$former" ] && [ -e "$from/home/config/tls/ca.pem" ]; then
+    authorities=$(awk '{ sub(/\r/, "") } /^-----END/ { print text } { text = /^-----/ ? "" : text $1 }' "$from/home/config/tls/ca.pem")
+    for authority in $authorities; do
+        ! grep -qx "$(echo "$authority" | base64 -d | digest)" "$former" ||
+            die "this copy of the plan has a former authority, listed in $former: use the newest copy; nothing was changed"
+    done
+fi
 if [ -n "$certificates" ]; then
     [ -d "$home/config/tls" ] || die "$home has no certificates yet: install this host first"
-    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem; do
+    for name in tls/ca.pem tls/node.key tls/node.pem operators.pem tls/withdrawn; do
+        [ "$name" != tls/withdrawn ] || [ -e "$from/home/config/$name" ] || continue
         put "$from/home/config/$name" "config/$name"
         if [ -n "$system" ] && [ -d "$kept" ]; then cp "$from/home/config/$name" "$kept/home/config/$name"; fi
     done
     exit 0
 fi
-digest() { sha256sum | cut -d ' ' -f 1; }
 address_of() { sed -n 's/.*"pub_key": *"\([^"]*\)".*/\1/p' "$1" | base64 -d | digest; }
 is_withdrawn() { grep -qsx "$1" "$from/withdrawn"; }
 is_same_key() { [ -e "$1" ] && [ -e "$2" ] && [ "$(address_of "$1")" = "$(address_of "$2")" ]; }

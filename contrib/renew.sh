@@ -115,6 +115,9 @@ else
     put "$next/ca.pem" "$out/ca/ca.pem"
     trust "$next/ca.pem"
     discard "$next"
+    # The voters now get the old authority's fingerprint, and refuse a copy of the plan that has it.
+    run_plan
+    on_voters install_on
     echo "the old authority is no longer trusted"
 fi
 on_voters await

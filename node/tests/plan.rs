@@ -629,3 +629,20 @@ fn members_keep_no_more_blocks_than_a_restore_has() {
     let shown = site.operate("restore", "--others-are-gone");
     assert!(site.path("fake/a.store").exists() && !shown.contains("(done)"), "{shown}");
 }
+
+#[test]
+fn an_old_copy_cannot_reinstall_a_former_authority() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
+    site.run("cp", &["-Rp", "out", "old"]).unwrap();
+    site.install("w", "w", &[]).unwrap();
+    site.operate("restore", "--others-are-gone");
+    site.install("a", "a", &[]).unwrap();
+    site.install("w", "w", &["--certificates"]).unwrap();
+    for (host, flags) in [("a", ""), ("w", ""), ("w", "--certificates")] {
+        let before = site.files(host);
+        let line = format!("sh old/hosts/{host}/install.sh --home {host} {flags}");
+        assert!(site.run("sh", &["-c", &line]).unwrap_err().contains("former authority"), "{line}");
+        assert!(site.files(host) == before, "{line}");
+        site.install(host, host, &[]).unwrap();
+    }
+}

@@ -120,6 +120,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
+        let change = change.max(certificates::withdraw_authorities(&out, node)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
         let _ = writeln!(
             summary,

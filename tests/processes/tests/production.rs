@@ -64,6 +64,7 @@ fn three_commands_give_three_hosts_a_cluster() {
     stage.write(
         "after.sh",
         "sh cluster/renew.sh cluster.yaml --authority\n\
+         ssh root@node3 test -s /var/lib/baton/config/tls/withdrawn\n\
          ssh root@node3 cat /var/lib/baton/config/tls/ca.pem | cmp - cluster/ca/ca.pem\n\
          until_true curl -fsS --data a=b 'http://10.0.0.2:9090/tx?wait=executed' >posted.json",
     );

@@ -6,18 +6,23 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signer::files;
+use baton_messages::types::Hash;
 use baton_runtime::deadlines::OPERATORS_FILE;
+use x509_parser::pem::Pem;
 use x509_parser::prelude::GeneralName;
 
 use super::file::Role;
 use super::nodes::Node;
 use super::operators::Operators;
-use super::{Change, update};
+use super::{Change, chain, secrets, update};
 use crate::exit::ExitError;
 use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_client, make_node};
 
 /// The directory of a node's certificates, in its home.
 pub(super) const TLS_DIRECTORY: &str = "config/tls";
+
+/// The list in `chain` with the fingerprint of every authority that the plan has had.
+const AUTHORITIES: &str = "authorities";
 
 const AUTHORITY_DAYS: u32 = 3650;
 const NODE_DAYS: u32 = 365;
@@ -101,6 +106,32 @@ pub(super) fn list_operators(
     let paths = operators.directories(out).map(|(_, directory)| directory.join("client.pem"));
     let all: Vec<u8> = paths.filter_map(|path| files::read_public(&path, MAX_BYTES).ok()).flatten().collect();
     Ok(update(&node.config.files.root().join(OPERATORS_FILE), &all)?.min(Change::Changed))
+}
+
+/// Gives a voter the fingerprints of the plan's former authorities, so that `install.sh` refuses an old copy of the plan.
+pub(super) fn withdraw_authorities(out: &Path, node: &Node<'_>) -> Result<Change, ExitError> {
+    let (chain, current) = (chain::root(out), fingerprints(&out.join("ca")));
+    current.iter().try_for_each(|one| secrets::add(&chain, AUTHORITIES, one.clone()))?;
+    // An interrupted `renew.sh --authority` installs the old authority once more.
+    if node.host.role == Role::Full || current.is_empty() || out.join("ca.next").exists() {
+        return Ok(Change::Unchanged);
+    }
+    let directory = node.config.files.root().join(TLS_DIRECTORY);
+    let trusted = [current, fingerprints(&directory)].concat();
+    let former = secrets::list(&chain, AUTHORITIES)?.into_iter().filter(|one| !trusted.contains(one));
+    let (text, path): (String, _) =
+        (former.map(|one| one + "\n").collect(), directory.join(secrets::WITHDRAWN));
+    if text.is_empty() && !path.exists() {
+        return Ok(Change::Unchanged);
+    }
+    Ok(update(&path, text.as_bytes())?.min(Change::Changed))
+}
+
+/// Returns the SHA-256 of each certificate in a directory's `ca.pem`.
+fn fingerprints(directory: &Path) -> Vec<String> {
+    let pem = files::read_public(&directory.join("ca.pem"), MAX_BYTES).unwrap_or_default();
+    let blocks = Pem::iter_from_buffer(&pem).map_while(Result::ok);
+    blocks.map(|block| Hash::of(&block.contents).to_string()).collect()
 }
 
 /// Writes `STEM.pem`, `STEM.key` and `ca.pem` to `directory`, unless it exists.
