@@ -162,6 +162,7 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
     # The commands below need the node's secrets and file limit.
     for name in BATON_DA_AUTH_TOKEN $(grep -soE '^(AWS|VAULT_CLIENT|BATON_ARCHIVE)_[A-Z0-9_]+' /etc/baton.env || true); do
         secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
+        case $secret in \"*\" | \'*\') secret=${secret#?}; secret=${secret%?} ;; esac
         if [ -n "$secret" ]; then export "$name=$secret"; fi
     done
     if [ -e "$from/restore.env" ]; then

@@ -15,7 +15,7 @@ if [ -n "${BATON_WEED:-}" ]; then
     ARCHIVE=s3://chains/my-chain
 fi
 give_credentials() { # host
-    printf '%s\n' BATON_ARCHIVE_{ENDPOINT=http://10.0.0.100:8333,ACCESS_KEY_ID=id,SECRET_ACCESS_KEY=secret} AWS_EC2_METADATA_DISABLED=true |
+    printf '%s\n' BATON_ARCHIVE_{ENDPOINT=http://10.0.0.100:8333,ACCESS_KEY_ID=id,SECRET_ACCESS_KEY="'secret'"} AWS_EC2_METADATA_DISABLED=true |
         if [ -n "${BATON_WEED:-}" ]; then cat; else tail -n 1; fi >"$STAGE/$1/etc/baton.env"
 }
 make_host node7
