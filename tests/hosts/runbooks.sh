@@ -83,10 +83,13 @@ full_node_follows() {
     [ "$(full_block "$(field number <<<"$block")" | field hash)" = "$(field hash <<<"$block")" ]
 }
 
+find_leader() { # hosts; sets $leader
+    leader=$(baton cluster status | awk '$1 == "leader" { print $2 }') && [[ " $* " == *" $leader "* ]]
+}
 # The leader dies last, so that it has published each block whole.
 lose() { # hosts
     local host leader
-    leader=$(baton cluster status | awk '$1 == "leader" { print $2 }')
+    until_true find_leader "$@"
     for host in $(printf '%s\n' "$@" | grep -vx "$leader") "$leader"; do
         ssh "root@$host" 'touch /run/units/baton/stopping; systemctl kill -s KILL baton; systemctl stop baton
             rm -rf /var/lib/baton /etc/baton.passphrase /etc/baton.host /usr/local/bin/baton'
@@ -96,7 +99,7 @@ lose() { # hosts
 # Stands in for a multisig, which sends the call some time after the script has printed it.
 send_printed_call() {
     until grep -qs 'send this call for' rotate.out; do sleep 1; done
-    baton keys rotate "$(awk '/send this call for/ { print $5 }' rotate.out)" --key-file admin.key \
+    until_true baton keys rotate "$(awk '/send this call for/ { print $5 }' rotate.out)" --key-file admin.key \
         --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332
 }
 
@@ -119,7 +122,7 @@ old_secrets_open_nothing() {
 }
 
 worst_day() {
-    local kept
+    local admin kept
     (set +x && while load 5 10s >>loads; do :; done; touch load-failed) 2>"$STAGE/load.log" &
     refuses 'launched before' command sh cluster/launch.sh cluster.yaml
     refuses 'has a store' command sh cluster/restore.sh cluster.yaml --others-are-gone
@@ -128,10 +131,12 @@ worst_day() {
     until_true baton handoff --to node5
 
     (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
+    admin=$!
     runbook keys.md
+    wait $admin
     grep 'send this calldata to 0x' rotate.out
     . cluster/operators/alice/env
-    has_voters node{1..4} node6
+    until_true has_voters node{1..4} node6
     old_secrets_open_nothing
     ssh root@node5 'cat /etc/baton.passphrase; systemctl stop baton' | cmp - before/chain/passphrase
 
@@ -144,7 +149,7 @@ worst_day() {
     kept=$(full_block latest)
     until_true test -e load-failed
     runbook recovery.md
-    has_voters node{1..4} node6
+    until_true has_voters node{1..4} node6
     [ "$(rpc eth_getBlockByNumber "\"$(field number <<<"$kept")\", false" | field hash)" = "$(field hash <<<"$kept")" ]
     full_node_follows
     old_secrets_open_nothing
@@ -173,6 +178,6 @@ other_days() {
     full_node_follows
     lose node{1..4} node{6,7}
     sh cluster/restore.sh cluster.yaml --others-are-gone --backup monday
-    has_voters node{1..4} node7
+    until_true has_voters node{1..4} node7
     full_node_follows
 }

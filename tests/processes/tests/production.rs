@@ -107,7 +107,7 @@ fn launch_and_run(test: &'static str, command: &str) {
 
 #[test]
 fn the_production_guide_starts_five_members() {
-    launch_and_run("the_production_guide_starts_five_members", "has_voters node{1..5}");
+    launch_and_run("the_production_guide_starts_five_members", "until_true has_voters node{1..5}");
 }
 
 #[test]

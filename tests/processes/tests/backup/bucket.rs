@@ -102,8 +102,10 @@ async fn an_archive_in_seaweedfs_survives_kills_outages_and_damage() {
 
     assert!(send(reqwest::Method::DELETE, "profile.json").await);
     members.until("a spot check", || send(reqwest::Method::GET, "profile.json")).await;
-    let (_, shown) = members.command(members.leader().await, &["cluster", "status"]).await;
-    assert!(shown.contains(" min ago"), "{shown}");
+    let shows_age = || async {
+        members.command(members.leader().await, &["cluster", "status"]).await.1.contains(" min ago")
+    };
+    members.until("the age of a whole check", shows_age).await;
 
     let wrong = [&["doctor", "--archive.secret_access_key=wrong"], &bucket[..]].concat();
     let found = run_in(members.home(0).root(), 78, &wrong).await.out;
