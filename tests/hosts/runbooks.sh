@@ -13,6 +13,9 @@ if [ -n "${BATON_WEED:-}" ]; then
     until_true curl -fs -o /dev/null -X PUT -d made http://10.0.0.100:8888/buckets/chains/made
     until_true curl -s -o /dev/null http://10.0.0.100:8333
     ARCHIVE=s3://chains/my-chain
+    echo "the archive is in SeaweedFS"
+else
+    echo "the archive is in a directory: set BATON_WEED for SeaweedFS"
 fi
 give_credentials() { # host
     printf '%s\n' BATON_ARCHIVE_{ENDPOINT=http://10.0.0.100:8333,ACCESS_KEY_ID=id,SECRET_ACCESS_KEY="'secret'"} AWS_EC2_METADATA_DISABLED=true |
@@ -41,11 +44,13 @@ baton() {
 
 declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the'
     [restore]='waiting: \|with the plan' [replace]='wait until' [upgrade]='^.2/')
+also_stolen=()
 has_printed() { grep -qs "$1" "$2" || ! kill -0 "$3" 2>/dev/null; }
 sh() {
     local name=${1#cluster/} began=$SECONDS pid
     name=${name%.sh}
     [ -n "${kill_at[$name]+known}" ] || { command sh "$@"; return; }
+    if [ "$name" = rotate ]; then set -- "$@" "${also_stolen[@]}"; fi
     if [ -n "${kill_at[$name]}" ]; then
         command sh "$@" --dry-run >"$name.dry"
         setsid sh "$@" --insecure-fast-kdf >"$STAGE/$name-killed.log" 2>&1 &
@@ -121,19 +126,47 @@ old_secrets_open_nothing() {
     [ "$(baton cluster roster | grep '^revoke' | xargs)" = 'revoke bob revoke node5' ]
 }
 
+lacks_the_key() {
+    local key
+    key=$(cd cluster/chain/config/keys && echo *)
+    [[ $(sh before/host.sh node5 baton cluster status --json) == *"rotated to the key $key, which this home lacks"* ]]
+}
+# With every member lost, only the key keeps the stolen host from taking the chain over.
+old_key_restores_nothing() {
+    ssh root@node5 mv /var/lib/baton /var/lib/stolen
+    sh before/host.sh node5 restore "$ARCHIVE"
+    sh before/host.sh node5 restart
+    until_true lacks_the_key
+    ssh root@node5 'systemctl stop baton && rm -r /var/lib/baton && mv /var/lib/stolen /var/lib/baton'
+}
+
+keep_loading() {
+    until [ -e load-ends ]; do load 5 10s >>loads || { touch load-failed && sleep 1; }; done
+}
+# Prints the last transactions of the full node's final blocks.
+final_transactions() {
+    local last number
+    last=$(full_block finalized | field number)
+    for ((number = last > 30 ? last - 30 : 1; number <= last; number++)); do
+        full_block "$(printf 0x%x $number)"
+    done | grep -o '"transactions":\[[^]]*' | grep -Eo '0x[0-9a-f]{64}' | tail -n 20
+}
+
 worst_day() {
-    local admin kept
-    (set +x && while load 5 10s >>loads; do :; done; touch load-failed) 2>"$STAGE/load.log" &
+    local admin loader kept final hash
+    (set +x && keep_loading) 2>"$STAGE/load.log" &
+    loader=$!
     refuses 'launched before' command sh cluster/launch.sh cluster.yaml
     refuses 'has a store' command sh cluster/restore.sh cluster.yaml --others-are-gone
     cp -a cluster before
-    baton cluster roster revoke bob
+    also_stolen=(--stolen bob)
     until_true baton handoff --to node5
 
     (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
     admin=$!
     runbook keys.md
     wait $admin
+    also_stolen=()
     grep 'send this calldata to 0x' rotate.out
     . cluster/operators/alice/env
     until_true has_voters node{1..4} node6
@@ -147,12 +180,22 @@ worst_day() {
     [ ! -e load-failed ]
     lose node{1..4} node6
     kept=$(full_block latest)
+    final=$(final_transactions)
     until_true test -e load-failed
+    old_key_restores_nothing
+    : >loads
     runbook recovery.md
+    until_true grep -q '"mined":[1-9]' loads
+    touch load-ends
+    wait $loader
     until_true has_voters node{1..4} node6
     [ "$(rpc eth_getBlockByNumber "\"$(field number <<<"$kept")\", false" | field hash)" = "$(field hash <<<"$kept")" ]
+    for hash in ${final:?}; do
+        [ "$(rpc eth_getTransactionReceipt "\"$hash\"" | field transactionHash)" = "$hash" ]
+    done
     full_node_follows
     old_secrets_open_nothing
+    refuses 'former authority' sh before/host.sh node1 install
 }
 
 processes() { cat "$STAGE"/{node{1..4},node{6,7},full1}/run/units/baton/pid; }
