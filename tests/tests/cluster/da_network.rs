@@ -193,6 +193,7 @@ fn an_older_chain_records_the_network_with_its_header() {
 /// Upgrades a sole voter, whose DA node hangs on the block with the last final header.
 fn upgrade_with_a_hanging_block(fails: bool, is_on_second: bool) -> (Cluster, Rc<Networks>) {
     let (mut cluster, networks) = start(1, None, ClusterPlan::default());
+    cluster.reach(5);
     cluster.until("finality", |cluster| cluster.reader(0).da_progress().included >= Height(5));
     cluster.cut_da(0, true);
     cluster.pass(SECOND * 2);
