@@ -9,7 +9,7 @@ mod about;
 pub(crate) mod connect;
 mod da;
 pub mod handshake;
-pub(crate) mod health;
+mod health;
 mod index;
 mod page;
 mod probes;

@@ -28,7 +28,7 @@ use crate::admin::status::{leader, lost_quorum, status as cluster_status};
 ///
 /// The board itself waits a shorter time for the other actors. If one of those actors hangs, the board's
 /// partial status therefore still arrives in time.
-pub(crate) const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
+const BOARD_REPLIES_WITHIN: Duration = Duration::from_secs(3);
 
 /// Queries the node's status and evaluates its readiness.
 #[derive(Clone)]
