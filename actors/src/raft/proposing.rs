@@ -56,12 +56,24 @@ pub(crate) async fn write(
     Ok((LogIndex(reply.log_id.index), reply.data))
 }
 
-/// Waits for a write on an operator's behalf, for at most the request timeout.
-pub(crate) async fn confirmed<T>(
+/// Writes an entry on an operator's behalf, and waits for at most the request timeout.
+pub(crate) async fn confirmed(
     shared: &ClusterState,
-    written: impl Future<Output = Result<T, ProposeError>>,
-) -> Result<T, ChangeError> {
-    let within = shared.times.request_timeout;
+    raft: &Openraft,
+    term: Term,
+    command: Command,
+) -> Result<(LogIndex, Verdict), ChangeError> {
+    let (within, began) = (shared.times.request_timeout, tokio::time::Instant::now());
+    let written = async {
+        loop {
+            match write(raft.clone(), term, command.clone()).await {
+                // A new leader appends nothing until a quorum has acknowledged it.
+                Err(ProposeError::NoQuorum) if began.elapsed() < shared.times.election_max => {}
+                written => return written,
+            }
+            tokio::time::sleep(shared.times.heartbeat / 4).await;
+        }
+    };
     match tokio::time::timeout(within, written).await {
         Ok(Err(ProposeError::NotLeader { .. })) => Err(ChangeError::NotLeader(shared.hint())),
         Ok(written) => written.map_err(|error| ChangeError::Unconfirmed(error.to_string())),

@@ -21,7 +21,7 @@ use tracing::{debug, info};
 
 use crate::members::question;
 use crate::members::shared::{ClusterState, View};
-use crate::raft::proposing::{confirmed, write};
+use crate::raft::proposing::confirmed;
 use crate::raft::{Raft, change};
 use crate::tally::{self, Tally};
 
@@ -232,7 +232,7 @@ pub(crate) fn answer(shared: &ClusterState) -> Option<ClusterSettings> {
 async fn append(shared: &ClusterState, term: Term, entry: SettingsEntry) -> Result<u64, ChangeError> {
     let (raft, _) = change::leading(shared)?;
     let record = entry.record.clone();
-    let (_, Verdict::Recorded) = confirmed(shared, write(raft, term, Command::Settings(entry))).await? else {
+    let (_, Verdict::Recorded) = confirmed(shared, &raft, term, Command::Settings(entry)).await? else {
         return Err(ChangeError::Refused("the record or the chain has changed meanwhile: try again".into()));
     };
     info!(revision = record.revision, settings = ?record.settings.named(), "recorded the cluster's settings");

@@ -7,7 +7,8 @@ use std::time::Duration;
 use baton_actors::members::pausing::Refusal;
 use baton_messages::cluster::{ChangeError, HandOff, Pause, Resume};
 use baton_messages::command::PAUSE_VERSION;
-use baton_messages::types::LogIndex;
+use baton_messages::control::{KeyEntry, WriteKey};
+use baton_messages::types::{Hash, LogIndex};
 use sim::{Cluster, ClusterPlan, cluster_run};
 
 use super::{highest_tip, running_cluster};
@@ -170,6 +171,31 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
             cluster.reach_everywhere(height + 5);
         }
         cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn a_new_leader_takes_a_command_at_once() {
+    cluster_run(57, |seed| {
+        let mut cluster = started(seed);
+        let has_led = (0..10).any(|_| {
+            cluster.pass(Duration::from_secs(3));
+            let old = cluster.wait_for_leader();
+            cluster.kill(old);
+            let reply = cluster.ask((old + 1) % 3, async |node| {
+                for _ in 0..3_000 {
+                    let release = WriteKey(KeyEntry::Release(Hash::of(b"a key")));
+                    match node.ports().control.write_key.send(release).await.expect("raft answers") {
+                        Err(ChangeError::NotLeader(_)) => tokio::time::sleep(Duration::from_millis(1)).await,
+                        reply => return Some(reply),
+                    }
+                }
+                None
+            });
+            cluster.restart(old);
+            reply.flatten().inspect(|reply| assert_eq!(*reply, Ok(None))).is_some()
+        });
+        assert!(has_led);
     });
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::pausing;
 use crate::members::shared::ClusterState;
-use crate::raft::proposing::{confirmed, write};
+use crate::raft::proposing::confirmed;
 use crate::raft::{change, roster};
 
 pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<Option<Bytes>, ChangeError> {
@@ -33,7 +33,7 @@ pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<
     }
     let mut verdict = Verdict::Recorded;
     for command in commands {
-        (_, verdict) = confirmed(shared, write(raft.clone(), term, command)).await?;
+        (_, verdict) = confirmed(shared, &raft, term, command).await?;
     }
     match (verdict, entry) {
         // The key is missing only if a concurrent command has released it since.

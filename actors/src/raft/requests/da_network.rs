@@ -11,7 +11,7 @@ use tracing::{debug, warn};
 
 use crate::members::services::{Services, da_networks};
 use crate::raft::change;
-use crate::raft::proposing::{confirmed, write};
+use crate::raft::proposing::confirmed;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -57,7 +57,7 @@ async fn record(services: &Services, seen: &DaNetworkSeen) -> Result<(), Box<dyn
         commands.push(Command::Key(entry(DA_NETWORK_KEY, id.clone().into())));
     }
     for command in commands {
-        confirmed(shared, write(raft.clone(), term, command)).await?;
+        confirmed(shared, &raft, term, command).await?;
     }
     Ok(shared.store.keep_da_network(&id).await?)
 }

@@ -18,7 +18,7 @@ use crate::members::question;
 use crate::members::shared::{ClusterState, View};
 use crate::members::transport::CallError;
 use crate::raft::change;
-use crate::raft::proposing::{confirmed, write};
+use crate::raft::proposing::confirmed;
 
 /// Interval between checks for missing status reports.
 const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -66,13 +66,10 @@ pub(crate) async fn record(
             MailboxError::Closed => ChangeError::Refused(format!("cannot check the last block: {error}")),
         })??;
     }
-    let written = async {
-        if supported > active {
-            write(raft.clone(), term, Command::Activate(supported)).await?;
-        }
-        write(raft, term, Command::Pause(reason)).await
-    };
-    match confirmed(shared, written).await? {
+    if supported > active {
+        confirmed(shared, &raft, term, Command::Activate(supported)).await?;
+    }
+    match confirmed(shared, &raft, term, Command::Pause(reason)).await? {
         (index, Verdict::Recorded) => Ok(index),
         (index, verdict) => {
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))
