@@ -28,11 +28,13 @@ async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
 /// Returns the restore point of the backup or of the archive, whichever is newer.
 pub(super) async fn restore_point(config: &Config, store: &Store) -> Result<RestorePoint, ExitError> {
     let (own, head) = (store.restore_point()?, head(config, store).await?);
-    Ok(head
-        .point_at(store.reader().tip().height)
-        .filter(|point| point.height > own.height)
-        .cloned()
-        .unwrap_or(own))
+    Ok(newer(own, head.point_at(store.reader().tip().height)))
+}
+
+/// A pause makes no block, so either of two points of one height may be newer. The paused one cannot cause a fork.
+fn newer(own: RestorePoint, archived: Option<&RestorePoint>) -> RestorePoint {
+    let order = |point: &RestorePoint| (point.height, point.pause.is_some());
+    archived.filter(|point| order(point) > order(&own)).cloned().unwrap_or(own)
 }
 
 /// Keeps the lost cluster's revocations, and its due copies for former namespaces. Returns a note if the former fail.
@@ -93,6 +95,23 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_at_the_backups_height_carries_over() {
+        let point = |height, is_paused: bool| {
+            let mut point = RestorePoint::default();
+            (point.height.0, point.pause) = (height, is_paused.then(String::new));
+            point
+        };
+        for (own, archived, expected) in [
+            (point(7, false), point(7, true), point(7, true)),
+            (point(7, true), point(7, false), point(7, true)),
+            (point(7, true), point(8, false), point(8, false)),
+            (point(7, false), point(6, true), point(7, false)),
+        ] {
+            assert_eq!(newer(own, Some(&archived)), expected);
+        }
+    }
 
     #[test]
     fn an_archive_can_only_withdraw_access() {
