@@ -129,7 +129,7 @@ old_secrets_open_nothing() {
 lacks_the_key() {
     local key
     key=$(cd cluster/chain/config/keys && echo *)
-    [[ $(sh before/host.sh node5 baton cluster status --json) == *"rotated to the key $key, which this home lacks"* ]]
+    [[ $(sh before/host.sh node5 baton cluster status 2>&1) == *"rotated to the key $key, which this home lacks"* ]]
 }
 # With every member lost, only the key keeps the stolen host from taking the chain over.
 old_key_restores_nothing() {
