@@ -275,7 +275,7 @@ impl Flood {
 
 #[test]
 fn blocks_follow_da_through_floods_and_failovers() {
-    listed_seeds("blocks_follow_da_through_floods_and_failovers", 1, |seed| {
+    listed_seeds("blocks_follow_da_through_floods_and_failovers", 2, |seed| {
         cluster_run(seed, |seed| {
             let draws = Hash::of(&seed.to_le_bytes()).0;
             let shape = Shape {
