@@ -4,6 +4,7 @@
 //! does not support the request is omitted from the result.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use baton_messages::da::GetDaHead;
 use baton_messages::types::{DaHeight, MemberId};
@@ -23,7 +24,11 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaHeight>
     // Query this node's DA height last. A DA outage that affects all members may end while the requests are
     // running. An earlier query could return a height from during the outage. This node would then wrongly
     // seem to be behind the other members.
-    heads.extend(own(services).await.map(|head| (shared.id(), head)));
+    //
+    // Allow more time than the others had, or chance would decide which member misses the reply of a slow DA node that
+    // all share. The supervisor waits for two request timeouts in total.
+    let within = shared.times.request_timeout * 9 / 10;
+    heads.extend(own_within(services, within).await.map(|head| (shared.id(), head)));
     heads
 }
 
@@ -36,6 +41,9 @@ pub(crate) async fn answer(services: &Services) -> Option<DaHeight> {
 
 pub(super) async fn own(services: &Services) -> Option<DaHeight> {
     // The query must end before the requesting member's timeout.
-    let within = services.cluster.times.request_timeout / 2;
+    own_within(services, services.cluster.times.request_timeout / 2).await
+}
+
+async fn own_within(services: &Services, within: Duration) -> Option<DaHeight> {
     Some(services.da_head.as_ref()?.send(GetDaHead).timeout(within).await.ok()?.ok()?.height)
 }
