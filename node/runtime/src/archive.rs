@@ -1,5 +1,6 @@
 //! Opens the archive of `archive.url`: a bucket or a directory through `object_store`, or a plain web server.
 
+mod pin;
 mod role;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig};
 
+pub use self::pin::pinned;
 use crate::config::archive_url::ArchiveUrl;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;

@@ -28,6 +28,8 @@ pub const STORE: &str = "store";
 
 /// A full node with this file in its home reads the archive as a restored sequencer does.
 pub const DRILL_MARK: &str = "drill.mark";
+/// The file in a restored home with the id of the only snapshot that the node takes from the archive.
+pub const SNAPSHOT_PIN: &str = "snapshot.pin";
 
 /// The exclusive right to a home's checkpoint directory, which is removed on drop.
 #[derive(Debug)]

@@ -50,7 +50,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
 /// Returns the archive of a node that follows the chain. Lowers `snapshot.join_blocks` if its next block is gone there.
 pub(super) async fn reading(config: &mut Config, store: &Store) -> Result<Option<ReadArchive>, ExitError> {
     let Some(archive) = archive::open(&config.settings)? else { return Ok(None) };
-    let reader = store.reader();
+    let (archive, reader) = (archive::pinned(archive, &config.files)?, store.reader());
     if let Ok(Ok(head)) = timeout(START_WITHIN, archive.head()).await {
         let head = head.of(reader.genesis()).map_err(archive::failed)?;
         if head.first > reader.next_height() {

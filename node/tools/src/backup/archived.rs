@@ -6,10 +6,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, PROFILE};
+use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, Listed, PROFILE};
+use baton_actors::signer::files;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};
+use baton_runtime::backup::SNAPSHOT_PIN;
 
 use super::RestoreArgs;
 use super::settings::CATCHUP_TIMEOUT;
@@ -66,10 +68,9 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
     let given = Settings::gather(None, &flags, &Env::of_process())?;
     let thread = this_thread()?;
     let (archive, mut head, mut profile) = thread.block_on(connect(&given))?;
+    let plan_keys = planned.map(|from| layout::with_keys_of(&Home::new(&root), from)).transpose()?;
     if let Some(from) = planned {
-        let (home, genesis) =
-            (layout::with_keys_of(&Home::new(&root), from)?, genesis::load(&from.join(GENESIS))?);
-        head = distrust(head, &mut profile, genesis, &given, |address| layout::holds(&home, address))?;
+        head = distrust(head, &mut profile, genesis::load(&from.join(GENESIS))?)?;
     }
     // `init` would keep another home's settings, and with them could begin a second chain.
     let is_resumed = |file: Settings| {
@@ -96,7 +97,16 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
     }
     super::restore::confirm(args)?;
     thread.block_on(check_at_rest(&archive, &head, &given))?;
-    let start = thread.block_on(choose_start(&archive, head.clone(), &profile, &given, &mut flags))?;
+    let is_own = |key: Hash| plan_keys.as_ref().is_none_or(|home| layout::holds(home, key));
+    let (start, proven) =
+        thread.block_on(choose_start(&archive, head.clone(), &profile, &given, &mut flags, is_own))?;
+    // The pin must exist before the settings that trust a retired key.
+    if let Some(id) = proven {
+        files::create_directory(&root).map_err(ExitError::other)?;
+        layout::write(&root.join(SNAPSHOT_PIN), format!("{id}\n").as_bytes())?;
+    } else {
+        layout::remove(&root.join(SNAPSHOT_PIN))?;
+    }
     if planned.is_some() && start <= profile.genesis.initial_height {
         // By default the node trusts the snapshots of the genesis's key, which may be a stolen one.
         flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
@@ -148,53 +158,96 @@ fn is_planned(directory: &Path) -> bool {
     directory.join(GENESIS).exists() && directory.join("../../install.sh").exists()
 }
 
-/// Drops what a writer of the bucket could have made up: genesis, settings, and the snapshots of other keys.
-pub(super) fn distrust(
-    head: Head,
-    profile: &mut Fetched,
-    genesis: Genesis,
-    given: &Settings,
-    is_own: impl Fn(Hash) -> bool,
-) -> Result<Head, ExitError> {
-    let mut head = head.of(&genesis).map_err(failed)?;
+/// Drops the genesis and the settings, which a writer of the bucket could have made up.
+pub(super) fn distrust(head: Head, profile: &mut Fetched, genesis: Genesis) -> Result<Head, ExitError> {
+    let head = head.of(&genesis).map_err(failed)?;
     profile.genesis = genesis;
     profile.settings.clear();
-    let named = keys::parse_address(&given.value(table::SNAPSHOT_TRUSTED_PROPOSER)).ok();
-    head.snapshots.retain(|listed| {
-        let is_trusted = keys::parse_address(&listed.proposer)
-            .is_ok_and(|key| named.map_or_else(|| is_own(key), |named| named == key));
-        if !is_trusted {
-            note(&format!(
-                "skipping the snapshot at block {}: its key would need --snapshot.trusted_proposer",
-                listed.height
-            ));
-        }
-        is_trusted
-    });
     Ok(head)
 }
 
 /// Returns the first block that a restored node executes, and adds the flags that make it start there.
+///
+/// A snapshot of another key is the last resort. It needs a proof, and its id is returned too.
 pub(super) async fn choose_start(
     archive: &Archive,
     mut head: Head,
     profile: &Fetched,
     given: &Settings,
     flags: &mut Flags,
-) -> Result<Height, ExitError> {
+    is_own: impl Fn(Hash) -> bool,
+) -> Result<(Height, Option<Hash>), ExitError> {
+    let named = given.trusted_proposer()?;
+    let key_of = |listed: &Listed| keys::parse_address(&listed.proposer).ok();
+    let is_trusted = |key: Hash| named.map_or_else(|| is_own(key), |named| named == key);
+    let is_other = |listed: &Listed| key_of(listed).is_some_and(|key| !is_trusted(key));
+    let mut others: Vec<Listed> = head.snapshots.iter().filter(|listed| is_other(listed)).cloned().collect();
+    head.snapshots.retain(|listed| key_of(listed).is_some_and(is_trusted));
+    let mut advice = String::new();
     // The node trusts the snapshots of one key, so it could not fall back across a rotation by itself.
     loop {
         let mut chosen = flags.clone();
-        let Some(snapshot) = choose_snapshot(&head, profile, given, &mut chosen)? else {
-            return Ok(head.first);
+        let snapshot = match choose_snapshot(&head, profile, given, &mut chosen) {
+            Ok(Some(snapshot)) => snapshot,
+            Ok(None) => return Ok((head.first, None)),
+            Err(_) if !others.is_empty() => {
+                head.snapshots = std::mem::take(&mut others);
+                continue;
+            }
+            Err(error) => return Err(ExitError::new(error.code, format!("{error}{advice}"))),
         };
-        note(&format!("checking the snapshot at block {snapshot}"));
-        if Faults(0).add(archive.check_snapshot(snapshot).await)?.is_some() {
-            *flags = chosen;
-            return Ok(snapshot.next());
+        let (height, other_key) = (snapshot.height, key_of(snapshot).filter(|key| !is_trusted(*key)));
+        note(&format!("checking the snapshot at block {height}"));
+        if Faults(0).add(archive.check_snapshot(height).await)?.is_some() {
+            let proven = match other_key.filter(|_| named.is_none()) {
+                Some(key) => Faults(0).add(prove(archive, &head, height, key, &is_own).await)?.flatten(),
+                None => None,
+            };
+            let Some(key) = other_key.filter(|_| proven.is_none()) else {
+                *flags = chosen;
+                return Ok((height.next(), proven));
+            };
+            note(&format!("skipping the snapshot at block {height}: its key {key} is not trusted"));
+            advice = format!(
+                ". The snapshot at block {height} is unproven: if its key was this chain's and was never stolen, add \
+                 --snapshot.trusted_proposer {key}"
+            );
         }
-        head.snapshots.retain(|listed| listed.height != snapshot);
+        head.snapshots.retain(|listed| listed.height != height);
     }
+}
+
+/// Returns the id of the snapshot that `key` has signed, if a header of an own key descends from it.
+async fn prove(
+    archive: &Archive,
+    head: &Head,
+    snapshot: Height,
+    key: Hash,
+    is_own: impl Fn(Hash) -> bool,
+) -> Result<Option<Hash>, archive::Error> {
+    // The header after the snapshot commits to its state.
+    let offer = archive.offer(snapshot).await?;
+    let mut parent = offer.next.header;
+    if parent.proposer_address != key.to_bytes() {
+        return Ok(None);
+    }
+    while parent.height < head.last {
+        let run = archive.run_with(parent.height.next(), head).await?;
+        while run.has(parent.height.next()) {
+            let child = run.header(parent.height.next()).map(|item| item.signed);
+            let Some(child) = child.filter(|child| child.header.last_header_hash == parent.hash().to_bytes())
+            else {
+                return Ok(None);
+            };
+            let proposer = <[u8; 32]>::try_from(&child.header.proposer_address[..]).map(Hash);
+            if proposer.is_ok_and(|it| it != key && is_own(it)) && child.verify_signer().is_ok() {
+                note(&format!("block {} of the current key proves that snapshot", child.header.height));
+                return Ok(Some(offer.manifest.id()));
+            }
+            parent = child.header;
+        }
+    }
+    Ok(None)
 }
 
 /// Refuses if a member uploads blocks within two rounds.
@@ -232,12 +285,12 @@ fn add_saved_settings(flags: &mut Flags, args: &RestoreArgs, is_planned: bool) -
 }
 
 /// Returns the snapshot from which a restored node starts, if any, and adds the flags that let it take that one.
-fn choose_snapshot(
-    head: &Head,
+fn choose_snapshot<'a>(
+    head: &'a Head,
     profile: &Fetched,
     given: &Settings,
     flags: &mut Flags,
-) -> Result<Option<Height>, ExitError> {
+) -> Result<Option<&'a Listed>, ExitError> {
     let [keep, window] = [table::NODE_KEEP_BLOCKS, table::SEQUENCER_REPLAY_WINDOW].map(|key| {
         let shared = profile.settings.get(key.name).filter(|_| !given.setting(key).is_set());
         shared.and_then(|value| value.parse().ok()).unwrap_or(given.value(key))
@@ -266,7 +319,7 @@ fn choose_snapshot(
     if given.non_empty(table::SNAPSHOT_TRUSTED_PROPOSER).is_none() {
         flags.0.insert(table::SNAPSHOT_TRUSTED_PROPOSER.name, snapshot.proposer.clone());
     }
-    Ok(Some(snapshot.height))
+    Ok(Some(snapshot))
 }
 
 pub(super) fn verify(url: String) -> Result<(), ExitError> {
@@ -396,19 +449,30 @@ async fn check_pass(archive: &Archive, head: &Head, faults: &mut Faults) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::chain::{Header, P2pSignedHeader, SignedHeader, Signer};
+    use baton_messages::codec;
+    use baton_messages::snapshot::Manifest;
+    use baton_messages::types::StateRoot;
+    use libp2p::identity::{PublicKey, ed25519};
+
     use super::*;
 
-    #[test]
-    fn a_plan_takes_no_genesis_setting_or_key_from_the_bucket() {
-        let genesis = |name: &str| Genesis {
+    const RETIRED: u8 = 1;
+    const CURRENT: u8 = 2;
+
+    fn genesis(name: &str) -> Genesis {
+        Genesis {
             chain_id: name.to_owned(),
             start_time: baton_messages::types::Timestamp(1),
             initial_height: Height(1),
             proposer_address: Hash([1; 32]).to_bytes(),
             da_start_height: baton_messages::types::DaHeight(0),
             da_epoch_forced_inclusion: 1,
-        };
-        let mut profile = Fetched {
+        }
+    }
+
+    fn profile() -> Fetched {
+        Fetched {
             hash: Hash::default(),
             genesis: genesis("other"),
             settings: [("node.keep_blocks".to_owned(), "1".to_owned())].into(),
@@ -417,19 +481,106 @@ mod tests {
             standing: crate::profile::Standing::Established,
             history: Default::default(),
             proposer: None,
+        }
+    }
+
+    fn pair(key: u8) -> ed25519::Keypair {
+        ed25519::SecretKey::try_from_bytes([key; 32]).unwrap().into()
+    }
+
+    fn address(key: u8) -> Hash {
+        Hash::of(&pair(key).public().to_bytes())
+    }
+
+    /// Returns the headers from height 11 on, one for each key, on top of the state `root`.
+    fn branch(root: u8, keys: &[u8]) -> Vec<SignedHeader> {
+        let mut parent = Hash::default();
+        let sign = |(height, key): (u64, &u8)| {
+            let header = Header {
+                height: Height(height),
+                last_header_hash: parent.to_bytes(),
+                app_hash: vec![root].into(),
+                proposer_address: address(*key).to_bytes(),
+                ..Header::default()
+            };
+            parent = header.hash();
+            let pub_key = PublicKey::from(pair(*key).public()).encode_protobuf().into();
+            let signer = Signer { address: address(*key).to_bytes(), pub_key };
+            SignedHeader {
+                signature: pair(*key).sign(&header.signature_payloads()[0]).into(),
+                header,
+                signer,
+            }
         };
-        let mut head = Head::default();
-        (head.genesis, head.snapshots) = (genesis("own").hash().to_string(), vec![Default::default(); 3]);
-        head.snapshots
-            .iter_mut()
-            .zip(1..)
-            .for_each(|(listed, key)| listed.proposer = Hash([key; 32]).to_string());
-        let mut judge = |name| {
-            distrust(head.clone(), &mut profile, genesis(name), &Settings::defaults(), |key| key.0[0] == 2)
+        (11..).zip(keys).map(sign).collect()
+    }
+
+    /// Writes a snapshot at block 10 and the `headers` after it. Returns the head.
+    async fn upload(archive: &Archive, headers: &[SignedHeader]) -> Head {
+        let manifest = Manifest {
+            genesis: Hash::default(),
+            height: Height(10),
+            hash: Hash::default(),
+            root: StateRoot(headers[0].header.app_hash.clone()),
+            chunks: vec![],
+            bytes: 0,
+            records: 0,
         };
-        assert!(judge("other").is_err());
-        assert_eq!(judge("own").unwrap().snapshots, head.snapshots[1..2]);
+        archive.put("snapshots/10/manifest", codec::encode(&manifest).into()).await.unwrap();
+        archive.put("snapshots/10/next", codec::encode(&headers[0]).into()).await.unwrap();
+        let mut run = 11_u64.to_be_bytes().to_vec();
+        for signed in headers {
+            let header = P2pSignedHeader { signed: signed.clone(), da_height_hint: 0 }.encode();
+            run.extend(u32::try_from(header.len()).unwrap().to_be_bytes());
+            run.extend(header);
+            run.extend(0_u32.to_be_bytes());
+        }
+        run.extend(Hash::of(&run).0);
+        archive.put(archive::NEWEST, run.into()).await.unwrap();
+        let (mut head, mut listed) = (Head::default(), Listed::default());
+        (listed.height, listed.proposer) = (Height(10), address(RETIRED).to_string());
+        (head.first, head.last, head.snapshots) = (Height(11), Height(13), vec![listed]);
+        head
+    }
+
+    #[test]
+    fn a_plan_takes_no_genesis_or_setting_from_the_bucket() {
+        let (mut head, mut profile) = (Head::default(), profile());
+        head.genesis = genesis("own").hash().to_string();
+        assert!(distrust(head.clone(), &mut profile, genesis("other")).is_err());
+        distrust(head, &mut profile, genesis("own")).unwrap();
         assert!(profile.settings.is_empty() && profile.genesis.chain_id == "own");
+    }
+
+    #[tokio::test]
+    async fn only_the_current_key_proves_a_retired_keys_snapshot() {
+        let (bucket, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let flags = Flags([("archive.url", bucket.path().display().to_string())].into());
+        let given = Settings::gather(None, &flags, &Env::default()).unwrap();
+        let (archive, profile) = (open(&given).unwrap().unwrap(), profile());
+        let start = async |headers: &[SignedHeader]| {
+            let (head, mut flags) = (upload(&archive, headers).await, Flags::default());
+            choose_start(&archive, head, &profile, &given, &mut flags, |key| key == address(CURRENT)).await
+        };
+        let genuine = branch(7, &[RETIRED, RETIRED, CURRENT]);
+        let (first, id) = start(&genuine).await.unwrap();
+        assert_eq!(first, Height(11));
+        std::fs::write(home.path().join(SNAPSHOT_PIN), id.unwrap().to_string()).unwrap();
+        let pinned = baton_runtime::archive::pinned(archive.clone(), &Home::new(home.path())).unwrap();
+        assert!(pinned.offer(Height(10)).await.is_ok());
+
+        let forged = branch(8, &[RETIRED; 3]);
+        let spliced = [&forged[..2], &genuine[2..]].concat();
+        let mut unsigned = branch(8, &[RETIRED, RETIRED, CURRENT]);
+        unsigned[2].signature = genuine[2].signature.clone();
+        for headers in [forged, spliced, unsigned] {
+            let refusal = start(&headers).await.unwrap_err().to_string();
+            assert!(
+                refusal.ends_with(&format!("--snapshot.trusted_proposer {}", address(RETIRED))),
+                "{refusal}"
+            );
+            assert!(archive.offer(Height(10)).await.is_ok() && pinned.offer(Height(10)).await.is_err());
+        }
     }
 
     #[tokio::test]
@@ -438,7 +589,7 @@ mod tests {
         let flags = Flags([("archive.url", directory.path().display().to_string())].into());
         let archive = open(&Settings::gather(None, &flags, &Env::default()).unwrap()).unwrap().unwrap();
         let head = |first: u64, snapshot: Option<u64>| {
-            let (mut head, mut listed) = (Head::default(), archive::Listed::default());
+            let (mut head, mut listed) = (Head::default(), Listed::default());
             (head.format, head.first, head.last) = (archive::FORMAT, Height(first), Height(400));
             if let Some(height) = snapshot {
                 listed.height = Height(height);

@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use baton_actors::signer::files;
-use baton_messages::types::Height;
+use baton_messages::types::{Hash, Height};
 use baton_runtime::backup::{DRILL_MARK, failed};
 use clap::Args;
 use serde::Deserialize;
@@ -147,11 +147,10 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
             head.last, newest.height
         )));
     }
-    let head = archived::distrust(head, &mut profile, live.genesis()?, &given, |key| {
-        newest.proposer_address == key.0
-    })?;
-    let (last, first) =
-        (head.last, archived::choose_start(&archive, head, &profile, &given, &mut flags).await?);
+    let head = archived::distrust(head, &mut profile, live.genesis()?)?;
+    let (last, is_own) = (head.last, |key: Hash| newest.proposer_address == key.0);
+    // The comparison with the live header detects a replaced snapshot, so a drill needs no pin.
+    let (first, _) = archived::choose_start(&archive, head, &profile, &given, &mut flags, is_own).await?;
     if first <= profile.genesis.initial_height {
         flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
     }

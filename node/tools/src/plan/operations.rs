@@ -258,6 +258,12 @@ impl Run<'_> {
             }
             Operation::Drill { .. } => return "the plan and the archive restore the chain".to_owned(),
         };
+        if self.journal.is_resumed && matches!(self.operation, Operation::Rotate(_)) {
+            words += &format!(
+                "\nwarning: this run only completed the rotation of {}; after a theft since then, run the command again",
+                self.journal.began
+            );
+        }
         if !self.operation.stolen().is_empty() {
             words += &format!(
                 "\nafter the theft of a host, {services}, and replace its credentials for DA and the archive"

@@ -18,6 +18,9 @@ const MAX_BYTES: u64 = 1 << 20;
 pub(super) struct Journal {
     #[serde(skip)]
     pub(super) path: PathBuf,
+    /// Whether this run continues an earlier one.
+    #[serde(skip)]
+    pub(super) is_resumed: bool,
     goal: String,
     pub(super) began: String,
     /// The hash of the program and the hosts' files after the last step.
@@ -53,7 +56,7 @@ impl Journal {
             });
         };
         note(&format!("continuing the run of {}; to begin anew, delete {}", found.began, path.display()));
-        Ok(Self { path, ..found })
+        Ok(Self { path, is_resumed: true, ..found })
     }
 
     /// Forgets the steps that a changed plan or program has outdated.

@@ -284,7 +284,8 @@ impl Run<'_> {
         let path = chain::root(&self.out).join(chain::KEEP_BLOCKS);
         layout::write(&path, format!("{blocks}\n").as_bytes())?;
         note(&format!(
-            "  warning: {host} was restored with {key} {blocks}, so no member keeps more: see {}",
+            "  warning: {host} was restored with {key} {blocks}, so no member keeps more. To raise the limit, \
+             edit or delete {}, and run upgrade.sh",
             path.display()
         ));
         self.write_plan()
