@@ -264,6 +264,8 @@ pub struct Supervisor {
     last_summary: Option<StatusSummary>,
     /// Reason why the executor is paused.
     pause: Option<String>,
+    /// The tip at which the executor holds back blocks, and the time since which it does.
+    held_at: Option<(Height, Moment)>,
     /// The slow block on which the engine is working.
     work: Option<Work>,
     /// Whether a block is due, as reported by the executor.
@@ -354,6 +356,7 @@ impl Supervisor {
             eligibility_log: EligibilityLog::default(),
             last_summary: None,
             pause: None,
+            held_at: None,
             due: true,
             work: None,
             lapsed: None,
@@ -561,6 +564,7 @@ impl Supervisor {
         self.export_kinds();
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
+        self.review_hold(ctx);
         self.review_da(ctx);
         self.review_pace(ctx);
         self.review_roster(ctx);

@@ -139,6 +139,7 @@ table! {
     Files "files", [], Own, OnRepair, "The member's certificate on disk would fail the next start";
     Fork "fork", [], Shared, InTime, "The key signed two blocks of one height";
     DaLimit "da_limit", [], Shared, ByItself, "Demand exceeds the DA layer's rate, so blocks are smaller";
+    HeldBack "held_back", [], Shared, OnRecovery, "The leader produces no blocks until DA or the genesis time allows them";
     Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
 }
 

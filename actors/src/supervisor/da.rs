@@ -39,6 +39,9 @@ const REFUSED: &str = "DA took no blocks from this member: check its account and
 /// Number of stall limits after an outage in which the submitter may wait for its last submission, which is no refusal.
 const AFTER_OUTAGE: u32 = 5;
 
+/// Time without a block after which a pause is reported to the other members.
+const REPORT_HOLD_AFTER: Duration = Duration::from_secs(5);
+
 /// This node's observations since a block last reached DA.
 #[derive(Debug, Default)]
 struct Stall {
@@ -145,8 +148,21 @@ fn check_better_da(own: Option<DaHeight>, other: Option<DaHeight>) -> Result<(),
 impl Supervisor {
     /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
-        let is_held_up = self.pause.is_some() && !self.due && self.plan.pause().is_none();
-        self.da_trouble.is_some() || is_held_up
+        self.da_trouble.is_some() || self.is_held_up()
+    }
+
+    fn is_held_up(&self) -> bool {
+        self.pause.is_some() && !self.due && self.plan.pause().is_none()
+    }
+
+    /// Reports a lasting pause to the other members, which otherwise see only that this leader has a grant.
+    pub(super) fn review_hold(&mut self, ctx: &mut Context<Self>) {
+        let (tip, now) = (self.plan.tip(), self.now());
+        let since = self.held_at.filter(|(height, _)| *height == tip).map_or(now, |(_, since)| since);
+        self.held_at = (self.plan.grant().is_some() && self.is_held_up()).then_some((tip, since));
+        let lasts = self.held_at.is_some() && now.saturating_sub(since) >= REPORT_HOLD_AFTER;
+        let text = self.pause.clone().filter(|_| lasts);
+        self.found(Kind::HeldBack, text, ctx);
     }
 
     fn has(&self, kind: Kind) -> bool {

@@ -9,6 +9,7 @@ use baton_messages::da::DaStateChanged;
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged, EngineWorked, Work};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::raft::{Applied, LeadershipChanged, LeaseChanged, RaftHealthChanged, TermApplied};
+use baton_messages::reason::Kind;
 use baton_messages::supervisor::{
     DiskHealthChanged, Eligibility, GetSupervisorView, IntegrityStop, LeadershipAudited, Shutdown,
     SupervisorView,
@@ -443,7 +444,8 @@ impl Handler<GetSupervisorView> for Supervisor {
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
-            eligibility: Eligibility { reasons: self.reasons() },
+            // The view has its own field for a pause.
+            eligibility: Eligibility { reasons: self.reasons_without(Some(Kind::HeldBack)) },
             pause,
             paused: self.plan.pause().map(str::to_owned),
             lease_lapsed: self.lease_lapsed(),

@@ -18,8 +18,12 @@ const STALL_MEMORY_LIMITS: u32 = 10;
 impl Supervisor {
     /// Returns this member's reasons, with the warnings last.
     pub(super) fn reasons(&self) -> Vec<String> {
-        let mut reasons: Vec<_> =
-            self.plan.all_reasons().filter(|reason| self.applies(reason.kind)).collect();
+        self.reasons_without(None)
+    }
+
+    pub(super) fn reasons_without(&self, omitted: Option<Kind>) -> Vec<String> {
+        let reasons = self.plan.all_reasons().filter(|it| self.applies(it.kind) && Some(it.kind) != omitted);
+        let mut reasons: Vec<_> = reasons.collect();
         reasons.sort_by_key(|reason| reason.kind.is_warning());
         reasons.iter().map(Reason::to_string).collect()
     }

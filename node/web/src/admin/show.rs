@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use baton_messages::reason::Kind;
+use baton_messages::reason::{Kind, Reason};
 use baton_messages::types::Role;
 
 use crate::admin::history;
@@ -179,7 +179,10 @@ fn notes(status: &Status) -> Vec<Note> {
     }
     for line in &status.members {
         for note in line.notes.iter().cloned() {
-            if Kind::of(&note).is_warning() {
+            let Reason { kind, text, .. } = Reason::decode(&note);
+            if kind == Kind::HeldBack {
+                notes.push(Note::Idle { node: line.name.clone(), reason: text });
+            } else if kind.is_warning() {
                 notes.push(Note::Warning { node: line.name.clone(), warning: note });
             } else if line.reasons.is_empty() {
                 notes.push(Note::Advisory { node: line.name.clone(), notes: note });

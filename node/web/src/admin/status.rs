@@ -436,7 +436,7 @@ fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
         // The last report of a dead leader still claims it.
         producing: !paused
             && leader.is_none_or(|leader| leader == view.id)
-            && condition.is_some_and(|condition| condition.producing),
+            && condition.is_some_and(|it| it.producing && !it.kinds().any(|kind| kind == Kind::HeldBack)),
         eligible: condition.map(|condition| reasons(condition).is_empty() && !condition.witness),
         reasons: condition.map(reasons).unwrap_or_default(),
         notes: condition.map(|condition| split(&condition.reasons).1).unwrap_or_default(),
@@ -555,6 +555,20 @@ pub(crate) mod tests {
         let mut node = node_status();
         node.supervisor.as_mut().unwrap().pause = Some("no quorum acknowledges it".to_owned());
         assert!(!status("n1", &node).members[0].producing);
+    }
+
+    #[test]
+    fn a_follower_shows_why_the_leader_holds_back_blocks() {
+        let mut node = node_status();
+        let raft = node.raft.as_mut().unwrap();
+        (raft.role, raft.leader) = (Role::Follower, Some((MemberId(2), member(2))));
+        let leader = node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap();
+        leader.producing = true;
+        leader.reasons = vec!["held_back: forced inclusion: unread".to_owned()];
+        let status = status("n1", &node);
+        assert_eq!((status.members[1].producing, status.members[1].eligible), (false, Some(true)));
+        let page = crate::admin::show::page(&status);
+        assert!(page.contains("n2 produces no blocks: forced inclusion: unread"), "{page}");
     }
 
     #[test]

@@ -98,6 +98,28 @@ fn a_leader_waiting_for_da_polls_members_but_not_while_paused() {
 }
 
 #[test]
+fn only_a_lasting_pause_is_reported_and_the_leader_stays() {
+    sim_run(1, || async {
+        let rig = Rig::with(no_stall_detection(), vec![]).leading();
+        let others = [fit(2), fit(3)];
+        pass(10).await;
+        for (pause, lasts, reasons) in [
+            (Some("unread"), 4_000, vec![]),
+            (None, 1_000, vec![]),
+            (Some("unread"), 4_000, vec![]),
+            (Some("unread"), 20_000, vec!["held_back: unread"]),
+            (None, 1_000, vec![]),
+        ] {
+            let pause = pause.map(str::to_owned);
+            rig.supervisor.do_send(ProductionChanged { term: Term(1), pause, due: false });
+            rig.advance(lasts, &others).await;
+            assert_eq!(rig.reported.take().last().expect("a report").0.reasons, reasons);
+        }
+        assert_eq!(rig.transfers.count(), 0);
+    });
+}
+
+#[test]
 fn intermittent_da_outages_cause_no_leadership_transfer() {
     sim_run(1, || async {
         let rig = Rig::with(no_stall_detection(), vec![]).leading();
