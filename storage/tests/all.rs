@@ -8,7 +8,6 @@ mod cluster;
 mod common;
 mod crash;
 mod headers;
-mod held;
 mod log;
 mod opening;
 mod openraft_suite;
