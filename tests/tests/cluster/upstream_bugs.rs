@@ -1,4 +1,4 @@
-//! Regression tests for bugs found in other projects, which `docs/internals/hazards.md` lists.
+//! Regression tests for bugs found in other projects.
 //!
 //! Each test is named after the upstream issue or commit. Its comment describes the upstream bug.
 
