@@ -13,6 +13,7 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use tracing::{debug, error};
 
+use super::held_records::{self, Recording};
 use super::{ClusterState, Openraft, Raft};
 
 impl Raft {
@@ -98,7 +99,7 @@ impl Handler<ProposeBlock> for Raft {
         if self.proposing.replace(true) {
             return Box::pin(std::future::ready(Err(self.undecided(term))));
         }
-        self.held_records.release(ctx);
+        self.held_records.on_block(message.block.txs().is_empty(), ctx);
         let ProposeBlock { block, tail, forced, .. } = message;
         self.appended = Some(block.hash());
         self.proposed.replace(Some(block.clone()));
@@ -152,19 +153,21 @@ impl Handler<Settle> for Raft {
 }
 
 impl Handler<Record> for Raft {
-    type Result = ResponseFuture<Result<(), ProposeError>>;
+    type Result = Recording;
 
     fn handle(&mut self, message: Record, ctx: &mut Context<Self>) -> Self::Result {
         debug!(command = %message.command, "recording");
-        let turn = self.held_records.turn(&message.command, ctx);
+        let submitting = |lane| self.shared.reader().da_notes(lane).submitting;
+        let can_wait = held_records::can_wait(&message.command, submitting);
+        let turn = self.held_records.turn(can_wait, ctx);
         let written = self.write(message.grant.term, message.command);
-        Box::pin(async move {
-            turn.await;
+        let write = Box::pin(async move {
             match written.await? {
                 (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),
                 (_, Verdict::Committed(_) | Verdict::Recorded | Verdict::Internal) => Ok(()),
             }
-        })
+        });
+        Recording { turn, write }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests that concurrent transactions and DA's results share quorum rounds, and that nothing waits for long.
+//! Tests that concurrent transactions and the notes on DA share quorum rounds, and that nothing waits for long.
 
 use std::time::Duration;
 
@@ -6,8 +6,9 @@ use alloy_primitives::{Address, U256};
 use baton_evm_engine::dev::Key;
 use baton_messages::cluster::Pause;
 use baton_messages::command::Command;
+use baton_messages::raft::Record;
 use baton_messages::sequencer::{PostTxs, Receipt};
-use baton_messages::types::{Height, Tx};
+use baton_messages::types::{Grant, Height, Tx};
 use sim::evm::EvmChain;
 use sim::history::{History, Tuning};
 use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
@@ -76,4 +77,36 @@ fn a_result_of_da_waits_for_another_entry_only_after_a_transaction() {
             assert!(expected.contains(&took), "{took:?} instead of {expected:?}");
         }
     });
+}
+
+#[test]
+fn an_empty_block_takes_one_round_with_the_notes_on_da() {
+    cluster_run(1, |seed| {
+        let mut cluster = Cluster::start(3, seed);
+        cluster.reach_everywhere(20);
+        let leader = cluster.wait_for_leader();
+        let (syncs, first) = (cluster.machine(leader).disk.syncs(), cluster.heights()[leader].0);
+        cluster.reach(first + 100);
+        let syncs = cluster.machine(leader).disk.syncs() - syncs;
+        assert!(syncs <= 120, "{syncs} syncs for 100 blocks");
+        let included = cluster.reader(leader).da_progress().included;
+        assert!(included.0 >= first + 85, "DA has block {included} of {}", first + 100);
+    });
+}
+
+#[test]
+fn a_held_note_is_dropped_if_its_sender_stops_waiting() {
+    for (patience, entries) in [(MS * 10, 0), (MS * 100, 1)] {
+        cluster_run(1, move |seed| {
+            let (mut cluster, leader) = paused(seed);
+            post_pairs(&mut cluster, &[leader], 1);
+            let (applied, term) = cluster.reader(leader).applied().expect("it has a log");
+            let record = Record { grant: Grant { term }, command: Command::Included(Height(1)) };
+            cluster.begin(leader, move |node| async move {
+                node.ports().raft.record.send(record).timeout(patience).await.is_ok()
+            });
+            cluster.pass(Duration::from_secs(1));
+            assert_eq!(cluster.reader(leader).applied().map(|(index, _)| index.0), Some(applied.0 + entries));
+        });
+    }
 }
