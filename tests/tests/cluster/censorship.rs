@@ -46,8 +46,10 @@ fn produced(seed: u64, honest: bool) -> Machine {
         for number in 0..8 {
             // Empty and oversized transactions fit no block, so omitting them is not censorship.
             post(&made, &[&format!("forced{number}=v"), "", &"x".repeat(6 << 20)]);
+            let next_epoch = DaHeight(made.ledger.head().0 + EPOCH);
             node.submit(&format!("k{number}=v")).await.expect("accepted");
             tokio::time::sleep(Duration::from_millis(1_500)).await;
+            node.until("the next epoch", |_| made.ledger.head() >= next_epoch).await;
         }
         node.drain().await;
     });
