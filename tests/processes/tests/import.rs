@@ -304,29 +304,31 @@ pub async fn follow_and_take_over(evm: &Path, program: &Client) {
     let follower = target.start(0, &flags);
     target.until("the follower to follow", || async { target.height(0).await > 5 }).await;
 
-    // In lazy mode, ev-node produces no more blocks but still posts the existing ones.
+    let before = geth.hash(5).await.expect("the client has block 5");
+
+    // In lazy mode, ev-node produces no more blocks but still posts the existing ones. If it finalizes a block right
+    // after the restart, it rolls geth back to block 0. The last height therefore comes from the nodes.
     old.stop().await;
     old.start_with(&["--evnode.node.lazy_mode", "--evnode.node.lazy_block_interval", "24h"]).await;
     target
         .until("the last block", || async {
-            let last = geth.height().await;
+            let last = old.height().await;
             // After its restart, ev-node may still produce one block that was already due. Wait for that
             // block, because the import fails if a block appears above `last`.
             sleep(Duration::from_secs(3)).await;
             last == old.height().await && last == target.height(0).await
         })
         .await;
-    let last = geth.height().await;
+    let last = target.height(0).await;
     old.stop().await;
     assert_eq!(follower.terminate().await, Some(0));
     fs::rename(old_home.signer(), old_home.signer().with_extension("retired")).expect("it is there");
     let (code, printed) = target.command(0, &["import", "--finish", "--at", &last.to_string()]).await;
     assert_eq!(code, 0, "{printed}");
-    let before = geth.hash(last).await;
     let node = target.start(0, &flags);
     target.until("the chain to go on", || async { geth.height().await > last + 3 }).await;
     target.until("the full node", || async { other.height().await > last + 3 }).await;
-    assert_eq!(geth.hash(last).await, before, "the client keeps its data");
+    assert_eq!(geth.hash(5).await, Some(before), "the client keeps its chain");
     for number in 0..=last + 3 {
         assert_eq!(geth.hash(number).await, other.hash(number).await, "block {number}");
     }

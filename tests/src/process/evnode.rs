@@ -77,7 +77,11 @@ impl EvNode {
             Child::of(program, "testapp init", &init, &[], &node.log()).ended(Duration::from_secs(30)).await;
         assert!(made.is_some_and(|status| status.success()), "{}", node.tail());
         if let Some(genesis) = genesis {
-            fs::copy(genesis, node.genesis()).expect("a full node takes the chain's genesis over");
+            let text = fs::read_to_string(genesis).expect("the chain has a genesis");
+            // A home that was made without a DA node has this value. ev-node would request DA height 0 forever,
+            // which Celestia refuses.
+            let text = text.replace(r#""da_start_height": 0"#, r#""da_start_height": 1"#);
+            fs::write(node.genesis(), text).expect("a full node takes the chain's genesis over");
         }
         node
     }

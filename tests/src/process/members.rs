@@ -108,6 +108,7 @@ pub struct Members {
     /// The replies that clients have received.
     pub oracle: Oracle,
     da: Option<Child>,
+    is_da_strict: bool,
     /// The URL of a DA node that the test runs instead.
     external_da: Option<String>,
     port: u16,
@@ -122,6 +123,14 @@ impl Members {
     /// Panics on any failure, as do the other methods of this type.
     pub async fn new(wish: Wish) -> Self {
         let mut members = Self::homes(wish, None).await;
+        members.start_da().await;
+        members
+    }
+
+    /// Like [`Members::new`], with a DA server that makes a block for each submission.
+    pub async fn with_lenient_da(wish: Wish) -> Self {
+        let mut members = Self::homes(wish, None).await;
+        members.is_da_strict = false;
         members.start_da().await;
         members
     }
@@ -154,6 +163,8 @@ impl Members {
             members: members.collect(),
             oracle: Oracle::default(),
             da: None,
+            // With forced inclusion, epochs depend on the DA block time. `Members::on` has a strict DA layer for that.
+            is_da_strict: !wish.flags.iter().any(|flag| flag.contains("forced_inclusion")),
             external_da,
             port: free_ports(1 + u16::try_from(count).expect("few") * PORTS),
             http: http.expect("an HTTP client"),
@@ -286,9 +297,7 @@ impl Members {
     pub async fn start_da(&mut self) {
         let listen = self.address_of_da().to_string();
         let home = show(&self.root().join("da"));
-        // With forced inclusion, epochs depend on the DA block time. `Members::on` has a strict DA layer for that.
-        let is_strict = !self.wish.flags.iter().any(|flag| flag.contains("forced_inclusion"));
-        let args = [&["da", "--listen", &listen, "--home", &home], da_scan::mode(is_strict)].concat();
+        let args = [&["da", "--listen", &listen, "--home", &home], da_scan::mode(self.is_da_strict)].concat();
         let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
         self.da = Some(Child::start("da", &args, &[], &self.root().join("da-log")));
         let url = self.da_url();

@@ -146,7 +146,7 @@ async fn ev_nodes_full_node_follows_a_node_from_da() {
     let Some(program) = evnode("ev_nodes_full_node_follows_a_node_from_da") else { return };
     let flags =
         [&TESTAPP[..], &["--evnode.node.block_time", "200ms", "--evnode.da.block_time", "1s"]].concat();
-    let site = Site::new(&flags).await;
+    let site = Site::new(&flags).await.with_lenient_da().await;
     let node = site.started().await;
     for number in 0..10 {
         let (code, why) = site.post(&format!("k{number}=v{number}"), "committed").await;
@@ -176,6 +176,8 @@ async fn ev_nodes_full_node_follows_a_node_from_da() {
 
 /// Creates an ev-node full node for a cluster. With `From::Peers`, the node is given a DA namespace to which
 /// nobody posts, so it can get blocks only from peers.
+///
+/// `From::Da` needs the lenient DA server: ev-node loses blobs if both of its namespaces are in one DA block.
 pub(crate) async fn full_node(program: &Path, members: &Members, from: From) -> EvNode {
     let url = members.da_url();
     let mut peers = Vec::new();
@@ -199,7 +201,7 @@ async fn follows_a_cluster_through_a_failover(program: &Path, from: From) {
     let flags =
         [&TESTAPP[..], &["--evnode.node.block_time", "200ms", "--evnode.da.block_time", "1s"], &CALM_FLAGS]
             .concat();
-    let mut members = Members::new(Wish::of(3, &flags)).await;
+    let mut members = Members::with_lenient_da(Wish::of(3, &flags)).await;
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(300));
     let mut full = full_node(program, &members, from).await;

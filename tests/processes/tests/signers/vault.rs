@@ -24,7 +24,7 @@ async fn members_survive_vaults_restart_and_a_failover() {
         "--signer.max_unsigned_blocks=12",
         "--engine.kv_roots=testapp",
     ];
-    let mut members = Members::new(wish(3, &flags)).await;
+    let mut members = Members::with_lenient_da(wish(3, &flags)).await;
     members.start_all().await;
     members.reach_everywhere(1).await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(200));
