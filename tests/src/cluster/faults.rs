@@ -293,9 +293,14 @@ impl Cluster {
 
     /// Returns whether a running node's supervisor reports the node as eligible (P6).
     pub(crate) fn is_eligible(&self, index: usize) -> bool {
+        self.is_eligible_but_for(None, index)
+    }
+
+    /// Like `is_eligible`, but ignores one reason.
+    pub(crate) fn is_eligible_but_for(&self, ignored: Option<Kind>, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;
-        !Kind::ALL.iter().filter(|kind| kind.refuses_hand_off()).any(|part| {
+        !Kind::ALL.iter().filter(|kind| kind.refuses_hand_off() && Some(**kind) != ignored).any(|part| {
             let gauge = ineligible.get(&ByPart { part: part.name() });
             // A part is one condition of eligibility, such as a healthy disk. A missing gauge means that the
             // supervisor has not yet assessed this part.

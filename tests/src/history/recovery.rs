@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::HandOff;
 use baton_messages::reads::Stage;
+use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use baton_transport::cluster::hello::Cause;
 
@@ -28,6 +29,8 @@ const RESUMED_MS: u64 = 2_000;
 /// Time limit for all voters to become eligible again. A health check keeps reporting a past fault for at
 /// most this long.
 const ELIGIBLE_MS: u64 = 3_000;
+/// Limit for the reason `slow`, in rounds. A former leader keeps it until its successor has kept the pace for 15.
+const SLOW_ROUNDS: u64 = 17;
 /// Time limit for every member to accept a client's transaction and report it as executed.
 const SERVED_MS: u64 = 2_000;
 /// Time limit for the outcomes of all accepted transactions, once the clients have stopped.
@@ -76,8 +79,11 @@ impl Driver {
         self.wait("L1: somebody is not fit to lead again", ELIGIBLE_MS, |drive| {
             // Also require that all nodes have caught up. A node whose store was reopened may be behind. It
             // reports itself as eligible until it learns of its lag.
-            drive.is_caught_up()
-                && drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
+            let is_fit = |index| {
+                drive.cluster.host(index).is_witness()
+                    || drive.cluster.is_eligible_but_for(Some(Kind::Slow), index)
+            };
+            drive.is_caught_up() && drive.voters_up().into_iter().all(is_fit)
         });
         self.wait("P7: included blocks do not become final on every member", ELIGIBLE_MS, |drive| {
             drive
@@ -90,6 +96,9 @@ impl Driver {
                 .cluster
                 .membership()
                 .is_some_and(|members| members.membership().get_joint_config().len() == 1)
+        });
+        self.wait("L1: a former leader stays slow", SLOW_ROUNDS * block_time.max(1_000), |drive| {
+            drive.voters_up().into_iter().all(|index| drive.is_eligible_or_witness(index))
         });
         if self.command_versions.values().all(|version| *version >= self.newer_version) {
             self.wait("L1: a version that all voters support is not activated", ELIGIBLE_MS, |drive| {
