@@ -250,6 +250,11 @@ impl Checks {
         self.elected.get(&term.0).copied()
     }
 
+    /// Returns whether a host was elected in its current boot.
+    pub(super) fn has_led(&self, host: &Host) -> bool {
+        self.elected.values().any(|it| it.node == host.index() && it.starts == host.starts())
+    }
+
     /// Returns the newest term that a host's guard is known to have seen in the current boot.
     pub(super) fn signed_under(&self, host: &Host) -> Term {
         let tracked = self.tracked.get(&host.index()).filter(|tracked| tracked.starts == host.starts());

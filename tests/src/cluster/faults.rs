@@ -296,8 +296,12 @@ impl Cluster {
         self.is_eligible_but_for(None, index)
     }
 
-    /// Like `is_eligible`, but ignores one reason.
-    pub(crate) fn is_eligible_but_for(&self, ignored: Option<Kind>, index: usize) -> bool {
+    /// Like `is_eligible`, but a node that has led may still be `slow`.
+    pub(crate) fn is_eligible_or_slow_leader(&self, index: usize) -> bool {
+        self.is_eligible_but_for(self.checks.has_led(&self.hosts[index]).then_some(Kind::Slow), index)
+    }
+
+    fn is_eligible_but_for(&self, ignored: Option<Kind>, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;
         !Kind::ALL.iter().filter(|kind| kind.refuses_hand_off() && Some(**kind) != ignored).any(|part| {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use baton_messages::cluster::HandOff;
 use baton_messages::reads::Stage;
-use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use baton_transport::cluster::hello::Cause;
 
@@ -80,8 +79,7 @@ impl Driver {
             // Also require that all nodes have caught up. A node whose store was reopened may be behind. It
             // reports itself as eligible until it learns of its lag.
             let is_fit = |index| {
-                drive.cluster.host(index).is_witness()
-                    || drive.cluster.is_eligible_but_for(Some(Kind::Slow), index)
+                drive.cluster.host(index).is_witness() || drive.cluster.is_eligible_or_slow_leader(index)
             };
             drive.is_caught_up() && drive.voters_up().into_iter().all(is_fit)
         });

@@ -201,7 +201,10 @@ async fn follows_a_cluster_through_a_failover(program: &Path, from: From) {
     let flags =
         [&TESTAPP[..], &["--evnode.node.block_time", "200ms", "--evnode.da.block_time", "1s"], &CALM_FLAGS]
             .concat();
-    let mut members = Members::with_lenient_da(Wish::of(3, &flags)).await;
+    let mut members = match from {
+        From::Da => Members::with_lenient_da(Wish::of(3, &flags)).await,
+        From::Peers | From::Both => Members::new(Wish::of(3, &flags)).await,
+    };
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(300));
     let mut full = full_node(program, &members, from).await;

@@ -24,12 +24,16 @@ async fn members_survive_vaults_restart_and_a_failover() {
         "--signer.max_unsigned_blocks=12",
         "--engine.kv_roots=testapp",
     ];
-    let mut members = Members::with_lenient_da(wish(3, &flags)).await;
+    let evnode = interop::evnode("ev_node_follows_members_that_sign_through_vault");
+    let mut members = match evnode {
+        Some(_) => Members::with_lenient_da(wish(3, &flags)).await,
+        None => Members::new(wish(3, &flags)).await,
+    };
     members.start_all().await;
     members.reach_everywhere(1).await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(200));
     let mut full_nodes: Vec<EvNode> = vec![];
-    if let Some(program) = interop::evnode("ev_node_follows_members_that_sign_through_vault") {
+    if let Some(program) = evnode {
         // Only DA carries the data key.
         for from in [From::Da, From::Peers] {
             let mut full = interop::full_node(&program, &members, from).await;
