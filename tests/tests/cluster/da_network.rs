@@ -285,7 +285,12 @@ fn the_chain_moves_once_most_voters_are_moved() {
         finalize_on(&mut cluster, PUBLIC[0]);
         for index in 0..3 {
             cluster.kill(index);
-            block_on(cluster.machine(index).open().allow_da_move(PUBLIC[1])).unwrap();
+            // Like `baton da move`, allow nothing on a member whose log already has the move.
+            let store = cluster.machine(index).open();
+            if store.reader().da_network().unwrap().as_deref() != Some(PUBLIC[1]) {
+                block_on(store.allow_da_move(PUBLIC[1])).unwrap();
+            }
+            drop(store);
             networks.on_second[index].set(true);
             cluster.restart(index);
             cluster.pass(SECOND * 3);
