@@ -1,7 +1,7 @@
 //! Holds back the notes on DA submissions while another entry is expected soon, so that they share its round.
 //!
-//! A held note is dropped if its submitter stops. After the announcement of a submission that nobody sends, the next
-//! submitter would wait for the DA mempool's lifetime. After a dropped result, it finds the blobs on DA.
+//! A held note is dropped if its submitter stops. Otherwise the log could announce blobs that are never sent, and the
+//! next submitter would wait for them. A dropped result is harmless, because the next submitter searches DA.
 
 use std::time::Duration;
 
