@@ -328,13 +328,14 @@ impl Sequencer {
         }
     }
 
-    /// Returns the height of the last block before the replay window, assuming that the window has its full
-    /// length and ends at the tip.
+    /// Returns the height of the last block before the longest replay window that ends at the tip.
+    ///
+    /// A raised `replay_window` can reach into pruned blocks. The scan must not wait for those.
     fn window_start(&self) -> Height {
         let window = u64::try_from(self.config.replay_window).unwrap_or(u64::MAX);
         let window = if planted(Mutation::WindowFromTip) { 0 } else { window };
         let before = self.reader.tip().height.0.saturating_sub(window);
-        Height(before).max(self.reader.initial_height().previous())
+        Height(before).max(self.reader.initial_height().previous()).max(self.reader.pruned())
     }
 
     /// Returns the first height in the replay window.

@@ -193,6 +193,21 @@ fn the_replay_window_is_the_same_after_a_restart() {
 }
 
 #[test]
+fn a_raised_replay_window_begins_after_pruned_blocks() {
+    sim_run(1, || async {
+        let stage = Stage::new();
+        stage.grow(10);
+        assert_eq!(stage.store.filler().prune(Height(2)).await, Ok(Height(2)));
+        let sequencer = start(&stage, sequencer::Config { replay_window: 100, ..small() });
+        assert!(batch(&sequencer, 11).await.current, "the next block can be built");
+        let known = post(&sequencer, "k3=v", 2).await.expect("known");
+        assert!(matches!(known.receipts[0], Receipt::InChain(_, place) if place.height == Height(3)));
+        let too_old = SubmitError::TooOld { since: Height(1), window: Height(3) };
+        assert_eq!(post(&sequencer, "k2=v", 1).await, Err(too_old), "P3: it is in a pruned block");
+    });
+}
+
+#[test]
 fn a_submission_is_refused_whole_if_any_tx_is_invalid_or_has_no_room() {
     sim_run(1, || async {
         let stage = Stage::new();
