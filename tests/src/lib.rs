@@ -84,8 +84,8 @@ pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 pub use bucket::{Bucket, Contents as BucketContents};
 pub use client::{Ack, Oracle};
 pub use cluster::{
-    AdjustNode, Cluster, ClusterPlan, DaCluster, DaState, HEARTBEAT, Readers, Reading, Sources, Way, address,
-    cluster_run, member, name,
+    AdjustNode, Cluster, ClusterPlan, DaCall, DaCluster, DaState, HEARTBEAT, Readers, Reading, Sources, Way,
+    address, cluster_run, member, name,
 };
 pub use da::{FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};

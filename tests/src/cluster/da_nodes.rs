@@ -13,8 +13,8 @@ use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 
-pub use self::node::DaState;
 use self::node::{Control, DaNode};
+pub use self::node::{DaCall, DaState};
 use super::{Cluster, ClusterPlan};
 use crate::da::Ledger;
 use crate::node::{Node, START};
@@ -104,8 +104,10 @@ impl DaCluster {
     /// Returns whether a member's DA node can serve a block of the chain's network.
     pub(crate) fn serves(&self, index: usize, height: DaHeight) -> bool {
         let node = &self.nodes[index];
-        !matches!(node.state.get(), DaState::Away | DaState::Foreign)
-            && node.gap(height, self.network.newest()).is_none()
+        !matches!(
+            node.state.get(),
+            DaState::Away | DaState::Foreign | DaState::Fails(DaCall::GetAll | DaCall::Head)
+        ) && node.gap(height, self.network.newest()).is_none()
     }
 
     /// Runs the members for one DA block time, in which the network makes no block.

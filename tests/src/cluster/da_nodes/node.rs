@@ -22,6 +22,34 @@ const HANG: Duration = Duration::from_secs(45);
 const LIMIT_INTERVAL: Duration = Duration::from_millis(10);
 const LIMIT_BURST: u32 = 10;
 
+/// A kind of request to a DA node: one for each method of [`DaLayer`] that can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DaCall {
+    Submit,
+    GetAll,
+    Get,
+    Proof,
+    Included,
+    Head,
+    Header,
+    Announced,
+}
+
+impl DaCall {
+    /// Every kind of request.
+    pub const ALL: [Self; 8] = [
+        Self::Submit,
+        Self::GetAll,
+        Self::Get,
+        Self::Proof,
+        Self::Included,
+        Self::Head,
+        Self::Header,
+        Self::Announced,
+    ];
+}
+
 /// The state of a DA node. Most faults are located at a DA height, the *mark*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -45,6 +73,8 @@ pub enum DaState {
     CatchingUp(u64),
     /// Follows another network.
     Foreign,
+    /// Fails every request of one kind, and serves the others.
+    Fails(DaCall),
 }
 
 /// The part of a DA node that outlasts its member's restarts.
@@ -105,11 +135,14 @@ impl DaNode {
     }
 
     /// Returns the network that serves a request.
-    async fn admit(&self) -> Result<&dyn DaLayer, DaError> {
+    async fn admit(&self, call: DaCall) -> Result<&dyn DaLayer, DaError> {
         self.control.requests.set(self.control.requests.get() + 1);
         match self.control.state.get() {
             DaState::Away => return Err(DaError::NotSent("connection refused".to_owned())),
             DaState::Foreign => return Ok(&self.foreign),
+            DaState::Fails(failing) if failing == call => {
+                return Err(DaError::Other(format!("the DA node fails {call:?}")));
+            }
             DaState::Slow => sleep(SLOW).await,
             DaState::RateLimited => {
                 let rested_at = self.rested_at.get().max(Instant::now()) + LIMIT_INTERVAL;
@@ -123,9 +156,21 @@ impl DaNode {
         Ok(&*self.own)
     }
 
-    async fn admit_at(&self, height: DaHeight) -> Result<&dyn DaLayer, DaError> {
-        let layer = self.admit().await?;
+    async fn admit_at(&self, call: DaCall, height: DaHeight) -> Result<&dyn DaLayer, DaError> {
+        let layer = self.admit(call).await?;
         self.control.gap(height, self.network.newest()).map_or(Ok(layer), Err)
+    }
+
+    async fn read(&self, call: DaCall, height: DaHeight, of: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        let layer = match self.admit_at(call, height).await {
+            Err(DaError::Unavailable(_)) if of.is_empty() => &*self.own,
+            Err(error @ DaError::Unavailable(_)) => {
+                sleep(HANG).await;
+                return Err(error);
+            }
+            layer => layer?,
+        };
+        layer.get_all(height, of).await
     }
 }
 
@@ -135,7 +180,7 @@ impl DaLayer for DaNode {
         if self.control.refuses_once.take() {
             return Err(DaError::NotSent("429".to_owned()));
         }
-        let (layer, newest) = (self.admit().await?, self.network.newest());
+        let (layer, newest) = (self.admit(DaCall::Submit).await?, self.network.newest());
         if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
             return Err(DaError::Unavailable("syncing in progress".to_owned()));
         }
@@ -143,23 +188,15 @@ impl DaLayer for DaNode {
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
-        let layer = match self.admit_at(height).await {
-            Err(DaError::Unavailable(_)) if namespaces.is_empty() => &*self.own,
-            Err(error @ DaError::Unavailable(_)) => {
-                sleep(HANG).await;
-                return Err(error);
-            }
-            layer => layer?,
-        };
-        layer.get_all(height, namespaces).await
+        self.read(DaCall::GetAll, height, namespaces).await
     }
 
     async fn get(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
-        self.admit_at(height).await?.get(height, of, blob).await
+        self.admit_at(DaCall::Get, height).await?.get(height, of, blob).await
     }
 
     async fn proof(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
-        self.admit_at(height).await?.proof(height, of, blob).await
+        self.admit_at(DaCall::Proof, height).await?.proof(height, of, blob).await
     }
 
     async fn included(
@@ -169,17 +206,25 @@ impl DaLayer for DaNode {
         proof: &Proof,
         blob: Hash,
     ) -> Result<bool, DaError> {
-        self.admit_at(height).await?.included(height, of, proof, blob).await
+        self.admit_at(DaCall::Included, height).await?.included(height, of, proof, blob).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {
-        self.admit().await?.head().await?;
+        self.admit(DaCall::Head).await?.head().await?;
         self.id.set(Some(if self.control.state.get() == DaState::Foreign { "foreign" } else { "own" }));
         Ok(self.network.block(self.control.head(self.network.newest())))
     }
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
-        self.get_all(height, &[]).await.map(|_| self.network.block(height.0))
+        self.read(DaCall::Header, height, &[]).await.map(|_| self.network.block(height.0))
+    }
+
+    /// Fails in every state, like a node that is reached by HTTP.
+    async fn announced(&self, _: Namespace) -> Result<DaHead, DaError> {
+        if self.control.state.get() == DaState::Fails(DaCall::Announced) {
+            return Err(DaError::Unavailable("the subscription has ended".to_owned()));
+        }
+        Err(DaError::Other("this DA node does not announce blocks".to_owned()))
     }
 
     fn has_mempool(&self) -> bool {
