@@ -1,11 +1,13 @@
 //! The simulated network between cluster members.
 //!
 //! Messages can be delayed, lost, duplicated or reordered, depending on the seed. A link can be cut, which
-//! drops its messages, or held, which queues them.
+//! drops its messages, or held, which queues them. It can also have a bandwidth (`wires`).
 //!
 //! The network implements the same `Transport` trait as the real transport, and applies the same admission
 //! rules (`baton_transport::cluster`). A request runs in a task of the receiving member, so it ends when that member
 //! crashes.
+
+mod wires;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
@@ -15,6 +17,7 @@ use std::time::Duration;
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
 use baton_actors::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
+use baton_transport::cluster::Limits;
 use baton_transport::cluster::boots::{Boot, BootRecords, judge};
 use baton_transport::cluster::hello::{Cause, Expected, Hello, Refusal};
 use bytes::Bytes;
@@ -24,6 +27,8 @@ use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
+
+use wires::{Connection, Direction, Frame, Wires};
 
 /// The latest boot of each peer that one member has seen, by the peer's storage UUID.
 pub type SeenLives = Arc<Mutex<BootRecords>>;
@@ -61,6 +66,7 @@ struct Envelope {
     storage: Uuid,
     class: Class,
     request: Bytes,
+    frame: Frame,
 }
 
 /// The callback for closed connections, if one is registered.
@@ -120,6 +126,7 @@ struct Inner {
 pub struct Net {
     inner: Arc<Mutex<Inner>>,
     released: Arc<Notify>,
+    wires: Arc<Wires>,
 }
 
 impl std::fmt::Debug for Net {
@@ -146,7 +153,7 @@ impl Net {
             traced: 0,
             runs: 0,
         };
-        Self { inner: Arc::new(Mutex::new(inner)), released: Arc::default() }
+        Self { inner: Arc::new(Mutex::new(inner)), released: Arc::default(), wires: Arc::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -161,6 +168,21 @@ impl Net {
     /// Adds `more` to the regular latency of each later message from or to `address`.
     pub fn slow_down(&self, address: &str, more: Duration) {
         self.lock().slow.insert(address.to_owned(), more);
+    }
+
+    /// Limits each directed link from or to `address` to this rate. `None` lifts the limit, and `heal` does not.
+    ///
+    /// From the first call on, the whole network has the real transport's frame limits.
+    pub fn limit_bandwidth(&self, address: &str, bytes_per_second: Option<u64>) {
+        self.wires.limit(address, bytes_per_second);
+    }
+
+    /// Makes the open connections between two members drop all data without closing.
+    ///
+    /// A caller replaces such a connection once it has waited for the real transport's `ClassLimits::silence`.
+    pub fn silence(&self, a: &str, b: &str) {
+        self.wires.silence(a, b);
+        self.wires.silence(b, a);
     }
 
     /// Delays each later notification of closed connections by a random time of up to `max_ms`.
@@ -210,6 +232,7 @@ impl Net {
     /// Removes a member from the network. Further calls to it are refused.
     pub fn gone(&self, address: &str) {
         self.lock().inboxes.remove(address);
+        self.wires.discard(address);
     }
 
     /// Closes all connections between two members.
@@ -422,8 +445,12 @@ impl Endpoint {
     }
 
     async fn serve_request(self, (envelope, reply): InFlight) {
-        let Envelope { due, caller, seen, name, storage, class, request } = envelope;
+        let Envelope { due, caller, seen, name, storage, class, request, frame } = envelope;
+        let wires = &self.net.wires;
         tokio::time::sleep_until(due).await;
+        if !wires.arrives(&frame).await {
+            return;
+        }
         let own = self.own();
         // Both sides check each other's identity before the request is served.
         let (theirs, ours) = (
@@ -449,18 +476,30 @@ impl Endpoint {
                 }
             }
         };
-        if let Some(reply) = reply {
+        let Some(reply) = reply else { return };
+        let bytes = answer.as_ref().map_or(0, |(_, answer)| answer.len());
+        if wires.arrives(&wires.write(frame.connection, Direction::Reply, bytes)).await {
             // The caller may have timed out.
             let _ = reply.send(answer);
         }
     }
 
+    /// Fails if the connection is silenced, once the caller would notice that.
+    async fn check_silence(&self, connection: &Connection) -> Result<(), CallError> {
+        let Some(closes_at) = self.net.wires.closes_at(connection) else { return Ok(()) };
+        tokio::time::sleep_until(closes_at).await;
+        Err(CallError::Unreachable("no data received".to_owned()))
+    }
+
     async fn round_trip(
         self,
+        connection: Connection,
         to: Member,
         class: Class,
         request: Bytes,
     ) -> Result<(Caller, Bytes), CallError> {
+        self.net.wires.writable(&connection).await;
+        self.check_silence(&connection).await?;
         let (own, stream) = (self.own(), Stream::of(&request));
         let (reply, answered) = oneshot::channel();
         let refused = {
@@ -476,7 +515,8 @@ impl Endpoint {
                     let due = Instant::now() + delay;
                     let Member { name, storage, .. } = to.clone();
                     let (caller, seen) = (own, self.seen.clone());
-                    let envelope = Envelope { due, caller, seen, name, storage, class, request };
+                    let frame = self.net.wires.write(connection.clone(), Direction::Request, request.len());
+                    let envelope = Envelope { due, caller, seen, name, storage, class, request, frame };
                     if inner.should_duplicate(stream)
                         && let Some(delay) = inner.latency(stream, &self.address, &to.address)
                     {
@@ -489,6 +529,7 @@ impl Endpoint {
             }
         };
         if let Some(delay) = refused {
+            self.net.wires.discard(&to.address);
             tokio::time::sleep(delay).await;
             return Err(CallError::Unreachable("connection refused".to_owned()));
         }
@@ -497,6 +538,7 @@ impl Endpoint {
             // The request or its handler was dropped. If the recipient has stopped and the link is intact,
             // the connection is reset. Otherwise the call waits until it times out.
             Err(_) => {
+                self.check_silence(&connection).await?;
                 let reset = {
                     let inner = self.net.lock();
                     !inner.is_cut(&self.address, &to.address) && !inner.inboxes.contains_key(&to.address)
@@ -531,7 +573,8 @@ impl Transport for Endpoint {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
-        let round_trip = self.clone().round_trip(to, class, request);
+        let connection = self.net.wires.connection(&self.address, &to.address, class);
+        let round_trip = self.clone().round_trip(connection, to, class, request);
         Box::pin(async move {
             tokio::time::timeout(within, round_trip).await.unwrap_or(Err(CallError::TimedOut(within)))
         })
@@ -551,6 +594,9 @@ impl Transport for Endpoint {
     }
 
     fn limit(&self, class: Class) -> usize {
+        if self.net.wires.has_bandwidths() {
+            return Limits::default().of(class).bytes;
+        }
         match class {
             Class::Urgent => 64 << 10,
             Class::Append | Class::Bulk => 4 << 20,

@@ -28,6 +28,9 @@ pub type Script = Box<
 /// A filter that alters a node's snapshot responses. It returns `None` to drop the response.
 pub type Meddle = Box<dyn FnMut(SnapshotRequest, SnapshotAnswer) -> Option<SnapshotAnswer> + Send>;
 
+/// Time after which the real network reports an unanswered request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
 enum Peer {
     Node(mpsc::Sender<Event>),
     Scripted(Script),
@@ -37,6 +40,8 @@ struct State {
     rng: StdRng,
     peers: BTreeMap<PeerId, Peer>,
     links: BTreeSet<(PeerId, PeerId)>,
+    /// Links that are open and deliver nothing.
+    silenced: BTreeSet<(PeerId, PeerId)>,
     /// Peers that can neither dial nor be dialled.
     isolated: BTreeSet<PeerId>,
     /// Nodes that have unsubscribed from gossip.
@@ -112,6 +117,7 @@ impl P2pNet {
             rng: StdRng::seed_from_u64(seed),
             peers: BTreeMap::new(),
             links: BTreeSet::new(),
+            silenced: BTreeSet::new(),
             isolated: BTreeSet::new(),
             unsubscribed: BTreeSet::new(),
             gossip: BTreeMap::new(),
@@ -207,6 +213,15 @@ impl P2pNet {
         }
     }
 
+    /// Makes all open connections drop later gossip and requests without closing. New connections work.
+    pub fn silence_connections(&self) {
+        self.with(|state| state.silenced.clone_from(&state.links));
+    }
+
+    fn is_silenced(&self, from: &PeerId, to: &PeerId) -> bool {
+        self.with(|state| state.silenced.contains(&(from.clone(), to.clone())))
+    }
+
     /// Connects two peers. Both announce that they serve the chain, and whether they subscribe to gossip.
     pub fn connect(&self, one: &str, other: &str) {
         let (one, other) = (PeerId::from(one), PeerId::from(other));
@@ -244,6 +259,8 @@ impl P2pNet {
 
     fn cut(&self, one: &PeerId, other: &PeerId) {
         let linked = self.with(|state| {
+            state.silenced.remove(&(one.clone(), other.clone()));
+            state.silenced.remove(&(other.clone(), one.clone()));
             state.links.remove(&(one.clone(), other.clone()))
                 | state.links.remove(&(other.clone(), one.clone()))
         });
@@ -371,7 +388,7 @@ impl P2pNet {
         let is_reachable = self.with(|state| {
             state.links.contains(&(from.clone(), to.clone())) && !state.unsubscribed.contains(to)
         });
-        if lost || !is_reachable {
+        if lost || !is_reachable || self.is_silenced(from, to) {
             return;
         }
         let (from, to, delay) = (from.clone(), to.clone(), self.delay());
@@ -461,6 +478,11 @@ impl P2pNet {
     }
 
     fn request_snapshot(&self, from: &PeerId, id: AskId, to: &PeerId, request: SnapshotRequest) {
+        if self.is_silenced(from, to) {
+            let from = from.clone();
+            let failed = Event::SnapshotAnswered { id, outcome: Err(AskFailure::Timeout) };
+            return self.after(REQUEST_TIMEOUT, move |net| net.notify(&from, failed));
+        }
         let there = self.with(|state| {
             let linked = state.links.contains(&(from.clone(), to.clone()));
             (linked, matches!(state.peers.get(to), Some(Peer::Scripted(_))))
@@ -507,6 +529,11 @@ impl P2pNet {
         if !linked {
             let (outcome, took) = (Err(AskFailure::Closed), Duration::ZERO);
             return self.notify(from, Event::Answered { id, outcome, took });
+        }
+        if self.is_silenced(from, to) {
+            let from = from.clone();
+            let failed = Event::Answered { id, outcome: Err(AskFailure::Timeout), took: REQUEST_TIMEOUT };
+            return self.after(REQUEST_TIMEOUT, move |net| net.notify(&from, failed));
         }
         // Run the script without the lock, because it may access the network.
         let scripted = self.with(|state| match state.peers.remove(to) {
