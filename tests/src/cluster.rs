@@ -47,6 +47,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::command::Command;
 use baton_messages::raft::{ProposeError, Record};
+use baton_messages::relay::Acknowledge;
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::supervisor::{GetSupervisorView, SupervisorView};
 use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, Term, Tx};
@@ -196,6 +197,21 @@ impl Default for ClusterPlan {
             readers: None,
             vote_store: None,
             keys: KeyPlan::default(),
+        }
+    }
+}
+
+impl ClusterPlan {
+    /// Returns the default plan with the guarantees that `baton init` selects: acknowledgements by quorum, and
+    /// consistent reads.
+    #[must_use]
+    pub fn recommended() -> Self {
+        let options = crate::recommended_options();
+        let quorum_nodes = if options.acknowledge == Acknowledge::Quorum { Tuning::ALL_NODES } else { 0 };
+        Self {
+            tuning: Tuning { quorum_nodes, ..Tuning::default() },
+            readers: options.has_consistent_reads.then(|| Readers::every(Duration::from_secs(1))),
+            ..Self::default()
         }
     }
 }

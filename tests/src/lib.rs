@@ -93,6 +93,8 @@ pub use following::{FollowPlan, FollowingNode, check_follows};
 pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};
 pub use neighbours::Neighbours;
 pub use net::{Net, SeenLives, Weather};
+#[doc(hidden)]
+pub use node::settings::recommended as recommended_options;
 pub use node::{Adjust, MAX_CLOCK_DRIFT, Machine, MakeEngine, Node, Plan, check_chain, check_chains};
 pub use p2p_net::{P2pNet, Peering, Script as PeerScript};
 pub use power::{Cut, Power, Touched};

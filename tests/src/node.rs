@@ -1,6 +1,8 @@
 //! A simulated node: real actors on a machine that can lose power. Also contains the final checks of the
 //! stored chain.
 
+pub(crate) mod settings;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -18,22 +20,18 @@ use baton_actors::signer::key::Key;
 use baton_actors::signer::slot::ChainId;
 use baton_actors::signer::{self, MemoryGuard};
 use baton_actors::world::{Clock, World};
-use baton_actors::{
-    archiver, da, da_submitter, engine, executor, inbox, lookout, raft, reaper, sequencer, supervisor, syncer,
-};
+use baton_actors::{archiver, engine, lookout, raft};
 use baton_messages::chain::Signer;
 use baton_messages::command::COMMAND_VERSION;
-use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::sequencer::{AwaitTx, Level, Outcome, Receipt, SubmitError, SubmitTxs};
-use baton_messages::settings::ClusterSettings;
 use baton_messages::supervisor::{GetSupervisorView, IntegrityStop, SupervisorView};
 use baton_messages::types::{DaHeight, Hash, Height, Member, Place, Timestamp, Tip, Tx};
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::Vote;
 use baton_storage::snapshots::MemoryFiles;
 use baton_storage::{Completion, OpenError, OpenOptions, Reader, Snapshots, Stats, Store};
-use baton_wiring::wiring::{self, Extras, Parts, Settings, Threads, Wiring};
+use baton_wiring::wiring::{self, Parts, Threads, Wiring};
 use bytes::Bytes;
 
 use crate::app::ChainApp;
@@ -111,19 +109,25 @@ impl Machine {
             lives: SeenLives::default(),
             seed,
             key,
-            lookout: Arc::default(),
+            lookout: Arc::new(Mutex::new(settings::unset().extras().lookout)),
             archiver: Arc::default(),
         }
     }
 
-    /// Makes the nodes of this chain confirm their tips, from their next start on.
+    /// Makes the nodes of this chain trust their disks, from their next start on. No setting of the binary does that.
+    pub fn omit_lookout(&self) {
+        *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Sets `node.confirm_tip` and `node.trust_tip` for the nodes of this chain, from their next start on. The default
+    /// is `try`, as in the binary.
     pub fn confirm_tips(&self, waits_for_da: bool, trusted_tip: &str) {
         let mut setup = lookout::Setup::default();
         (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
         *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
     }
 
-    /// Changes the set-up that [`Self::confirm_tips`] has made.
+    /// Changes the lookout's set-up for the nodes of this chain, from their next start on.
     pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut lookout::Setup)) {
         adjust(self.lookout.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
     }
@@ -446,13 +450,14 @@ impl Node {
         let integrity_stop: Recipient<IntegrityStop> =
             AlarmRecorder(alarms.clone(), plan.power.clone()).start().recipient();
         let parts = parts(plan, &machine, &store, &clock);
-        let settings = plan.rate.settings(settings(plan, &store));
+        let options = settings::options(plan);
+        let settings = plan.rate.settings(settings::derive(&options, plan, &store));
         let mut wiring = Wiring::new(settings, parts, integrity_stop);
         if let Some(adjust) = &plan.adjust {
             adjust(&mut wiring);
         }
         let announced = std::cell::RefCell::default();
-        let mut extras = Extras::default();
+        let mut extras = options.extras();
         extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
         extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
         let (wired, _) = wiring.start_with_extras(extras);
@@ -680,133 +685,6 @@ unsafe impl Send for SendOnSameThread {}
 impl SendOnSameThread {
     pub(crate) fn take(self) -> Box<dyn Execution> {
         self.0
-    }
-}
-
-fn settings(plan: &Plan, store: &Store) -> Settings {
-    let reply_within = Duration::from_secs(5);
-    let identity = store.identity();
-    let genesis = &plan.machine.genesis;
-    let da_block_time = Duration::from_millis(200);
-    Settings {
-        raft: raft::Config {
-            member: plan.member.clone().unwrap_or_else(|| Member {
-                name: "one".to_owned(),
-                storage: identity.storage,
-                ..Member::default()
-            }),
-            settings: std::collections::BTreeMap::new(),
-            heartbeat_interval: Duration::from_millis(30),
-            election_timeout_min: Duration::from_millis(90),
-            election_timeout_max: Duration::from_millis(150),
-            snapshot_after: plan.snapshot_after,
-            keep_entries: plan.keep_entries,
-            keep_bytes: 1 << 20,
-            bootstrap: plan.bootstrap.clone(),
-            fresh_cluster: uuid::Uuid::from_u64_pair(identity.storage.as_u64_pair().0, 1 + identity.boot),
-            question_within: Duration::from_secs(2),
-            reopen_after: Duration::from_millis(100),
-            longest_pause: Duration::from_secs(2),
-        },
-        sequencer: sequencer::Config {
-            max_txs: plan.queue_txs,
-            max_bytes: QUEUE_BYTES,
-            max_tx_bytes: 9_900,
-            replay_window: plan.replay_window,
-            max_waiting: 1_000,
-            longest_wait: Duration::from_secs(60),
-            awaits_cluster: plan.bootstrap != raft::Bootstrap::Sole,
-            quorum_within: Duration::from_millis(1_500),
-            ..sequencer::Config::default()
-        },
-        engine: engine::Config { call_timeout: Duration::from_secs(2), ..engine::Config::default() },
-        executor: executor::Config {
-            block_time: plan.block_time,
-            lazy: plan.lazy,
-            lazy_interval: Duration::from_secs(10),
-            max_bytes: 10_000,
-            max_da_backlog: plan.max_da_backlog,
-            max_da_bytes: if plan.forced {
-                da_submitter::batching::bytes_in_time(genesis.da_epoch_forced_inclusion, 20_000)
-            } else {
-                0
-            },
-            // This timeout is short on purpose. The executor then often stops waiting for a proposal while it
-            // still has its grant. At that point it does not know whether the block was committed. The checks
-            // verify that it does not propose a second block for the same height (A6).
-            reply_within: Duration::from_secs(2),
-            retry_after: Duration::from_millis(100),
-            record_signature_after: plan.block_time * 3,
-            signs_ahead: false,
-            max_unsigned: executor::MAX_UNSIGNED,
-            rising_seconds: false,
-        },
-        reaper: plan.pool.then(|| reaper::Config {
-            interval: Duration::from_millis(100),
-            longest_pause: Duration::from_secs(2),
-            reply_within,
-            max_bytes: 20_000,
-        }),
-        da: da::Config { request_timeout: Duration::from_secs(2), ..da::Config::default() },
-        da_submitter: da_submitter::Config {
-            header_namespace: Namespace::of("headers"),
-            data_namespace: Namespace::of("data"),
-            signer: plan.machine.own_signer(),
-            data_key_from: plan.machine.keys.plan().data_key_from.map(Height),
-            batching: da_submitter::batching::Batching::default(),
-            max_bytes: 20_000,
-            max_blobs: 16,
-            interval: Duration::from_millis(100),
-            // The submitter waits for DA blocks in units of this time. The time is short, because the fake DA
-            // layer produces no blocks on its own.
-            da_block_time: Duration::from_millis(50),
-            submit_within: Duration::from_secs(3),
-            reply_within,
-            pool_blocks: 2,
-            gas_price: String::new(),
-        },
-        syncer: syncer::Config {
-            reply_within,
-            retry_after: Duration::from_millis(100),
-            log_every: 1_000,
-            backfill: syncer::backfill::Config::default(),
-            executes: !plan.witness,
-        },
-        supervisor: supervisor::Config {
-            stalled_after: plan.block_time * 50,
-            da_limit: da_block_time * 25,
-            da_every: Duration::from_secs(1),
-            witness: plan.witness,
-            // Members compare a hash of the settings that they must agree on. A witness uses none of these
-            // settings, so its hash differs from that of the other members.
-            settings: ClusterSettings {
-                hash: if plan.witness { Hash::of(b"no settings") } else { Hash::default() },
-                ..ClusterSettings::default()
-            },
-            ..supervisor::Config::default()
-        },
-        signer: signer::Config {
-            chain: ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() },
-            initial_height: genesis.initial_height,
-        },
-        p2p: plan.peering.as_ref().map(|peering| peering.config(plan.machine.own_signer())),
-        snapshots: plan.snapshots_every.map(|every| syncer::snapshots::Config {
-            min_gain: every,
-            reply_within,
-            look_every: Duration::from_secs(1),
-            attempts: 5,
-            together: 1,
-        }),
-        keep_blocks: plan.keep_blocks,
-        reads: None,
-        inbox: plan.forced.then(|| inbox::Config {
-            namespace: Namespace::of("forced"),
-            max_tx_bytes: 15_000,
-            max_bytes: 40_000,
-            max_txs: 1_000,
-            da_block_time,
-            reply_within,
-        }),
     }
 }
 

@@ -40,7 +40,7 @@ use baton_actors::signer::guard::Progress;
 use baton_actors::world::{Clock, World};
 use baton_actors::{lookout, signer};
 use baton_messages::control::Principal;
-use baton_messages::types::{DaHeight, Hash, Height};
+use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
 use control::ControlPort;
 use newcomer::Newcomer;
@@ -55,9 +55,9 @@ use crate::admin::answer::{AdminService, Timeouts};
 use crate::admin::routing::Control;
 use crate::app::Intake;
 use crate::clock::SystemClock;
+use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::rules::TX_FRAME;
-use crate::config::{Config, table};
 use crate::exit::{self, ExitCode, ExitError};
 use crate::kv_http::PostBatcher;
 use crate::kv_http::pool::PoolIntake;
@@ -65,7 +65,7 @@ use crate::place::open_options;
 use crate::rpc::{self, Limits};
 use crate::start::{self, Start};
 use crate::status::{self, Board};
-use crate::wiring::{Extras, Node, Parts, Threads, Wiring};
+use crate::wiring::{Node, Parts, Threads, Wiring};
 use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2p};
 
 /// Runs the node until it receives a signal or a stop command.
@@ -169,8 +169,9 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     let (transport, refused) = join_gate::wrap(transport, newcomer.pending());
 
     let (alarm, alarmed) = Alarm::new();
+    let options = settings::options(&config, has_external_key, outside.app.as_ref());
     let mut settings =
-        settings(&config, &outside.genesis, &store, &outside.signer, has_external_key, outside.app.as_ref());
+        settings(&config, &options, &outside.genesis, &store, &outside.signer, outside.app.as_ref());
     settings.p2p = for_actors.network_config;
     settings.supervisor.begins_after = begins_after;
     let parts = Parts {
@@ -196,12 +197,13 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     wiring.da_reports = vec![journal.clone().recipient()];
     wiring.metrics.da.accounts = accounts;
     wiring.metrics.register(outside.registry.registry());
-    let lookout = lookout_setup(&config, &journal);
-    lookout.metrics.register(outside.registry.registry());
-    let mut extras = Extras::default();
-    (extras.lookout, extras.archiver) = (Some(lookout), archive::writing(&mut outside)?);
+    let mut extras = options.extras();
+    if let Some(lookout) = &mut extras.lookout {
+        connect_journal(lookout, &journal);
+        lookout.metrics.register(outside.registry.registry());
+    }
+    extras.archiver = archive::writing(&mut outside)?;
     extras.da_meter.register(outside.registry.registry());
-    extras.da_start = DaHeight(config.da.start_height);
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     if let Some(da) = &da {
@@ -315,15 +317,10 @@ async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, H
     Ok(begins.map(|finished| (finished.height, finished.hash)))
 }
 
-fn lookout_setup(config: &Config, journal: &Addr<Journal>) -> lookout::Setup {
-    let mut setup = lookout::Setup::default();
-    setup.waits_for_da =
-        config.settings.value(table::NODE_CONFIRM_TIP) == "wait" && !config.da.address.is_empty();
-    setup.trusted_tip = config.settings.value(table::NODE_TRUST_TIP);
+fn connect_journal(setup: &mut lookout::Setup, journal: &Addr<Journal>) {
     setup.forks = Some(journal.clone().recipient());
     let user = Principal::Local { uid: rustix::process::geteuid().as_raw(), pid: None };
     setup.audit = Some((journal.clone().recipient(), user));
-    setup
 }
 
 fn bind_admin(

@@ -8,5 +8,7 @@ pub mod following;
 pub mod journal;
 #[cfg(feature = "evm")]
 pub mod mempool;
+#[doc(hidden)]
+pub mod options;
 pub mod wiring;
 pub mod witness;

@@ -128,7 +128,11 @@ fn blocks_committed_before_a_pause_reach_a_slow_da_during_it() {
         assert_eq!(view.paused.as_deref(), Some("scripted"));
         assert!(view.grant.is_some() && view.eligibility.reasons.is_empty(), "{view:?}");
         assert_eq!(cluster.leader(), Some(leader));
-        resume(&mut cluster, leader).expect("it is paused");
+        // The admin service repeats the request while DA is being read.
+        let reply = (0..10)
+            .map(|_| resume(&mut cluster, leader))
+            .find(|reply| *reply != Err(ChangeError::InProgress));
+        reply.expect("the check ends").expect("it is paused");
         cluster.come_to_rest();
     });
 }
