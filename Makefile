@@ -1,7 +1,7 @@
 # Development commands. Run `make` without arguments to list them.
 
 SEEDS ?= 200
-KIND = $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
+SELECTION = $(if $(KIND),--kind $(KIND)) $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
 .PHONY: help run quick test nightly check docs fix sim replay shrink mutations bench bench-peers release packages
 
@@ -38,14 +38,14 @@ fix: ## Format the code and apply clippy's fixes
 	@scripts/cargo.sh clippy --fix --allow-dirty --allow-staged --workspace --all-targets --profile ci --features failpoints
 	@cargo fmt --all
 
-sim: ## Simulate a mix of clusters under random faults, one history per seed; resumes an interrupted run (SEEDS=200; one kind: SHAPE=3, EVM=1)
-	@scripts/sim.sh run --seeds $(SEEDS) $(KIND)
+sim: ## Simulate a mix of clusters under random faults, one history per seed; resumes an interrupted run (SEEDS=200; one kind: KIND=da, or SHAPE=3, EVM=1)
+	@scripts/sim.sh run --seeds $(SEEDS) $(SELECTION)
 
-replay: ## Replay one history and print its events (SEED=17; with SHAPE=3 and EVM=1 as `make sim` prints them)
-	@scripts/sim.sh replay $(SEED) $(KIND)
+replay: ## Replay one history and print its events (SEED=17; with KIND, SHAPE and EVM as `make sim` prints them)
+	@scripts/sim.sh replay $(SEED) $(SELECTION)
 
-shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17, SHAPE=3, EVM=1)
-	@scripts/sim.sh shrink $(SEED) $(KIND)
+shrink: ## Reduce a failing history to the shortest one with the same failure (SEED=17; KIND, SHAPE, EVM)
+	@scripts/sim.sh shrink $(SEED) $(SELECTION)
 
 mutations: ## Plant each known bug and check that the simulation finds it
 	@scripts/sim.sh mutations

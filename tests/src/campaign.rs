@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Coverage, Form, History, Outcome};
-use crate::kind::{Chains, Kind};
+use crate::history::{Broken, Coverage, Form, History, Outcome};
+use crate::kind::Chains;
+use crate::themes::Theme;
 
 /// Number of seeds per chunk. Progress is recorded only for complete chunks.
 pub const CHUNK: u64 = 25;
@@ -44,11 +45,11 @@ pub struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, seed: u64, outcome: &Outcome) {
+    fn add(&mut self, seed: u64, virtual_time: Duration, coverage: &Coverage, broken: Option<&Broken>) {
         self.seeds += 1;
-        self.virtual_ms += millis(outcome.virtual_time);
-        self.coverage.merge(&outcome.coverage);
-        if let Some(broken) = &outcome.broken {
+        self.virtual_ms += millis(virtual_time);
+        self.coverage.merge(coverage);
+        if let Some(broken) = broken {
             let (promise, text) = (broken.promise.clone(), broken.text.clone());
             self.failures.push(Failure { seed, promise, text });
         }
@@ -90,6 +91,30 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The themed histories in a campaign.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Themes {
+    /// All histories are lists of deeds.
+    #[default]
+    None,
+    /// Each seed selects a theme, or a list of deeds.
+    Mixed,
+    Only(Theme),
+}
+
+impl Themes {
+    /// Returns the theme of a seed, or `None` for a history of deeds.
+    #[must_use]
+    pub fn of(self, seed: u64) -> Option<Theme> {
+        match self {
+            Self::None => None,
+            Self::Mixed => Theme::mixed(seed),
+            Self::Only(theme) => Some(theme),
+        }
+    }
+}
+
 /// A range of seeds and the progress through it. Saved to a file between runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Campaign {
@@ -100,6 +125,8 @@ pub struct Campaign {
     pub form: Form,
     #[serde(default)]
     chains: Chains,
+    #[serde(default)]
+    themes: Themes,
     pub seeds: Range<u64>,
     /// Number of seeds in each completed chunk, keyed by the chunk's first seed.
     done: BTreeMap<u64, u64>,
@@ -140,6 +167,7 @@ impl Campaign {
             commit: commit.to_owned(),
             form,
             chains: Chains::KeyValue,
+            themes: Themes::None,
             seeds,
             done: BTreeMap::new(),
             tally: Tally::default(),
@@ -150,6 +178,12 @@ impl Campaign {
     #[must_use]
     pub fn with_chains(self, chains: Chains) -> Self {
         Self { chains, ..self }
+    }
+
+    /// Adds themed histories.
+    #[must_use]
+    pub fn with_themes(self, themes: Themes) -> Self {
+        Self { themes, ..self }
     }
 
     /// Resumes the campaign saved at `path`, or creates a new one if the file does not exist.
@@ -177,8 +211,8 @@ impl Campaign {
         };
         let found: Self =
             serde_json::from_str(&text).map_err(|error| CampaignError::Format(name(), error))?;
-        if (&found.commit, found.form, found.chains, &found.seeds)
-            != (&self.commit, self.form, self.chains, &self.seeds)
+        if (&found.commit, found.form, found.chains, found.themes, &found.seeds)
+            != (&self.commit, self.form, self.chains, self.themes, &self.seeds)
         {
             let Self { commit, form, seeds: found, .. } = found;
             return Err(CampaignError::Other { path: name(), found, form, commit });
@@ -216,7 +250,8 @@ impl Campaign {
 
     /// Runs the remaining chunks on `threads` threads.
     ///
-    /// Calls `failed` for each seed that breaks a promise, and `on_chunk` after each completed chunk.
+    /// Calls `failed` for each history of deeds that breaks a promise, and `on_chunk` after each completed chunk.
+    /// The tally has the failures of themed histories too.
     ///
     /// # Errors
     ///
@@ -229,6 +264,7 @@ impl Campaign {
         mut on_chunk: impl FnMut(&Self) -> Result<(), E>,
     ) -> Result<(), E> {
         let (form, chains, mut left) = (self.form, self.chains, self.left());
+        let themes = self.themes;
         left.reverse();
         let left = Mutex::new(left);
         let next = || left.lock().unwrap_or_else(PoisonError::into_inner).pop();
@@ -241,10 +277,20 @@ impl Campaign {
                     while let Some(chunk) = next() {
                         let mut tally = Tally::default();
                         for seed in chunk.clone() {
+                            if let Some(theme) = themes.of(seed) {
+                                let report = theme.history(seed).run();
+                                tally.add(
+                                    seed,
+                                    report.virtual_time,
+                                    &report.coverage,
+                                    report.broken.as_ref(),
+                                );
+                                continue;
+                            }
                             let kind = chains.kind(form, seed);
                             let history = kind.history(seed);
                             let outcome = kind.run(&history);
-                            tally.add(seed, &outcome);
+                            tally.add(seed, outcome.virtual_time, &outcome.coverage, outcome.broken.as_ref());
                             if outcome.broken.is_some() {
                                 failed(&history, &outcome);
                             }
@@ -285,17 +331,32 @@ impl fmt::Display for Campaign {
             self.tally.rate(),
             failures.len()
         )?;
-        let mut counts = BTreeMap::<Kind, u64>::new();
+        let mut counts = BTreeMap::<String, u64>::new();
         for seed in self.done.iter().flat_map(|(first, count)| *first..*first + *count) {
-            *counts.entry(self.chains.kind(self.form, seed)).or_default() += 1;
+            let kind = match self.themes.of(seed) {
+                Some(theme) => theme.to_string(),
+                None => self.chains.kind(self.form, seed).to_string(),
+            };
+            *counts.entry(kind).or_default() += 1;
         }
         for (kind, count) in counts {
-            writeln!(f, "  {:<44} {count:>8}", kind.to_string())?;
+            writeln!(f, "  {kind:<44} {count:>8}")?;
         }
         for failure in failures {
             let text = failure.text.lines().next().unwrap_or_default();
-            let replay = self.chains.kind(self.form, failure.seed).replay_command(failure.seed);
+            let replay = match self.themes.of(failure.seed) {
+                Some(theme) => theme.replay_command(failure.seed),
+                None => self.chains.kind(self.form, failure.seed).replay_command(failure.seed),
+            };
             writeln!(f, "  {replay}: {}: {text}", failure.promise)?;
+        }
+        writeln!(f, "CPU time per history: {} ms", self.tally.cpu_ms / (*seeds).max(1))?;
+        writeln!(f, "faults that were reached:")?;
+        for (name, count) in coverage.faults() {
+            writeln!(f, "  {name:<44} {count:>8}")?;
+        }
+        if matches!(self.themes, Themes::Only(_)) {
+            return Ok(());
         }
         writeln!(f, "situations that were reached:")?;
         write!(f, "{coverage}")?;

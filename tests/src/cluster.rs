@@ -75,7 +75,9 @@ pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
 pub(crate) use observe::forge_body;
 pub use readers::{Readers, Reading};
+pub(crate) use shared_runtime::ENDED_AT;
 use shared_runtime::SharedRuntime;
+pub use shared_runtime::log_position;
 
 /// Heartbeat interval in simulated clusters.
 pub const HEARTBEAT: Duration = Duration::from_millis(30);
@@ -260,6 +262,14 @@ impl Cluster {
         for index in 0..count {
             cluster.restart(index);
         }
+        cluster
+    }
+
+    /// Like `start_with`, for members that confirm their tips as `baton init` selects, and post only to the ledger.
+    pub(crate) fn start_initialised(count: usize, seed: u64, plan: ClusterPlan) -> Self {
+        let mut cluster = Self::start_with(count, seed, plan);
+        cluster.machine(0).confirm_tips(crate::recommended_options().waits_for_da, "");
+        cluster.verify_inclusions();
         cluster
     }
 
@@ -454,6 +464,11 @@ impl Cluster {
     #[must_use]
     pub fn heights(&self) -> Vec<Height> {
         self.hosts.iter().map(|host| host.tip().height).collect()
+    }
+
+    /// Returns the highest tip of any member.
+    pub(crate) fn highest_tip(&self) -> Height {
+        self.heights().into_iter().max().unwrap_or_default()
     }
 
     /// Returns the indices of the running nodes.

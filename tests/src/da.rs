@@ -240,6 +240,11 @@ impl Ledger {
         self.lock().headers.get(&height).copied()
     }
 
+    /// Returns whether a block's data is on DA.
+    pub(crate) fn has_data(&self, height: Height) -> bool {
+        self.lock().bytes.contains_key(&(Namespace::of("data"), height))
+    }
+
     /// Returns the DA height of the first copy of each header.
     #[must_use]
     pub fn header_places(&self) -> BTreeMap<Height, DaHeight> {

@@ -18,6 +18,7 @@
 mod aims;
 #[doc(hidden)]
 pub mod archive;
+pub(crate) mod background;
 mod cache;
 mod clients;
 mod clocks;
@@ -28,6 +29,7 @@ mod draw;
 mod drive;
 mod event;
 mod false_history;
+pub(crate) mod faults;
 mod forced;
 mod forgeries;
 mod form;
@@ -62,8 +64,10 @@ use drive::Adjust;
 
 pub use crate::cluster::Sources;
 pub use coverage::{Coverage, Situation};
+pub(crate) use draw::SeededRng;
 #[cfg(feature = "evm")]
-pub(crate) use draw::{SeededRng, add_late_full_node};
+pub(crate) use draw::add_late_full_node;
+pub(crate) use drive::millis;
 pub use event::{Event, EventKind};
 pub use forgeries::Lie;
 pub use form::{Form, NoForm};

@@ -74,6 +74,7 @@ mod skip;
 mod stage;
 pub mod story;
 mod tap;
+pub mod themes;
 pub mod threads;
 mod vote_store;
 mod worked;
@@ -83,6 +84,8 @@ pub use alone::is_alone;
 pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 pub use bucket::{Bucket, Contents as BucketContents};
 pub use client::{Ack, Oracle};
+#[doc(hidden)]
+pub use cluster::log_position;
 pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, DaCall, DaCluster, DaState, HEARTBEAT, Readers, Reading, Sources, Way,
     address, cluster_run, member, name,

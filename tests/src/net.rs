@@ -173,14 +173,14 @@ impl Net {
     /// Limits each directed link from or to `address` to this rate. `None` lifts the limit, and `heal` does not.
     ///
     /// From the first call on, the whole network has the real transport's frame limits.
-    pub fn limit_bandwidth(&self, address: &str, bytes_per_second: Option<u64>) {
+    pub(crate) fn limit_bandwidth(&self, address: &str, bytes_per_second: Option<u64>) {
         self.wires.limit(address, bytes_per_second);
     }
 
     /// Makes the open connections between two members drop all data without closing.
     ///
     /// A caller replaces such a connection once it has waited for the real transport's `ClassLimits::silence`.
-    pub fn silence(&self, a: &str, b: &str) {
+    pub(crate) fn silence(&self, a: &str, b: &str) {
         self.wires.silence(a, b);
         self.wires.silence(b, a);
     }

@@ -20,6 +20,7 @@ mod replaced;
 mod slow_blocks;
 mod storage_faults;
 mod swap;
+mod themed_histories;
 mod trace;
 mod trust;
 

@@ -53,6 +53,7 @@ mod page;
 mod production;
 mod signer_service;
 mod signers;
+mod simulated_settings;
 mod soak;
 mod spending;
 mod stacks;

@@ -7,10 +7,12 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
-use sim::campaign::{Campaign, CampaignError};
+use sim::campaign::{Campaign, CampaignError, Themes};
 use sim::history::{Form, History, Outcome};
 use sim::kind::{Chains, Kind};
+use sim::themes::{Theme, Themed};
 use sim::{shrink, story};
+use tracing_subscriber::fmt::format::Writer;
 
 /// The simulation allocates and frees messages constantly. mimalloc needs 7 % less CPU time for it than the
 /// libc allocator.
@@ -32,7 +34,7 @@ struct Cli {
 enum Task {
     /// Run a range of seeds. Repeat the command to resume an interrupted run.
     ///
-    /// Without --shape and --evm the batch is mixed: each seed selects its app and its cluster shape.
+    /// Without --kind, --shape and --evm the batch is mixed: each seed selects all three.
     Run(Run),
     /// Run one seed, print its event log and draw its timeline.
     Replay(One),
@@ -88,6 +90,9 @@ struct Chain {
     /// Simulate an Ethereum chain instead of the key-value app.
     #[arg(long)]
     evm: bool,
+    /// Kind of history, instead of a list of deeds: da, sick, spare, overload, archive, flood, lazy or lasting.
+    #[arg(long = "kind", value_name = "KIND", conflicts_with_all = ["shape", "evm"])]
+    theme: Option<Theme>,
 }
 
 impl Chain {
@@ -188,6 +193,11 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
         (false, Some(_)) => (Chains::KeyValue, form.to_string()),
         (false, None) => (Chains::Mixed, "mixed".to_owned()),
     };
+    let (themes, name) = match run.chain.theme {
+        Some(theme) => (Themes::Only(theme), theme.to_string()),
+        None if chains == Chains::Mixed => (Themes::Mixed, name),
+        None => (Themes::None, name),
+    };
     let state = run
         .state
         .clone()
@@ -196,7 +206,7 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
         std::fs::create_dir_all(directory)?;
     }
     let version = version();
-    let new = Campaign::new(&version, form, run.seeds.clone()).with_chains(chains);
+    let new = Campaign::new(&version, form, run.seeds.clone()).with_chains(chains).with_themes(themes);
     let mut campaign = match new.clone().resume(&state) {
         saved if run.state.is_some() => saved?,
         // Without `--state`, resume a saved run only if it is unfinished. The sources must also be free of
@@ -229,6 +239,11 @@ fn run_many(run: &Run, out: &Path) -> anyhow::Result<bool> {
         campaign.keep(&state)
     })?;
     print!("{campaign}");
+    for failure in &campaign.tally.failures {
+        if let Some((list, theme)) = run.record.as_ref().zip(themes.of(failure.seed)) {
+            append(list, &format!("{theme} {} {}", failure.seed, failure.promise))?;
+        }
+    }
     Ok(campaign.tally.failures.is_empty())
 }
 
@@ -241,25 +256,55 @@ fn append(list: &Path, line: &str) -> std::io::Result<()> {
     writeln!(std::fs::OpenOptions::new().append(true).open(list)?, "{line}")
 }
 
-fn chosen(one: &One) -> anyhow::Result<History> {
+/// A history of either kind, as in the files that `shrink` writes.
+enum Chosen {
+    Themed(Themed),
+    Deeds(Box<History>),
+}
+
+fn chosen(one: &One) -> anyhow::Result<Chosen> {
     plant(one.mutation.as_deref())?;
-    match &one.history {
-        Some(path) => {
-            let read = || anyhow::Ok(serde_json::from_str(&std::fs::read_to_string(path)?)?);
-            read().with_context(|| format!("cannot read a history from {}", path.display()))
+    match (&one.history, one.chain.theme) {
+        (Some(path), _) => {
+            read_history(path).with_context(|| format!("cannot read a history from {}", path.display()))
         }
-        None => Ok(one.chain.kind()?.history(one.seed)),
+        (None, Some(theme)) => Ok(Chosen::Themed(theme.history(one.seed))),
+        (None, None) => Ok(Chosen::Deeds(Box::new(one.chain.kind()?.history(one.seed)))),
+    }
+}
+
+fn read_history(path: &Path) -> anyhow::Result<Chosen> {
+    let json: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(path)?)?;
+    if json.get("theme").is_some() {
+        Ok(Chosen::Themed(serde_json::from_value(json)?))
+    } else {
+        Ok(Chosen::Deeds(serde_json::from_value(json)?))
     }
 }
 
 fn replay(one: &One, out: &Path) -> anyhow::Result<bool> {
-    let history = chosen(one)?;
-    let kind = Kind::new(history.form, one.chain.kind()?.is_ethereum);
     if let Some(filter) = &one.log {
         let filter = tracing_subscriber::EnvFilter::try_new(filter)?;
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
-        tracing::debug!("{}", serde_json::to_string(&history).unwrap_or_default());
+        let position: fn(&mut Writer<'_>) -> std::fmt::Result = |line| line.write_str(&sim::log_position());
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_timer(position)
+            .with_writer(std::io::stderr)
+            .init();
     }
+    let history = match chosen(one)? {
+        Chosen::Deeds(history) => history,
+        Chosen::Themed(history) => {
+            let report = history.run();
+            print!("{report}");
+            if let Some(broken) = &report.broken {
+                println!("tests/seeds.txt: {} {} {}", history.theme, history.seed, broken.promise);
+            }
+            return Ok(report.broken.is_none());
+        }
+    };
+    tracing::debug!("{}", serde_json::to_string(&history).unwrap_or_default());
+    let kind = Kind::new(history.form, one.chain.kind()?.is_ethereum);
     let outcome = kind.run(&history);
     print!("{}", story::story(&history, &outcome));
     if kind.is_ethereum {
@@ -275,8 +320,24 @@ fn replay(one: &One, out: &Path) -> anyhow::Result<bool> {
     Ok(outcome.broken.is_none())
 }
 
+fn shrink_themed(history: &Themed, out: &Path) -> anyhow::Result<bool> {
+    let Some((shortest, report)) = history.shrink(|line| eprintln!("{line}")) else {
+        println!("seed {} breaks no promise", history.seed);
+        return Ok(true);
+    };
+    print!("{report}");
+    std::fs::create_dir_all(out)?;
+    let path = out.join(format!("{}-{}.json", history.theme, history.seed));
+    std::fs::write(&path, serde_json::to_string_pretty(&shortest)?)?;
+    println!("written: {}", path.display());
+    Ok(false)
+}
+
 fn shrink_one(one: &One, out: &Path) -> anyhow::Result<bool> {
-    let history = chosen(one)?;
+    let history = match chosen(one)? {
+        Chosen::Deeds(history) => history,
+        Chosen::Themed(history) => return shrink_themed(&history, out),
+    };
     let kind = Kind::new(history.form, one.chain.kind()?.is_ethereum);
     let Some((shortest, outcome)) = shrink::shrink_as(kind, &history, |line| eprintln!("{line}")) else {
         println!("seed {} breaks no promise", history.seed);

@@ -14,6 +14,7 @@ mod notes;
 mod rehearsal;
 mod replicated;
 mod restart;
+mod rewound;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -28,6 +29,7 @@ use baton_messages::p2p::PeerId;
 use baton_messages::signer::STALE_GRANT;
 use baton_messages::types::{Hash, Height, MemberId, Term};
 use baton_messages::wire::p2p::Service;
+use baton_storage::Reader;
 use baton_storage::raft_types::Vote;
 use bytes::Bytes;
 
@@ -77,8 +79,10 @@ pub(super) struct Checks {
     unknown: Vec<(Height, u64)>,
     /// The checks of the full node.
     followed: FullNodeChecks,
-    /// Whether a majority runs on old disks. Raft promises nothing then, and the test has to check P13 itself.
-    pub(super) is_rewound: bool,
+    /// After a majority has returned to old disks: the members that have agreed on one log since.
+    pub(super) agreeing: Option<BTreeSet<usize>>,
+    /// Whether the ledger is the nodes' only DA layer.
+    pub(super) verifies_inclusions: bool,
     /// The recorder of events and situations.
     pub(super) notes: Recorder,
 }
@@ -136,7 +140,7 @@ impl Checks {
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
         tracing::trace!(now_ms, "checking");
         self.notes.now_ms = now_ms;
-        if self.is_rewound {
+        if !self.resume_if_agreed(hosts) {
             return hosts.iter().for_each(|host| self.inclusions(host));
         }
         for host in hosts.iter().filter(|host| host.is_up()) {
@@ -481,6 +485,11 @@ impl Checks {
         host.script().saw_tip(node.reader().tip());
         let included = node.reader().da_progress().included;
         if included > tracked.included {
+            if self.verifies_inclusions {
+                for height in tracked.included.next().0..=included.0 {
+                    check_on_da(host, node.reader(), Height(height));
+                }
+            }
             tracked.included = included;
             host.script().saw_included(included);
             host.executions().record_included(included);
@@ -719,6 +728,22 @@ impl Checks {
             self.notes.note(Some(index), || EventKind::Trouble { text: trouble });
         }
     }
+}
+
+/// Checks that DA has the header and the data of a block that a node reports as included (P7).
+fn check_on_da(host: &Host, reader: &Reader, height: Height) {
+    let ledger = host.with_machine(|machine| machine.ledger.clone());
+    let index = host.index();
+    assert!(
+        ledger.header(height).is_some(),
+        "P7: n{index} calls block {height} included, but DA lacks its header"
+    );
+    let has_txs =
+        || reader.block(height).is_ok_and(|block| block.is_some_and(|block| !block.txs().is_empty()));
+    assert!(
+        ledger.has_data(height) || !has_txs(),
+        "P7: n{index} calls block {height} included, but DA lacks its data"
+    );
 }
 
 /// Checks that at most two signatures are still missing from the log (P2, L1).

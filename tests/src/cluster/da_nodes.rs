@@ -56,18 +56,29 @@ impl DaCluster {
     /// Starts `count` voters with current DA nodes, and waits for final blocks. `waits` selects `node.confirm_tip`.
     #[must_use]
     pub fn start(count: usize, seed: u64, waits: bool) -> Self {
+        Self::start_with(count, seed, waits, ClusterPlan::default())
+    }
+
+    /// Like [`Self::start`], with any plan. The plan's `adjust` runs last, and only it can change the block time.
+    #[must_use]
+    pub fn start_with(count: usize, seed: u64, waits: bool, mut plan: ClusterPlan) -> Self {
+        let own_adjust = plan.adjust.take();
         let (network, nodes) =
             (Rc::<Network>::default(), (0..count).map(|_| Rc::default()).collect::<Vec<Rc<Control>>>());
         let (shared, controls) = (network.clone(), nodes.clone());
         let adjust = move |index: usize, wiring: &mut Wiring| {
-            let own = wiring.parts.da.take().expect("it is no witness");
-            wiring.parts.da = Some(Rc::new(DaNode::new(own, shared.clone(), controls[index].clone())));
+            if let Some(own) = wiring.parts.da.take() {
+                wiring.parts.da = Some(Rc::new(DaNode::new(own, shared.clone(), controls[index].clone())));
+            }
             let submitter = &mut wiring.settings.da_submitter;
             (submitter.da_block_time, submitter.pool_blocks) = (BLOCK_TIME, TTL_BLOCKS + 3);
+            if let Some(adjust) = &own_adjust {
+                adjust(index, wiring);
+            }
         };
-        let plan =
-            ClusterPlan { block_time: BLOCK_TIME, adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
-        let cluster = Cluster::start_with(count, seed, plan);
+        let plan = ClusterPlan { block_time: BLOCK_TIME, adjust: Some(Rc::new(adjust)), ..plan };
+        let mut cluster = Cluster::start_with(count, seed, plan);
+        cluster.verify_inclusions();
         cluster.machine(0).confirm_tips(waits, "");
         cluster.ledger().use_mempool(TTL_BLOCKS, u64::MAX);
         network.foreign.use_mempool(TTL_BLOCKS, u64::MAX);
@@ -112,19 +123,7 @@ impl DaCluster {
 
     /// Runs the members for one DA block time, in which the network makes no block.
     pub(crate) fn run_halted(&mut self) {
-        let until = self.cluster.elapsed() + BLOCK_TIME;
-        while self.cluster.elapsed() < until {
-            self.cluster.run_until(until);
-        }
-        let ledger = self.cluster.ledger();
-        for host in self.cluster.up().map(|index| self.cluster.host(index)) {
-            let included = host.node().map_or(Height(0), |node| node.reader().da_progress().included);
-            assert!(
-                (1..=included.0).all(|height| ledger.header(Height(height)).is_some()),
-                "P7: n{} calls block {included} included, but the chain's DA network lacks a header",
-                host.index()
-            );
-        }
+        self.cluster.advance(BLOCK_TIME);
     }
 
     /// Makes a DA block, and returns whether a submission has expired. A congested block includes none.

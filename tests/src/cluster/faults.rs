@@ -93,6 +93,44 @@ impl Cluster {
         self.net.join(&address(from), &address(to));
     }
 
+    /// Limits each link of a node to this rate, or with `None` lifts the limit.
+    pub fn limit_bandwidth(&self, index: usize, bytes_per_second: Option<u64>) {
+        let _clock = self.enter_runtime();
+        self.net.limit_bandwidth(&address(index), bytes_per_second);
+    }
+
+    /// Lets the open connections between two nodes die without closing.
+    pub fn silence(&self, one: usize, other: usize) {
+        let _clock = self.enter_runtime();
+        self.net.silence(&address(one), &address(other));
+    }
+
+    /// Makes the virtual clock readable outside the nodes.
+    fn enter_runtime(&self) -> Option<tokio::runtime::EnterGuard<'_>> {
+        match &self.runtime {
+            HostRuntime::Shared(shared) => Some(shared.runtime().enter()),
+            HostRuntime::Turmoil(_) => None,
+        }
+    }
+
+    /// Like [`Self::pass`], but skips idle time.
+    pub(crate) fn advance(&mut self, time: Duration) {
+        let until = self.elapsed() + time;
+        while self.elapsed() < until {
+            self.run_until(until);
+        }
+    }
+
+    /// Checks each claim that a block is on DA against the ledger. The nodes must use no other DA layer.
+    pub(crate) fn verify_inclusions(&mut self) {
+        self.checks.verifies_inclusions = true;
+    }
+
+    /// Returns whether the checks have resumed after [`Self::restore_image`].
+    pub(crate) fn has_resumed_checks(&self) -> bool {
+        self.checks.agreeing.as_ref().is_some_and(|members| !members.is_empty())
+    }
+
     /// Cuts or restores one node's connection to DA.
     pub fn cut_da(&self, index: usize, cut: bool) {
         self.hosts[index].cut_da(cut);
@@ -257,9 +295,13 @@ impl Cluster {
         self.hosts[index].replace_disk(disk);
     }
 
-    /// Restores a stopped machine of a majority from its image, and ends the checks that rely on Raft.
+    /// Restores a stopped machine of a majority from its image, and suspends the checks that rely on Raft until
+    /// the running members agree.
     pub(crate) fn restore_image(&mut self, index: usize, image: Machine) {
-        self.checks.is_rewound = true;
+        self.checks.agreeing = Some(BTreeSet::new());
+        if let Some(readers) = &self.plan.readers {
+            readers.end();
+        }
         self.hosts[index].replace_machine(image);
     }
 

@@ -4,6 +4,7 @@
 //! point. A suspended host is not polled, but its timers still expire, as under SIGSTOP. The clock jumps to
 //! the next timer of any host, so idle time costs nothing to simulate.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -45,7 +46,7 @@ impl SharedRuntime {
         Self { runtime: Some(runtime), started, hosts: BTreeMap::new(), touched: Touched::default() }
     }
 
-    fn runtime(&self) -> &Runtime {
+    pub(super) fn runtime(&self) -> &Runtime {
         self.runtime.as_ref().expect("it is there until the end")
     }
 
@@ -94,6 +95,7 @@ impl SharedRuntime {
         let Self { runtime, started, hosts, touched } = self;
         let runtime = runtime.as_ref().expect("it is there until the end");
         let deadline = *started + until;
+        STARTED.set(Some(*started));
         runtime.block_on(async move {
             let mut time = pin!(sleep_until(deadline));
             let came = poll_fn(|cx| {
@@ -118,8 +120,25 @@ impl SharedRuntime {
     }
 }
 
+/// Returns the virtual time and the node of the log line that is being written.
+#[must_use]
+pub fn log_position() -> String {
+    match STARTED.get().zip(crate::history::panics::current_node()) {
+        Some((started, node)) => format!("{:>7} n{node}", started.elapsed().as_millis()),
+        None => String::new(),
+    }
+}
+
+thread_local! {
+    /// The start of the cluster that this thread runs.
+    static STARTED: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// The virtual time at which this thread's last cluster ended, also by a panic.
+    pub(crate) static ENDED_AT: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
 impl Drop for SharedRuntime {
     fn drop(&mut self) {
+        ENDED_AT.set(self.elapsed());
         let hosts = std::mem::take(&mut self.hosts);
         if let Some(runtime) = self.runtime.take() {
             {

@@ -9,10 +9,10 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use baton_actors::engine::Execution;
-use baton_evm_engine::EvmHandle;
 use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::state::records;
+use baton_evm_engine::{Chain, EvmHandle};
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::{Backend, Reader};
@@ -53,6 +53,12 @@ pub(super) struct Boot {
 }
 
 impl Boot {
+    pub(super) fn new(node: usize, chain: Arc<Chain>, pool: Pool, record: Option<Reader>) -> Self {
+        let mut shared = EvmHandle::new(chain);
+        shared.pool = pool;
+        Self { node, shared, state: Arc::default(), record }
+    }
+
     pub(super) const fn pool(&self) -> &Pool {
         &self.shared.pool
     }
@@ -91,28 +97,40 @@ impl SharedFates {
 }
 
 /// The real ledger, which also reports each transaction that is offered to the pool.
-struct ObservedLedger {
-    node: usize,
+pub(super) struct ObservedLedger {
     boot: Boot,
-    fates: SharedFates,
+    /// `None` if the history does not check fates.
+    fates: Option<SharedFates>,
+}
+
+impl ObservedLedger {
+    pub(super) const fn without_fates(boot: Boot) -> Self {
+        Self { boot, fates: None }
+    }
 }
 
 #[async_trait(?Send)]
 impl Ledger for ObservedLedger {
     fn decode(&self, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
         let decoded = self.boot.ledger().decode(txs);
-        self.fates.lock().offered(self.node, decoded.iter().flatten());
+        if let Some(fates) = &self.fates {
+            fates.lock().offered(self.boot.node, decoded.iter().flatten());
+        }
         decoded
     }
 
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
-        self.fates.lock().offered(self.node, [tx]);
+        if let Some(fates) = &self.fates {
+            fates.lock().offered(self.boot.node, [tx]);
+        }
         self.boot.ledger().check(head, tx)
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {
-        self.fates.lock().note_time(self.node);
-        self.fates.lock().note_mined(self.node);
+        if let Some(fates) = &self.fates {
+            fates.lock().note_time(self.boot.node);
+            fates.lock().note_mined(self.boot.node);
+        }
         self.boot.ledger().read_now(addresses)
     }
 
@@ -225,21 +243,17 @@ impl Pools {
 
 /// Like `Cluster::pass`, but skips idle time.
 pub fn pass(cluster: &mut Cluster, time: Duration) {
-    let until = cluster.elapsed() + time;
-    while cluster.elapsed() < until {
-        cluster.run_until(until);
-    }
+    cluster.advance(time);
 }
 
 impl SimPools for Pools {
     fn start(&self, node: usize, machine: &Machine) -> (ChainApp, wiring::Pool) {
         let (file, record) = self.files.as_ref().and_then(|files| files.loaded.take()).unzip();
-        let (mut shared, pool) = (EvmHandle::new(file.unwrap_or_else(chain)), Pool::new(self.config));
-        shared.pool = pool.clone();
-        let boot = Boot { node, shared, state: Arc::default(), record };
+        let pool = Pool::new(self.config);
+        let boot = Boot::new(node, file.unwrap_or_else(chain), pool.clone(), record);
         self.fates.lock().started(node, boot.clone(), machine.oracle.clone());
         self.watch(node, &pool);
-        let ledger = ObservedLedger { node, boot: boot.clone(), fates: self.fates.clone() };
+        let ledger = ObservedLedger { boot: boot.clone(), fates: Some(self.fates.clone()) };
         (ChainApp::new(boot), baton_wiring::mempool::actor(pool, ledger, Metrics::default()))
     }
 

@@ -4,7 +4,6 @@
 //! the archive restores the chain, with every loss reported.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,38 +14,73 @@ use bytes::Bytes;
 use tracing::info;
 
 use super::draw::SeededRng;
-use super::{Broken, drive, panics};
-use crate::{Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run};
+use super::faults::{self, Faults, variant_name};
+use super::{Broken, background};
+use crate::{Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power};
 
 const GENESIS: &[u8] = b"the engine's genesis";
 const FAULTS_FOR: Duration = Duration::from_secs(24);
 const RECOVER_WITHIN: Duration = Duration::from_secs(120);
 
-/// Runs the history of a seed, and returns the promise that it breaks.
+/// Runs the history of a seed with all faults enabled, and returns the promise that it breaks.
 #[must_use]
 pub fn run(seed: u64) -> Option<Broken> {
-    cluster_run(seed, |seed| {
-        panics::start_capture();
-        let mut at = Duration::ZERO;
-        let ended = catch_unwind(AssertUnwindSafe(|| {
-            let mut history = Driver::new(seed);
-            while at < FAULTS_FOR {
-                history.deed();
-                at = history.cluster.elapsed();
-            }
-            if seed.is_multiple_of(2) {
-                // The oldest objects, as after an expiry rule.
-                history.damage(|name| name.starts_with("files/"));
-                history.damage(|name| first_block_in(name) == Some(Height(1)));
-            }
-            history.recover();
-            let (chain, bucket) = (history.cluster.machine(0), history.bucket.clone());
-            drop(history);
-            crate::run::block_on(seed, || check_restore(chain, bucket));
-        }));
-        ended.err().map(|_| drive::broken(at))
-    })
+    faults::run(seed, Faults::default(), play).broken
 }
+
+pub(crate) fn play(seed: u64, faults: &mut Faults) {
+    let mut history = Driver::new(seed);
+    background::worsen_network(&mut history.cluster, seed, faults);
+    while history.cluster.elapsed() < FAULTS_FOR {
+        history.deed(faults);
+    }
+    if seed.is_multiple_of(2)
+        && faults.inject(history.cluster.elapsed(), "archive expires", "the oldest objects")
+    {
+        history.damage(|name| name.starts_with("files/"));
+        history.damage(|name| first_block_in(name) == Some(Height(1)));
+    }
+    history.recover();
+    let (chain, bucket) = (history.cluster.machine(0), history.bucket.clone());
+    drop(history);
+    crate::run::block_on(seed, || check_restore(chain, bucket));
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Deed {
+    Kill,
+    Partition,
+    DeadConnections,
+    DaOf,
+    ArchiveFails,
+    ArchiveDelaysWrite,
+    ArchiveAppliesLateWrite,
+    ArchiveLosesSnapshot,
+    ArchiveLosesFile,
+    ArchiveLosesHead,
+    ArchiveLosesBlocks,
+    ArchiveLosesRecentBlocks,
+}
+
+/// The deeds, each as often as it is likely.
+const DEEDS: [Deed; 16] = [
+    Deed::Kill,
+    Deed::Partition,
+    Deed::DeadConnections,
+    Deed::DaOf,
+    Deed::ArchiveFails,
+    Deed::ArchiveDelaysWrite,
+    Deed::ArchiveAppliesLateWrite,
+    Deed::ArchiveLosesSnapshot,
+    Deed::ArchiveLosesSnapshot,
+    Deed::ArchiveLosesFile,
+    Deed::ArchiveLosesHead,
+    Deed::ArchiveLosesBlocks,
+    Deed::ArchiveLosesRecentBlocks,
+    Deed::ArchiveLosesRecentBlocks,
+    Deed::ArchiveLosesRecentBlocks,
+    Deed::ArchiveLosesRecentBlocks,
+];
 
 struct Driver {
     cluster: Cluster,
@@ -71,9 +105,9 @@ impl Driver {
             replay_window: 10,
             snapshot_after: 20,
             keep_entries: 10,
-            ..ClusterPlan::default()
+            ..ClusterPlan::recommended()
         };
-        let (cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+        let (cluster, bucket) = (Cluster::start_initialised(3, seed, plan), Bucket::default());
         let retention =
             Retention { snapshots: 2, blocks: if seed % 4 == 3 { 120 } else { 0 }, member_blocks: keep };
         cluster.machine(0).use_archive(Setup {
@@ -94,7 +128,7 @@ impl Driver {
             self.cluster.submit(leader, &format!("key={:?}", self.cluster.elapsed()));
         }
         for _ in 0..millis.div_ceil(100) {
-            self.cluster.pass(Duration::from_millis(100));
+            self.cluster.advance(Duration::from_millis(100));
             self.owed.retain(|name, _| self.bucket.lock().objects.get(name) != self.originals.get(name));
             for (index, (name, first)) in
                 self.cluster.up().flat_map(|index| self.owed.iter().map(move |it| (index, it)))
@@ -116,29 +150,38 @@ impl Driver {
         }
     }
 
-    fn deed(&mut self) {
-        let (kind, millis) = (self.rng.below(14), self.rng.between(100, 1_200));
+    fn deed(&mut self, faults: &mut Faults) {
+        let (kind, millis) = (self.rng.pick(&DEEDS), self.rng.between(100, 1_200));
         let member = self.cluster.leader().filter(|_| self.rng.percent(60)).unwrap_or(self.rng.index(3));
-        info!(kind, millis, member, "deed");
+        if !faults.inject_optional(
+            self.cluster.elapsed(),
+            &variant_name(&kind),
+            format!("n{member}, {millis} ms"),
+        ) {
+            return self.pass(millis);
+        }
         match kind {
-            0 => self.cluster.kill(member),
-            1 => self.cluster.partition(&[member]),
-            2 => self.bucket.lock().fails = true,
-            3 => self.bucket.lock().delays_after = Some(self.rng.below(6)),
-            4 => self.bucket.land(),
-            5 | 6 => self.damage(|name| name.starts_with("snapshots/")),
-            7 => self.damage(|name| name == PROFILE || name.starts_with("files/")),
-            8 => self.damage(|name| [HEAD, HEAD_COPY, NEWEST].contains(&name)),
-            9 => self.damage(|name| first_block_in(name).is_some()),
-            _ => {
+            Deed::Kill => self.cluster.kill(member),
+            Deed::Partition => self.cluster.partition(&[member]),
+            Deed::DeadConnections => self.cluster.silence(member, (member + 1) % 3),
+            Deed::DaOf => self.cluster.cut_da(member, true),
+            Deed::ArchiveFails => self.bucket.lock().fails = true,
+            Deed::ArchiveDelaysWrite => self.bucket.lock().delays_after = Some(self.rng.below(6)),
+            Deed::ArchiveAppliesLateWrite => self.bucket.land(),
+            Deed::ArchiveLosesSnapshot => self.damage(|name| name.starts_with("snapshots/")),
+            Deed::ArchiveLosesFile => self.damage(|name| name == PROFILE || name.starts_with("files/")),
+            Deed::ArchiveLosesHead => self.damage(|name| [HEAD, HEAD_COPY, NEWEST].contains(&name)),
+            Deed::ArchiveLosesBlocks => self.damage(|name| first_block_in(name).is_some()),
+            Deed::ArchiveLosesRecentBlocks => {
                 let due = self.due();
                 self.damage(|name| first_block_in(name) > Some(due));
             }
         }
         self.pass(millis);
         match kind {
-            0 => self.cluster.restart(member),
-            1 => self.cluster.heal(),
+            Deed::Kill => self.cluster.restart(member),
+            Deed::Partition => self.cluster.heal(),
+            Deed::DaOf => self.cluster.cut_da(member, false),
             _ => self.bucket.lock().fails = false,
         }
     }

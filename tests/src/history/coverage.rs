@@ -237,26 +237,50 @@ impl fmt::Display for Situation {
     }
 }
 
-/// The number of times that each situation was reached.
+/// A counted situation or fault.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Counted {
+    Situation(Situation),
+    /// The name of a fault after [`FAULT`], which distinguishes it from a situation in a saved campaign.
+    Fault(String),
+}
+
+const FAULT: &str = "fault: ";
+
+/// The number of times that each situation was reached, and each fault injected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage(BTreeMap<Situation, u64>);
+pub struct Coverage(BTreeMap<Counted, u64>);
 
 impl Coverage {
     /// Counts one occurrence of a situation.
     pub fn reached(&mut self, situation: Situation) {
-        *self.0.entry(situation).or_default() += 1;
+        *self.0.entry(Counted::Situation(situation)).or_default() += 1;
     }
 
     /// Returns how often a situation was reached.
     #[must_use]
     pub fn count(&self, situation: Situation) -> u64 {
-        self.0.get(&situation).copied().unwrap_or_default()
+        self.0.get(&Counted::Situation(situation)).copied().unwrap_or_default()
+    }
+
+    /// Counts one occurrence of a fault.
+    pub(crate) fn injected(&mut self, name: &str) {
+        *self.0.entry(Counted::Fault(format!("{FAULT}{name}"))).or_default() += 1;
+    }
+
+    /// Returns the name and the count of each fault that was injected.
+    pub fn faults(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.0.iter().filter_map(|(counted, count)| match counted {
+            Counted::Fault(name) => Some((name.strip_prefix(FAULT)?, *count)),
+            Counted::Situation(_) => None,
+        })
     }
 
     /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
-        for (situation, count) in &other.0 {
-            *self.0.entry(*situation).or_default() += count;
+        for (counted, count) in &other.0 {
+            *self.0.entry(counted.clone()).or_default() += count;
         }
     }
 
@@ -279,6 +303,16 @@ impl fmt::Display for Coverage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_saved_fault_stays_apart_from_a_situation_of_its_name() {
+        let mut coverage = Coverage::default();
+        coverage.reached(Situation::Blackout);
+        coverage.injected("blackout");
+        let saved = serde_json::to_string(&coverage).unwrap();
+        assert_eq!(saved, r#"{"blackout":1,"fault: blackout":1}"#);
+        assert_eq!(serde_json::from_str::<Coverage>(&saved).unwrap(), coverage);
+    }
 
     #[test]
     fn a_situation_is_missing_until_some_history_reaches_it() {

@@ -13,8 +13,9 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use super::faults::{Faults, variant_name};
 use super::{Broken, SeededRng, drive, panics};
-use crate::cluster::DaState;
+use crate::cluster::{ClusterPlan, DaCall, DaState};
 use crate::cluster_run;
 
 /// The counted situations. A state of a DA node counts once a member has sent that node a request.
@@ -40,6 +41,57 @@ pub const SITUATIONS: [&str; 19] = [
     "Marker",
 ];
 
+/// Runs the history of a seed with the settings of `baton init`, and with further faults.
+pub(crate) fn play(seed: u64, faults: &mut Faults) {
+    let mut history = DaHistory::of(seed);
+    let mut plan = ClusterPlan::recommended();
+    let rng = &mut SeededRng::new(seed ^ 0x6861_7264_6572);
+    if history.plot == Plot::OldDisks && history.voters == 3 && history.members.len() == 3 && rng.percent(60)
+    {
+        history.plot = Plot::StaleMajority;
+        history.is_paused = false;
+        history.has_fast_clocks = false;
+        history.members.pop();
+        if faults.inject_optional(Duration::ZERO, "stale witness", "n2") {
+            plan.witness = Some(2);
+        }
+    }
+    for (place, member) in history.members.iter_mut().enumerate() {
+        if rng.percent(20) {
+            member.da = DaState::Fails(rng.pick(&DaCall::ALL));
+        }
+        let name = format!("DA node {}", variant_name(&member.da));
+        if member.da != DaState::Current
+            && !faults.inject(Duration::ZERO, &name, format!("{place}. {member:?}"))
+        {
+            member.da = DaState::Current;
+        }
+    }
+    for (name, blocks) in [("DA halts", &mut history.halt), ("DA is congested", &mut history.congestion)] {
+        if *blocks > 0 && !faults.inject(Duration::ZERO, name, format!("{blocks} blocks")) {
+            *blocks = 0;
+        }
+    }
+    for (name, is_on) in
+        [("short log", &mut history.has_short_log), ("fast clocks", &mut history.has_fast_clocks)]
+    {
+        *is_on = *is_on && faults.inject(Duration::ZERO, name, "after a power cut");
+    }
+    if !faults.inject(
+        Duration::ZERO,
+        &format!("plot: {}", variant_name(&history.plot)),
+        format!("{history:?}"),
+    ) {
+        history.plot = Plot::Running;
+    }
+    let mut run = run::Run::start(&history, plan);
+    super::background::worsen_network(&mut run.sim.cluster, seed, faults);
+    run.go();
+    if run.sim.cluster.has_resumed_checks() {
+        faults.coverage.injected("old disks that agree again");
+    }
+}
+
 /// The event that the DA nodes' faults accompany.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Plot {
@@ -51,6 +103,8 @@ pub(crate) enum Plot {
     OldDisks,
     /// The chain continues elsewhere during a pause.
     PausedCopy,
+    /// The followers return from images, and the intact leader only later.
+    StaleMajority,
 }
 
 /// A member that runs during the faults.
@@ -134,7 +188,9 @@ impl DaHistory {
         cluster_run(self.seed, move |_| {
             panics::start_capture();
             let mut started = None;
-            let ended = catch_unwind(AssertUnwindSafe(|| started.insert(run::Run::start(&history)).go()));
+            let ended = catch_unwind(AssertUnwindSafe(|| {
+                started.insert(run::Run::start(&history, ClusterPlan::default())).go()
+            }));
             let at = started.as_ref().map_or(Duration::ZERO, run::Run::elapsed);
             // Destructors may panic again after a failure.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(started)));

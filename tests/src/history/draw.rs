@@ -100,7 +100,7 @@ impl SeededRng {
         usize::try_from(self.below(end as u64)).unwrap_or_default()
     }
 
-    pub(super) fn between(&mut self, from: u64, to: u64) -> u64 {
+    pub(crate) fn between(&mut self, from: u64, to: u64) -> u64 {
         from + self.below(to.saturating_sub(from) + 1)
     }
 
@@ -109,13 +109,13 @@ impl SeededRng {
         self.below(100) < percentage
     }
 
-    pub(super) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+    pub(crate) fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.index(of.len())]
     }
 
     /// Returns a roughly log-uniform number in `from..=to`, so that every order of magnitude is equally
     /// likely.
-    pub(super) fn log_uniform(&mut self, from: u64, to: u64) -> u64 {
+    pub(crate) fn log_uniform(&mut self, from: u64, to: u64) -> u64 {
         let (mut low, mut steps) = (from.max(1), 0);
         while low < to {
             low *= 2;

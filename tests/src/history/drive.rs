@@ -17,6 +17,7 @@ use super::aims::Aims;
 use super::clients::Clients;
 use super::deeds::{Action, HandingOff};
 use super::draw::SeededRng;
+use super::faults::variant_name;
 use super::full::FullFaults;
 use super::invalid_requests::{PendingVerdicts, Refusals};
 use super::operator::Operator;
@@ -34,7 +35,7 @@ use crate::rate::Rate;
 use crate::vote_store::FakeVoteStore;
 
 /// Limit on the real time that one history may take.
-const LIMIT: Duration = Duration::from_secs(300);
+pub(super) const LIMIT: Duration = Duration::from_secs(300);
 
 /// A function that changes a member's wiring before each start.
 type AdjustMember = Box<dyn Fn(usize, &mut Wiring) + Send>;
@@ -67,6 +68,11 @@ fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     let broken = ended.err().map(|_| broken(at));
     let (events, mut coverage) = drive.cluster.notes().take();
     coverage.merge(&drive.coverage);
+    for event in &events {
+        if let EventKind::Done { what } = &event.what {
+            coverage.injected(&variant_name(what));
+        }
+    }
     drive.pools.iter().for_each(|pools| coverage.merge(&pools.coverage()));
     let net = drive.cluster.net().clone();
     net.note(format!("{events:?} {broken:?}").as_bytes());
@@ -75,7 +81,7 @@ fn in_thread(history: &History, app: ChainApp, adjust: Adjust) -> Outcome {
     Outcome { broken, trace: net.trace().0, coverage, events, virtual_time: at }
 }
 
-fn lost(text: String) -> Outcome {
+pub(super) fn lost(text: String) -> Outcome {
     let promise = text.split(':').next().unwrap_or_default().to_owned();
     Outcome {
         broken: Some(Broken { promise, at_ms: 0, text }),
@@ -100,7 +106,7 @@ pub(super) fn broken(at: Duration) -> Broken {
     Broken { promise, at_ms: millis(at), text }
 }
 
-pub(super) fn millis(time: Duration) -> u64 {
+pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -191,6 +197,9 @@ impl Driver {
         let mut cluster = Cluster::of(shape.voters, history.seed, plan);
         cluster.machine(0).confirm_tips(SeededRng::new(history.seed ^ 0x7469_7073).percent(50), "");
         cluster.notes().begin();
+        if !is_adjusted {
+            cluster.verify_inclusions();
+        }
         for index in 0..shape.voters {
             cluster.restart(index);
         }

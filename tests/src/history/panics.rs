@@ -15,6 +15,11 @@ pub(crate) fn set_current_node(node: Option<usize>) {
     NODE.set(node);
 }
 
+/// Returns the node that is being polled.
+pub(crate) fn current_node() -> Option<usize> {
+    NODE.get()
+}
+
 static HOOK: Once = Once::new();
 
 /// Starts capturing the first panic of this thread, and stops printing its panics.

@@ -237,13 +237,6 @@ fn a_second_history_of_the_chain_overwrites_nothing() {
     });
 }
 
-#[test]
-fn random_faults_leave_an_archive_that_restores() {
-    listed_seeds("random_faults_leave_an_archive_that_restores", 2, |seed| {
-        assert_eq!(sim::history::archive::run(seed), None);
-    });
-}
-
 fn until(cluster: &mut Cluster, bucket: &Bucket, what: &str, holds: impl Fn(&Head) -> bool) {
     let deadline = cluster.elapsed() + Duration::from_secs(60);
     while !holds(&bucket.head()) {

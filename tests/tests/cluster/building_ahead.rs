@@ -7,9 +7,9 @@ use alloy_primitives::{Address, U256};
 use baton_evm_engine::dev::Key;
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
-use sim::evm::{self, EvmChain};
+use sim::evm::EvmChain;
 use sim::history::{History, Tuning};
-use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run, listed_seeds, story};
+use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -96,20 +96,4 @@ fn the_transaction_is_mined_once_whenever_the_leader_fails() {
             cluster.check();
         });
     }
-}
-
-#[test]
-fn a_lazy_chain_keeps_its_promises_under_random_faults() {
-    listed_seeds("a_lazy_chain_keeps_its_promises_under_random_faults", 2, |seed| {
-        let mut history = evm::history(seed);
-        let shape = &mut history.shape;
-        (shape.tuning.quorum_nodes, shape.tuning.append_bytes) = (Tuning::ALL_NODES, None);
-        // Empty blocks alone reach the rate that a history demands.
-        let interval = Duration::from_millis(shape.block_time_ms) * 3 / 4;
-        let outcome = history.run_app_with(EvmChain, move |_, wiring| {
-            let executor = &mut wiring.settings.executor;
-            (executor.lazy, executor.lazy_interval, executor.block_time) = (true, interval, interval / 4);
-        });
-        assert_eq!(outcome.broken, None, "{}", story::story(&history, &outcome));
-    });
 }

@@ -9,7 +9,7 @@ use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::memory::Keep;
 
 use super::{DaHistory, Plot};
-use crate::cluster::{DaCluster, DaState};
+use crate::cluster::{ClusterPlan, DaCluster, DaState};
 
 /// Number of DA blocks in which a member notices another one, or a change of its DA node.
 const NOTICE_BLOCKS: u64 = 12;
@@ -32,7 +32,7 @@ struct Lost {
 
 pub(super) struct Run<'a> {
     history: &'a DaHistory,
-    sim: DaCluster,
+    pub(super) sim: DaCluster,
     /// The machine of each of the history's members.
     machines: Vec<usize>,
     /// Number of DA block times since the faults began.
@@ -44,8 +44,8 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub(super) fn start(history: &'a DaHistory) -> Self {
-        let mut sim = DaCluster::start(history.voters, history.seed, history.waits);
+    pub(super) fn start(history: &'a DaHistory, plan: ClusterPlan) -> Self {
+        let mut sim = DaCluster::start_with(history.voters, history.seed, history.waits, plan);
         let leader = sim.cluster.wait_for_leader();
         let machines = (0..history.members.len()).map(|place| (leader + place) % history.voters).collect();
         let reached = BTreeSet::from([format!("{:?}", history.plot)]);
@@ -89,6 +89,7 @@ impl<'a> Run<'a> {
             }
             Plot::OldDisks => self.old_disks(),
             Plot::PausedCopy => self.paused_copy(),
+            Plot::StaleMajority => self.stale_majority(),
         }
         if !self.sim.cluster.ledger().places_of(Namespace::of("baton-marker")).is_empty() {
             self.reach("Marker");
@@ -124,6 +125,7 @@ impl<'a> Run<'a> {
     /// Records whether a member's DA node can show the lost blocks.
     fn note_source(&mut self, index: usize, within: u64) {
         if let Some(lost) = &mut self.lost
+            && !self.sim.cluster.host(index).is_witness()
             && let Some(place) = lost.places.iter().find(|place| self.sim.serves(index, **place))
         {
             lost.sources
@@ -204,22 +206,56 @@ impl<'a> Run<'a> {
             machines.map(|machine| machine.twin(machine.disk.after_crash(Keep::All))).collect();
         self.sim.pass(history.before);
         (0..history.voters).for_each(|index| self.sim.cluster.restart(index));
-        while self.sim.cluster.ledger().tip() <= end.next() {
-            self.sim.finalize();
-        }
-        self.sim.cut_power();
-        self.sim.pass(history.after);
-        let copies = self.sim.cluster.ledger().header_copies().into_iter();
-        let places = copies.filter(|(height, _)| *height > end).map(|(_, place)| place).collect();
+        self.continue_beyond(end);
         let intact = history.has_intact_disk.then_some(self.machines[0]);
-        let mut sources = Vec::from_iter(intact.map(|index| (0, format!("n{index} has it"))));
-        sources.extend(history.waits.then(|| (0, "DA has it, and the members wait for DA".to_owned())));
-        self.lost = Some(Lost { end, hashes: self.signed().into_iter().collect(), places, sources });
+        if let Some((lost, index)) = self.lost.as_mut().zip(intact) {
+            lost.sources.push((0, format!("n{index} has it")));
+        }
         for (index, image) in images.into_iter().enumerate().filter(|(index, _)| Some(*index) != intact) {
             self.sim.cluster.restore_image(index, image);
         }
         self.restart(mark);
         self.pass(WATCH_BLOCKS, true);
+    }
+
+    /// Both followers return from images. If they could know that, starting the intact member must repair the cluster.
+    fn stale_majority(&mut self) {
+        let history = self.history;
+        let intact = self.sim.cluster.wait_for_leader();
+        self.machines = vec![(intact + 1) % 3, (intact + 2) % 3];
+        let mark = self.sim.head();
+        let mut images = vec![];
+        for index in self.machines.clone() {
+            self.sim.pass(u64::from(history.has_short_log) * 2);
+            let machine = self.sim.cluster.machine(index);
+            images.push((index, machine.twin(machine.disk.after_crash(Keep::All))));
+        }
+        let end = self.sim.tip().next();
+        self.sim.make_blocks(history.before);
+        self.continue_beyond(end);
+        for (index, image) in images {
+            self.sim.cluster.restore_image(index, image);
+        }
+        self.restart(mark);
+        self.pass(WATCH_BLOCKS, false);
+        if self.lost.take().is_some_and(|lost| !lost.sources.is_empty()) {
+            self.sim.cluster.restart(intact);
+            self.recover();
+        }
+    }
+
+    /// Lets the chain grow beyond `end`, cuts the power, and records what logs with that last block lack.
+    fn continue_beyond(&mut self, end: Height) {
+        while self.sim.cluster.ledger().tip() <= end.next() {
+            self.sim.finalize();
+        }
+        self.sim.cut_power();
+        self.sim.pass(self.history.after);
+        let copies = self.sim.cluster.ledger().header_copies().into_iter();
+        let places = copies.filter(|(height, _)| *height > end).map(|(_, place)| place).collect();
+        let source = self.history.waits.then(|| (0, "DA has it, and the members wait for DA".to_owned()));
+        let hashes = self.signed().into_iter().collect();
+        self.lost = Some(Lost { end, hashes, places, sources: Vec::from_iter(source) });
     }
 
     fn paused_copy(&mut self) {

@@ -1,0 +1,34 @@
+//! Compares the simulation's settings with the binary's table.
+
+use baton::config::key::Treatment;
+use baton::config::recommended::RECOMMENDED;
+use baton::config::table::KEYS;
+use baton_messages::relay::Acknowledge;
+use sim::themes::lasting::settings::{EXCLUDED, VARIED};
+
+fn covers(pattern: &str, key: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == key, |prefix| key.starts_with(prefix))
+}
+
+#[test]
+fn each_setting_is_varied_or_excluded_with_a_reason() {
+    let excluded = EXCLUDED.iter().flat_map(|(_, keys)| keys.split_whitespace());
+    let patterns: Vec<&str> = VARIED.iter().map(|(key, _)| *key).chain(excluded).collect();
+    for key in KEYS {
+        let has_effect = !matches!(key.treatment, Treatment::Ignored(_) | Treatment::Unsupported(..));
+        let count = patterns.iter().filter(|pattern| covers(pattern, key.name)).count();
+        assert!(!has_effect || count == 1, "list {} once in tests/src/themes/lasting/settings.rs", key.name);
+    }
+    for pattern in patterns {
+        assert!(KEYS.iter().any(|key| covers(pattern, key.name)), "{pattern} is no setting");
+    }
+}
+
+#[test]
+fn simulated_members_have_the_guarantees_that_init_writes() {
+    let is_written = |key, value| RECOMMENDED.iter().any(|line| line.key == key && line.value == value);
+    let options = sim::recommended_options();
+    assert_eq!(options.waits_for_da, is_written("node.confirm_tip", "wait"));
+    assert_eq!(options.has_consistent_reads, is_written("rpc.reads", "consistent"));
+    assert_eq!(options.acknowledge == Acknowledge::Quorum, is_written("sequencer.acknowledge", "quorum"));
+}

@@ -1,0 +1,35 @@
+//! Faults that any themed history can have beside its own. None of them excuses a broken promise.
+
+use super::draw::SeededRng;
+use super::faults::Faults;
+use crate::{Cluster, Weather};
+
+/// Gives a running cluster a worse network, for the rest of its history.
+pub(crate) fn worsen_network(cluster: &mut Cluster, seed: u64, faults: &mut Faults) {
+    let mut rng = SeededRng::new(seed ^ 0x6261_636b_6772);
+    let rate = rng.log_uniform(8_000_000, 50_000_000);
+    if faults.inject_optional(cluster.elapsed(), "limited links", format!("{rate} bytes/s")) {
+        for index in 0..cluster.len() {
+            cluster.limit_bandwidth(index, Some(rate));
+        }
+    }
+    let weather = Weather { twice: rng.between(5, 50), ..Weather::default() };
+    if faults.inject_optional(
+        cluster.elapsed(),
+        "duplicated messages",
+        format!("{} per mille", weather.twice),
+    ) {
+        cluster.net().set_weather(weather);
+    }
+}
+
+/// Lets the connections between two members die without closing.
+pub(crate) fn silence_link(cluster: &mut Cluster, rng: &mut SeededRng, faults: &mut Faults) {
+    let one = rng.index(cluster.len());
+    let other = (one + 1) % cluster.len();
+    if one != other
+        && faults.inject_optional(cluster.elapsed(), "dead connections", format!("n{one}, n{other}"))
+    {
+        cluster.silence(one, other);
+    }
+}

@@ -1,0 +1,118 @@
+//! Numbers, selects and records the faults of a themed history.
+//!
+//! A history draws a fault first, and then asks whether to inject it. Shrinking omits faults by their numbers.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use baton_messages::types::Hash;
+use baton_storage::runtime::seed_rng;
+
+use super::{Broken, Coverage, drive, millis, panics};
+use crate::cluster::ENDED_AT;
+
+/// A fault that a themed history has injected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Injected {
+    /// The position among the faults that the seed draws.
+    pub number: usize,
+    /// The time in virtual milliseconds.
+    pub at_ms: u64,
+    pub text: String,
+}
+
+/// The faults of one run.
+#[derive(Debug, Default)]
+pub(crate) struct Faults {
+    /// The seed that enables optional faults. Without one, all are enabled.
+    seed: Option<u64>,
+    omitted: BTreeSet<usize>,
+    drawn: usize,
+    pub(crate) injected: Vec<Injected>,
+    pub(crate) coverage: Coverage,
+}
+
+impl Faults {
+    pub(crate) fn new(seed: u64, omitted: BTreeSet<usize>) -> Self {
+        Self { seed: Some(seed), omitted, ..Self::default() }
+    }
+
+    /// Records a fault, and returns `false` if it is omitted.
+    pub(crate) fn inject(&mut self, at: Duration, name: &str, detail: impl fmt::Display) -> bool {
+        let number = self.drawn;
+        self.drawn += 1;
+        if self.omitted.contains(&number) {
+            return false;
+        }
+        let text = format!("{name}: {detail}");
+        tracing::info!(?at, "injecting {text}");
+        self.injected.push(Injected { number, at_ms: millis(at), text });
+        self.coverage.injected(name);
+        true
+    }
+
+    /// Like [`Self::inject`], for a fault that only two seeds in three enable. With all faults in every history, the
+    /// grave ones would hide the subtle ones.
+    pub(crate) fn inject_optional(&mut self, at: Duration, name: &str, detail: impl fmt::Display) -> bool {
+        let is_disabled = |seed| Hash::of(format!("{seed} {name}").as_bytes()).0[0].is_multiple_of(3);
+        !self.seed.is_some_and(is_disabled) && self.inject(at, name, detail)
+    }
+}
+
+/// The result of a themed history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// The first broken promise.
+    pub broken: Option<Broken>,
+    pub faults: Vec<Injected>,
+    pub coverage: Coverage,
+    pub virtual_time: Duration,
+}
+
+/// Plays a history in a new thread. A panic or a hang is reported as a broken promise.
+pub(crate) fn run(
+    seed: u64,
+    mut faults: Faults,
+    play: impl FnOnce(u64, &mut Faults) + Send + 'static,
+) -> Report {
+    let ended = crate::deadline::within(drive::LIMIT, move || {
+        seed_rng(Some(seed));
+        panics::start_capture();
+        let ended = catch_unwind(AssertUnwindSafe(|| play(seed, &mut faults)));
+        let virtual_time = ENDED_AT.get();
+        let broken = ended.err().map(|_| drive::broken(virtual_time));
+        Report { broken, faults: faults.injected, coverage: faults.coverage, virtual_time }
+    });
+    ended.and_then(Result::ok).unwrap_or_else(|| Report {
+        broken: drive::lost(format!("progress: it did not end within {:?}", drive::LIMIT)).broken,
+        ..Report::default()
+    })
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for fault in &self.faults {
+            writeln!(f, "{:>9} ms  {}", fault.at_ms, fault.text)?;
+        }
+        match &self.broken {
+            Some(broken) => writeln!(f, "{:>9} ms  BROKEN {}", broken.at_ms, broken.text),
+            None => writeln!(f, "{:>9} ms  no promise was broken", self.virtual_time.as_millis()),
+        }
+    }
+}
+
+/// Returns the name of an enum's variant in lowercase words: `slow disk` for `SlowDisk(40)`.
+pub(crate) fn variant_name(value: &impl fmt::Debug) -> String {
+    let mut name = String::new();
+    for letter in format!("{value:?}").chars().take_while(char::is_ascii_alphabetic) {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push(' ');
+        }
+        name.push(letter.to_ascii_lowercase());
+    }
+    name
+}

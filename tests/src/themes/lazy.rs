@@ -1,0 +1,31 @@
+//! Histories of deeds on an Ethereum chain in lazy mode.
+
+use std::time::Duration;
+
+use crate::cluster::ENDED_AT;
+use crate::evm::{self, EvmChain};
+use crate::history::Tuning;
+use crate::history::faults::Faults;
+
+pub(super) fn play(seed: u64, faults: &mut Faults) {
+    let mut history = evm::history(seed);
+    history.shape.tuning.quorum_nodes = Tuning::ALL_NODES;
+    history.shape.tuning.append_bytes = None;
+    history
+        .deeds
+        .retain(|deed| faults.inject(Duration::from_millis(deed.at_ms), "deed", format!("{:?}", deed.what)));
+    // Empty blocks alone reach the rate that a history demands.
+    let interval = Duration::from_millis(history.shape.block_time_ms) * 3 / 4;
+    let outcome = history.run_app_with(EvmChain, move |_, wiring| {
+        let executor = &mut wiring.settings.executor;
+        executor.lazy = true;
+        executor.lazy_interval = interval;
+        executor.block_time = interval / 4;
+    });
+    // The run has counted the deeds that took effect.
+    faults.coverage = outcome.coverage;
+    ENDED_AT.set(outcome.virtual_time);
+    if let Some(broken) = outcome.broken {
+        panic!("{}", broken.text);
+    }
+}
