@@ -22,7 +22,8 @@ use baton_messages::follow::ForkFound;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{
-    DaEvidence, GetDaEvidence, HeaderSeen, SurveyTips, TipDoubted, TipReport, TipSurvey,
+    CollectFreshEvidence, DaEvidence, FinishResume, GetDaEvidence, HeaderSeen, SurveyTips, TipDoubted,
+    TipReport, TipSurvey,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::{Reader, Store};
@@ -77,6 +78,8 @@ pub struct Setup {
 #[derive(Clone, Debug)]
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
+    pub collect_evidence: Recipient<CollectFreshEvidence>,
+    pub finish_resume: Recipient<FinishResume>,
     pub doubt: Recipient<TipDoubted>,
     /// Takes the warning of a fork.
     pub fork: Recipient<ReasonsFound>,
@@ -105,9 +108,10 @@ pub struct Lookout {
     confirmed_at: Option<Instant>,
     /// The last time at which this node had a leader, or led.
     led_at: Option<Instant>,
-    /// The last time at which the chain was not paused, or the start.
-    unpaused_at: Instant,
-    resume_check: Option<resuming::Check>,
+    /// The last time at which DA or an operator confirmed the tip, or at which a confirmed chain was not paused. A
+    /// member of a paused copy vouches for ever, so its word does not count.
+    current_at: Option<Instant>,
+    resuming: resuming::State,
     survey: Option<TipSurvey>,
     inquiry: Inquiry,
     told: Option<TipDoubted>,
@@ -134,8 +138,8 @@ impl Lookout {
             doubted_since: Instant::now(),
             confirmed_at: None,
             led_at: None,
-            unpaused_at: Instant::now(),
-            resume_check: None,
+            current_at: None,
+            resuming: resuming::State::default(),
             survey: None,
             inquiry: Inquiry::default(),
             told: None,
@@ -185,7 +189,11 @@ impl Lookout {
         let examined = async move {
             let survey = survey.await;
             let shared = match sources.zip(survey.as_ref()) {
-                Some((sources, survey)) => sources.search_members(&survey.members, known).await,
+                Some((sources, survey)) => {
+                    let shown: Vec<_> =
+                        survey.members.iter().filter_map(|member| member.evidence.clone()).collect();
+                    sources.search_members(&shown, known).await
+                }
                 None => Search { header: known, ..Search::default() },
             };
             (survey, shared)
@@ -196,14 +204,12 @@ impl Lookout {
             if survey.as_ref().is_some_and(|survey| survey.leads || survey.follows) {
                 this.led_at = Some(Instant::now());
             }
-            if this.reader.pause().is_none() {
-                (this.unpaused_at, this.resume_check) = (Instant::now(), None);
-            }
             let has_voters = survey.as_ref().is_some_and(|survey| !survey.lacks_voters);
             this.inquiry.voters_since =
                 has_voters.then(|| this.inquiry.voters_since.unwrap_or_else(Instant::now));
             this.survey = survey;
             this.inquiry.shared = shared;
+            this.follow_pause(ctx);
             this.suspect(None, ctx);
             this.review();
             ctx.run_later(this.pause(), Self::poll_members);
@@ -353,6 +359,11 @@ impl Lookout {
         match self.doubted_since.elapsed() < PATIENCE {
             true => debug!(source, "the last block is confirmed"),
             false => info!(source, "the last block is confirmed"),
+        }
+        let is_member =
+            self.survey.iter().flat_map(|survey| &survey.members).any(|member| member.name == source);
+        if !is_member {
+            self.current_at = Some(Instant::now());
         }
         (self.confirmed_at, self.inquiry) = (Some(Instant::now()), Inquiry::default());
         TipDoubted::default()

@@ -54,7 +54,49 @@ pub struct DaEvidence {
 #[rtype(result = "DaEvidence")]
 pub struct GetDaEvidence;
 
+/// Read DA anew for the leader's check of a resume, and return the evidence so far.
+///
+/// Sent by Raft to a follower's lookout. The first request of a check starts the read. The evidence is pending until
+/// that read has ended.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "DaEvidence")]
+pub struct GetFreshEvidence {
+    pub check: Hash,
+}
+
+/// Have every other member read DA anew. Sent by the leader's lookout to Raft.
+///
+/// The reply omits the members that cannot be reached. Evidence that is not complete `within` this time is pending.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<DaEvidence>")]
+pub struct CollectFreshEvidence {
+    /// A value that no earlier check has used.
+    pub check: Hash,
+    pub within: Duration,
+}
+
+/// The beginning of the reason of a pause that an operator has ended, and that lasts until DA confirms the tip.
+///
+/// This is part of the log's format. An earlier version takes it for an ordinary pause.
+pub const RESUME_AWAITS_DA: &str = "resumed, but blocks wait for DA";
+
+/// Returns whether a pause with this reason ends by itself, once DA confirms the tip.
+#[must_use]
+pub fn awaits_da(pause: &str) -> bool {
+    pause.starts_with(RESUME_AWAITS_DA)
+}
+
+/// Repeat the check of a resume that waits for DA, and record its result. Sent by the leader's lookout to Raft.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<(), crate::cluster::ChangeError>")]
+pub struct FinishResume;
+
 /// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's lookout.
+///
+/// The reply is `Refused` if a source contradicts the chain, and `Unconfirmed` if it needs DA, which is unavailable.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), crate::cluster::ChangeError>")]
 pub struct CheckResume {

@@ -9,7 +9,7 @@ use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, HasMempool,
 use baton_messages::engine::GetNextProposer;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::p2p::{FetchHead, FetchHeaders, GetNetInfo};
-use baton_messages::tips::{HeaderSeen, MemberTip};
+use baton_messages::tips::{DaEvidence, HeaderSeen};
 use baton_messages::types::{DaHeight, Grant, Hash, Height, Timestamp};
 use baton_storage::Store;
 use futures::StreamExt;
@@ -298,11 +298,10 @@ impl Sources {
 
     /// Examines what the DA nodes of other members have shown. The finding is `Clear` if one of them shows nothing
     /// that this node's log lacks. `known` is the last search's header, whose member may be gone.
-    pub(super) async fn search_members(&self, members: &[MemberTip], known: Option<HeaderSeen>) -> Search {
+    pub(super) async fn search_members(&self, shown: &[DaEvidence], known: Option<HeaderSeen>) -> Search {
         let (mut search, end) = (Search::default(), log_end(&self.store));
-        let members = if planted(Mutation::DeafToEvidence) { &[][..] } else { members };
-        let shown = || members.iter().filter_map(|member| member.evidence.as_ref());
-        let headers = shown().filter_map(|evidence| evidence.header.clone());
+        let shown = if planted(Mutation::DeafToEvidence) { &[][..] } else { shown };
+        let headers = shown.iter().filter_map(|evidence| evidence.header.clone());
         for seen in headers.map(|signed| HeaderSeen::new(signed, "a member".to_owned())).chain(known.clone())
         {
             let Ok(finding) = self.examine(&seen.signed).await else {
@@ -312,8 +311,8 @@ impl Sources {
         }
         search.finding = match search.finding {
             finding if finding.refutes(end) => finding,
-            _ if shown().any(|evidence| evidence.is_pending) => Finding::Pending,
-            _ if shown().any(|evidence| evidence.is_highest) => Finding::Clear,
+            _ if shown.iter().any(|evidence| evidence.is_pending) => Finding::Pending,
+            _ if shown.iter().any(|evidence| evidence.is_highest) => Finding::Clear,
             _ => Finding::Unknown(String::new()),
         };
         search

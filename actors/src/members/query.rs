@@ -5,6 +5,7 @@
 
 use baton_messages::codec::{self, CodecError};
 use baton_messages::tips::TipReport;
+use baton_messages::types::Hash;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,8 @@ pub(crate) enum Query {
     Status(Box<TypedStatus>),
     /// Requests the receiver's `StepTimes`.
     StepTimes,
+    /// Requests the receiver's `DaEvidence` from a read that began after this check did.
+    FreshEvidence(Hash),
 }
 
 /// Anything that a member can send.

@@ -76,6 +76,8 @@ questions! {
     clock() -> Option<ClockReading> = Urgent(Query::Clock), Answer::App(it) => codec::decode(&it).ok();
     tip(own: TipReport) -> Option<TipReport> = Urgent(Query::Tip(own)), Answer::App(it) => codec::decode(&it).ok();
     evidence() -> Option<DaEvidence> = Urgent(Query::Evidence), Answer::App(it) => codec::decode(&it).ok();
+    fresh_evidence(check: Hash) -> Option<DaEvidence> =
+        Urgent(Query::FreshEvidence(check)), Answer::App(it) => codec::decode(&it).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -124,6 +126,7 @@ mod tests {
         let mut shown = DaEvidence::default();
         (shown.log_end, shown.is_highest) = (Height(7), true);
         assert_eq!(evidence().request[..], [1, 26, 2]);
+        assert_eq!(fresh_evidence(Hash([7; 32])).request[..], [&[1, 26, 6][..], &[7; 32]].concat());
         assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
     }
 

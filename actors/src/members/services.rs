@@ -9,6 +9,7 @@ pub(crate) mod compare_settings;
 pub(crate) mod da_heads;
 pub(crate) mod da_networks;
 pub(crate) mod forwarding;
+pub(crate) mod fresh_evidence;
 pub(crate) mod hints;
 pub(crate) mod history;
 pub(crate) mod keys;
@@ -33,7 +34,7 @@ use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::signer::GetSignerView;
 use baton_messages::sync::Mutex;
-use baton_messages::tips::{GetDaEvidence, MemberTip};
+use baton_messages::tips::{GetDaEvidence, GetFreshEvidence, MemberTip};
 use baton_storage::{Completion, Snapshots};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -66,6 +67,7 @@ pub(crate) struct Registered {
     pub(crate) clock: OnceLock<World>,
     pub(crate) tips: OnceLock<Recipient<MemberTip>>,
     pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,
+    pub(crate) fresh_evidence: OnceLock<Recipient<GetFreshEvidence>>,
     pub(crate) step_times: OnceLock<Recipient<GetStepTimes>>,
     pub(crate) timed: OnceLock<Recipient<StepTimed>>,
     pub(crate) app: OnceLock<AppHandler>,

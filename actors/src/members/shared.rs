@@ -48,6 +48,8 @@ pub struct ClusterState {
     pub(crate) forming: Vec<String>,
     /// Serialises membership changes.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    /// Serialises the entries that pause or resume production.
+    pub(crate) pausing: tokio::sync::Mutex<()>,
     pub(crate) check_resume: OnceLock<Recipient<CheckResume>>,
     pub(crate) times: Times,
     /// Detects members whose disk was rolled back.
@@ -172,6 +174,7 @@ impl ClusterState {
             transport,
             metrics,
             forming,
+            pausing: tokio::sync::Mutex::default(),
             check_resume: OnceLock::new(),
             changing: tokio::sync::Mutex::default(),
             times,

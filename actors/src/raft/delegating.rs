@@ -19,14 +19,16 @@ use baton_messages::report::DaReport;
 use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
-use baton_messages::tips::{CheckResume, GetDaEvidence, MemberTip, SurveyTips};
+use baton_messages::tips::{
+    CheckResume, CollectFreshEvidence, FinishResume, GetDaEvidence, GetFreshEvidence, MemberTip, SurveyTips,
+};
 
 use super::requests::{control, da_network, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
-    app_calls, blocks, clocks, compare_settings, da_heads, forwarding, hints, history, keys, peer_addresses,
-    reporting, snapshots, step_times, timing, tips,
+    app_calls, blocks, clocks, compare_settings, da_heads, forwarding, fresh_evidence, hints, history, keys,
+    peer_addresses, reporting, snapshots, step_times, timing, tips,
 };
 use crate::world::World;
 
@@ -63,6 +65,7 @@ delegate! { async:
     Pause => |shared, it| pausing::send(&shared, Some(it.reason));
     PauseInTerm => |shared, it| pausing::record(&shared, Some(it.term), it.reason);
     Resume => |shared, _| pausing::send(&shared, None);
+    FinishResume => |shared, _| pausing::finish_resume(&shared);
     Repost => |shared, it| reposting::note(&shared, it);
     SendToLeader => |services, it| relaying::send(&services, it.0);
     WriteKey => |shared, it| control::write_key(&shared, it.0);
@@ -71,6 +74,7 @@ delegate! { async:
     CallApp => |shared, it| app_calls::call_app(&shared, it);
     CallControl => |shared, it| app_calls::call_control(&shared, it);
     CollectDaHeads => |services, _| da_heads::collect(&services);
+    CollectFreshEvidence => |shared, it| fresh_evidence::collect(&shared, it);
     CompareHistory => |services, _| history::compare(&services);
     CompareSettings => |services, _| compare_settings::collect(&services);
     FetchBlocks => |services, it| blocks::fetch(&services, it);
@@ -127,6 +131,16 @@ impl Raft {
         if let Some((evidence, check_resume)) = lookout {
             self.services.registered.evidence.get_or_init(|| evidence);
             self.shared.check_resume.get_or_init(|| check_resume);
+        }
+        self
+    }
+
+    /// Enables reading DA anew for the leader's check of a resume.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_fresh_evidence(self, lookout: Option<Recipient<GetFreshEvidence>>) -> Self {
+        if let Some(lookout) = lookout {
+            self.services.registered.fresh_evidence.get_or_init(|| lookout);
         }
         self
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use baton_messages::cluster::PlannedChange;
+use baton_messages::tips::awaits_da;
 use baton_messages::types::{RECORD_NAME, is_record_address};
 use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
@@ -257,7 +258,14 @@ pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
     let deadline = Instant::now() + Duration::from_secs(150);
     loop {
         match reply(&node, Command::Resume).await? {
-            Answer::Resumed => return print("resumed\n"),
+            Answer::Resumed => {
+                if let Ok(Answer::Status(status)) = reply(&node, Command::Status).await
+                    && let Some(pause) = status.paused.filter(|pause| awaits_da(pause))
+                {
+                    note(&format!("{pause}. They begin once a DA node confirms it"));
+                }
+                return print("resumed\n");
+            }
             Answer::Refused(refusal) if refusal.kind == Kind::InProgress && Instant::now() < deadline => {
                 note("waiting: the leader is still checking the last block");
                 sleep(Duration::from_secs(1)).await;

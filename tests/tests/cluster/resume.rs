@@ -144,8 +144,82 @@ fn only_a_long_pause_needs_da() {
         assert_eq!(resume(&mut cluster), "");
         pause(&mut cluster);
         cluster.pass(30 * SECOND);
-        assert_refused(&mut cluster, "not available");
+        assert_awaits_da(&mut cluster);
         cluster.cut_da(0, false);
-        assert_eq!(resume(&mut cluster), "");
+        cluster.reach(highest_tip(&cluster).0 + 5);
+    });
+}
+
+fn pause_reason(cluster: &mut Cluster) -> String {
+    let leader = cluster.wait_for_leader();
+    cluster.reader(leader).pause().as_deref().unwrap_or_default().to_owned()
+}
+
+/// Asserts that a resume is accepted, and brings no block.
+fn assert_awaits_da(cluster: &mut Cluster) {
+    let tip = highest_tip(cluster);
+    assert_eq!(resume(cluster), "");
+    cluster.pass(5 * SECOND);
+    let reason = pause_reason(cluster);
+    assert!(
+        reason.starts_with("resumed, but blocks wait for DA") && reason.contains("not available"),
+        "{reason}"
+    );
+    assert_eq!(highest_tip(cluster), tip);
+}
+
+fn paused_long_without_da(seed: u64) -> Cluster {
+    let mut cluster = start(3, seed, ClusterPlan::default());
+    pause(&mut cluster);
+    cluster.machine(0).ledger.set_away(true);
+    cluster.pass(30 * SECOND);
+    cluster
+}
+
+#[test]
+fn a_resume_that_waits_for_da_survives_a_failover() {
+    cluster_run(1, |seed| {
+        let mut cluster = paused_long_without_da(seed);
+        assert_awaits_da(&mut cluster);
+        let (leader, tip) = (cluster.wait_for_leader(), highest_tip(&cluster));
+        cluster.kill(leader);
+        cluster.pass(5 * SECOND);
+        assert_eq!(highest_tip(&cluster), tip);
+        cluster.machine(0).ledger.heal();
+        cluster.reach(tip.0 + 5);
+    });
+}
+
+#[test]
+fn da_or_another_pause_cancels_a_resume_that_waits() {
+    for is_copy in [true, false] {
+        cluster_run(1, move |seed| {
+            let mut cluster = paused_long_without_da(seed);
+            assert_awaits_da(&mut cluster);
+            let tip = highest_tip(&cluster);
+            if is_copy {
+                forge(&cluster, &cluster.machine(0), 1_000);
+            } else {
+                pause(&mut cluster);
+            }
+            cluster.machine(0).ledger.heal();
+            cluster.pass(10 * SECOND);
+            let reason = pause_reason(&mut cluster);
+            assert!(reason.contains(if is_copy { "DA has block 1000" } else { "a drill" }), "{reason}");
+            assert_eq!(highest_tip(&cluster), tip);
+        });
+    }
+}
+
+#[test]
+fn a_restart_does_not_make_a_long_pause_short() {
+    cluster_run(1, |seed| {
+        let mut cluster = paused_long_without_da(seed);
+        let follower = (cluster.wait_for_leader() + 1) % 3;
+        cluster.kill(follower);
+        cluster.restart(follower);
+        cluster.pass(4 * SECOND);
+        cluster.elect(follower);
+        assert_awaits_da(&mut cluster);
     });
 }

@@ -1,21 +1,22 @@
 //! Records an operator's pause or resume command in the log.
 //!
 //! Any member accepts the command and forwards it to the leader. A pause stays in effect across leader
-//! changes, until another log entry resumes production.
+//! changes, until another log entry resumes production. A resume that needs DA while DA is unavailable is recorded as a
+//! pause that the leader ends by itself (ADR 55).
 
 use std::time::Duration;
 
-use actix::MailboxError;
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{Command, PAUSE_VERSION, SHARED_VERSION, Verdict};
-use baton_messages::tips::CheckResume;
+use baton_messages::command::{Command, MAX_PAUSE_REASON, PAUSE_VERSION, SHARED_VERSION, Verdict};
+use baton_messages::tips::{CheckResume, RESUME_AWAITS_DA, awaits_da};
 use baton_messages::types::{LogIndex, Term};
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use crate::members::ask::LeaderError;
 use crate::members::pausing::{Refusal, check};
 use crate::members::question;
-use crate::members::shared::{ClusterState, View};
+use crate::members::shared::{ClusterState, Openraft, View};
 use crate::members::transport::CallError;
 use crate::raft::change;
 use crate::raft::proposing::confirmed;
@@ -43,7 +44,7 @@ pub(crate) async fn send(shared: &ClusterState, reason: Option<String>) -> Resul
 pub(crate) async fn record(
     shared: &ClusterState,
     expected: Option<Term>,
-    reason: Option<String>,
+    mut reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
     if expected.is_some_and(|term| term.0 != view.current_term) {
@@ -58,18 +59,63 @@ pub(crate) async fn record(
     };
     check(reason.as_deref(), supported).map_err(refused)?;
     let resumes = reason.is_none() && shared.reader().pause().is_some();
-    if let Some(lookout) = shared.check_resume.get().filter(|_| resumes) {
-        let check = CheckResume { within: shared.times.request_timeout * 3 / 4 };
-        let checked = lookout.send(check).timeout(shared.times.request_timeout).await;
-        checked.map_err(|error| match error {
-            MailboxError::Timeout => ChangeError::InProgress,
-            MailboxError::Closed => ChangeError::Refused(format!("cannot check the last block: {error}")),
-        })??;
+    if resumes {
+        match check_tip(shared).await {
+            Ok(()) => {}
+            Err(ChangeError::Unconfirmed(cause)) => reason = Some(format!("{RESUME_AWAITS_DA} {cause}")),
+            Err(error) => return Err(error),
+        }
     }
     if supported > active {
         confirmed(shared, &raft, term, Command::Activate(supported)).await?;
     }
-    match confirmed(shared, &raft, term, Command::Pause(reason)).await? {
+    let _turn = shared.pausing.lock().await;
+    append(shared, &raft, term, reason).await
+}
+
+/// Ends a pause that waits for DA if the tip is now confirmed, and makes it an ordinary pause if the tip is refuted.
+pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeError> {
+    let (raft, view) = change::leading(shared)?;
+    let term = Term(view.current_term);
+    let reason = match check_tip(shared).await {
+        Ok(()) => None,
+        Err(ChangeError::Refused(refusal)) => Some(refusal),
+        Err(error) => return Err(error),
+    };
+    // An operator may have paused the chain again: during the check, or in an entry that is not applied yet.
+    let _turn = shared.pausing.lock().await;
+    let reader = shared.reader();
+    let has_applied_term = reader.applied().is_some_and(|(_, applied)| applied == term);
+    if !has_applied_term || !reader.pause().is_some_and(|pause| awaits_da(&pause)) {
+        return Ok(());
+    }
+    if let Some(refusal) = &reason {
+        warn!("{refusal}");
+    }
+    append(shared, &raft, term, reason).await.map(drop)
+}
+
+/// Returns the lookout's reply to [`CheckResume`].
+async fn check_tip(shared: &ClusterState) -> Result<(), ChangeError> {
+    let Some(lookout) = shared.check_resume.get() else { return Ok(()) };
+    let check = CheckResume { within: shared.times.request_timeout * 3 / 4 };
+    // The next request gets the result, or finds another leader if this node is stopping.
+    lookout.send(check).timeout(shared.times.request_timeout).await.unwrap_or(Err(ChangeError::InProgress))
+}
+
+async fn append(
+    shared: &ClusterState,
+    raft: &Openraft,
+    term: Term,
+    mut reason: Option<String>,
+) -> Result<LogIndex, ChangeError> {
+    // The lookout's reasons quote the DA node.
+    if let Some(text) = &mut reason {
+        while text.len() > MAX_PAUSE_REASON {
+            text.pop();
+        }
+    }
+    match confirmed(shared, raft, term, Command::Pause(reason)).await? {
         (index, Verdict::Recorded) => Ok(index),
         (index, verdict) => {
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))

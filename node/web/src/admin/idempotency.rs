@@ -8,6 +8,7 @@
 use std::sync::PoisonError;
 
 use baton_messages::control::{KeyEntry, Principal};
+use baton_messages::tips::awaits_da;
 use baton_messages::types::{Hash, Term};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -186,7 +187,8 @@ impl AdminService {
         };
         // A claim from this term proves that the store has applied all entries of earlier leaders.
         let control = self.control()?;
-        let (is_paused, version) = (control.reader.pause().is_some(), version(control));
+        let is_paused = control.reader.pause().is_some_and(|pause| !awaits_da(&pause));
+        let version = version(control);
         match fate(intent, Observed { leader: &self.node, term: term.0, is_paused, version, is_changed }) {
             Fate::TookEffect(answer) => Ok(Some(answer)),
             Fate::NotRun => Ok(None),

@@ -1,5 +1,6 @@
 //! Formats the cluster status for a terminal.
 
+use baton_messages::tips::awaits_da;
 use std::fmt::Write;
 
 use baton_messages::reason::{Kind, Reason};
@@ -134,6 +135,8 @@ enum Note {
     Waits { node: String, what: String },
     #[error("production is paused: {0} (`baton resume` ends the pause)")]
     Paused(String),
+    #[error("{0}")]
+    AwaitsDa(String),
     #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
     Maintenance,
     #[error("{node} produces no blocks: {reason}")]
@@ -170,7 +173,11 @@ fn notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     notes.extend(status.waits_for.iter().map(|what| Note::Waits { node: node(), what: what.clone() }));
     if let Some(reason) = &status.paused {
-        notes.push(Note::Paused(reason.clone()));
+        notes.push(if awaits_da(reason) {
+            Note::AwaitsDa(reason.clone())
+        } else {
+            Note::Paused(reason.clone())
+        });
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
     }

@@ -169,6 +169,7 @@ impl Wiring {
             .serving_keys(keys)
             .serving_times(port(&supervisor), port(&supervisor));
         let lookout = lookout_address.as_ref();
+        let raft = raft.with_fresh_evidence(lookout.map(port));
         raft_ctx
             .run(raft.serving_tips(lookout.map(port)).with_lookout(lookout.map(|it| (port(it), port(it)))));
         (
@@ -412,6 +413,8 @@ impl Wiring {
         };
         let links = lookout::Links {
             survey: port(&actors.raft),
+            collect_evidence: port(&actors.raft),
+            finish_resume: port(&actors.raft),
             doubt: port(supervisor),
             fork: port(supervisor),
             intake: port(sequencer),
