@@ -22,8 +22,8 @@ use baton_messages::follow::ForkFound;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{
-    CollectFreshEvidence, DaEvidence, FinishResume, GetDaEvidence, HeaderSeen, SurveyTips, TipDoubted,
-    TipReport, TipSurvey,
+    CollectFreshEvidence, DaEvidence, FinishResume, GetDaEvidence, HeaderSeen, SupportWitnesses, SurveyTips,
+    TipDoubted, TipReport, TipSurvey,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::{Reader, Store};
@@ -80,6 +80,7 @@ pub struct Links {
     pub survey: Recipient<SurveyTips>,
     pub collect_evidence: Recipient<CollectFreshEvidence>,
     pub finish_resume: Recipient<FinishResume>,
+    pub support_witnesses: Recipient<SupportWitnesses>,
     pub doubt: Recipient<TipDoubted>,
     /// Takes the warning of a fork.
     pub fork: Recipient<ReasonsFound>,
@@ -115,6 +116,8 @@ pub struct Lookout {
     survey: Option<TipSurvey>,
     inquiry: Inquiry,
     told: Option<TipDoubted>,
+    /// The last selection that Raft has received.
+    supported: SupportWitnesses,
     doubt_log: LogThrottle,
     suspects: BTreeMap<Height, HeaderSeen>,
     /// The time and height of the last fork.
@@ -143,6 +146,7 @@ impl Lookout {
             survey: None,
             inquiry: Inquiry::default(),
             told: None,
+            supported: SupportWitnesses::Only(vec![]),
             doubt_log: LogThrottle::default(),
             suspects: BTreeMap::new(),
             has_diverged: false,
@@ -174,7 +178,9 @@ impl Lookout {
     }
 
     fn expire(&mut self) {
-        if self.confirmed_at.is_some() && !is_recent(self.confirmed_at.max(self.led_at)) {
+        let is_contradicted = self.survey.as_ref().is_some_and(|survey| survey.is_contradicted);
+        if self.confirmed_at.is_some() && (is_contradicted || !is_recent(self.confirmed_at.max(self.led_at)))
+        {
             (self.confirmed_at, self.doubted_since) = (None, Instant::now());
             (self.survey, self.inquiry) = (None, Inquiry::default());
         }
@@ -294,35 +300,57 @@ impl Lookout {
         }));
     }
 
-    /// Judges an unconfirmed tip, and informs the supervisor.
-    fn review(&mut self) {
-        if self.confirmed_at.is_some() || self.has_diverged {
-            return;
-        }
-        let (tip, waited) = (self.reader.tip(), self.doubted_since.elapsed());
-        let facts = Facts {
-            tip: tip.height,
+    fn facts(&self) -> Facts<'_> {
+        Facts {
+            tip: self.reader.tip().height,
             end: log_end(&self.store),
             survey: self.survey.as_ref(),
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
             shared: &self.inquiry.shared.finding,
             is_searching: self.inquiry.is_searching(),
+            has_read_all: self.inquiry.is_highest,
             with_voters: self.inquiry.voters_since.map(|since| since.elapsed()),
             is_trying: is_recent(self.led_at) && self.told == Some(TipDoubted::default()),
             diverged_at: forks::diverged_at(&self.reader),
             waits_for_da: self.setup.waits_for_da,
-            waited,
+            waited: self.doubted_since.elapsed(),
+        }
+    }
+
+    /// Informs Raft of the witnesses that may get this node's vote. Any majority has a member that reads DA, so a
+    /// witness leaves that judgement to it.
+    fn review_witnesses(&mut self) {
+        let supported = if self.confirmed_at.is_some() || self.links.sources.is_none() {
+            SupportWitnesses::All
+        } else {
+            SupportWitnesses::Only(verdict::supported_witnesses(self.facts()))
         };
+        if self.supported != supported {
+            self.supported = supported.clone();
+            self.links.support_witnesses.do_send(supported);
+        }
+    }
+
+    /// Judges an unconfirmed tip, and informs the supervisor.
+    fn review(&mut self) {
+        if self.confirmed_at.is_some() || self.has_diverged {
+            return;
+        }
+        let waited = self.doubted_since.elapsed();
+        let facts = self.facts();
         let removal = self.survey.as_ref().and_then(|survey| survey.removal.clone());
         let is_applying = facts.end > facts.tip && self.reader.is_sole_voter();
         let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
             Ok(None) => (TipDoubted::default(), false),
             Ok(Some(source)) => (self.confirm(&source), false),
-            Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => (
-                TipDoubted::new(doubt.to_string(), !matches!(doubt, Doubt::Applying | Doubt::Electing)),
-                false,
-            ),
+            Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
+                (TipDoubted::new(doubt.to_string(), doubt.abstains()), false)
+            }
+            // No code can help: Raft refuses the other members' entries.
+            Err(doubt @ Doubt::Contradicted) => {
+                (TipDoubted::new(format!("{doubt}; see {GUIDE}"), true), true)
+            }
             Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
             // The chain has continued without a removed node, so nothing needs a restore.
             Err(_) if removal.is_some() => (TipDoubted::new(removal.unwrap_or_default(), true), true),
@@ -386,6 +414,7 @@ impl Lookout {
     }
 
     fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
+        self.review_witnesses();
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
             let only_if = |applies| if applies { doubt.clone() } else { TipDoubted::default() };
             let holds_clients = lasts || self.setup.waits_for_da;

@@ -25,6 +25,7 @@ pub mod removal;
 pub(crate) mod services;
 pub(crate) mod shared;
 mod sources;
+pub(crate) mod stale_logs;
 pub mod validate;
 pub(crate) mod voter;
 pub mod wire;

@@ -30,6 +30,7 @@ pub struct TipReport {
 pub struct MemberTip {
     pub name: String,
     pub is_voter: bool,
+    pub is_witness: bool,
     pub report: TipReport,
     /// Present during a pause and while no member vouches, unless the member has an earlier version.
     pub evidence: Option<DaEvidence>,
@@ -124,6 +125,10 @@ pub struct TipSurvey {
     pub follows: bool,
     /// Whether the members that could elect this node have yet to reply.
     pub lacks_voters: bool,
+    /// Whether too few voters for an election can be reached at all, counting those of earlier versions.
+    pub is_isolated: bool,
+    /// Whether a leader has recently sent entries in place of those that this node has committed.
+    pub is_contradicted: bool,
     /// Whether a member refuses this node, because it has met a later run of its store.
     pub is_outlived: bool,
     /// Whether the cluster has a vote record that this node has yet to read.
@@ -132,6 +137,20 @@ pub struct TipSurvey {
     pub is_record_ahead: bool,
     /// A description of this node's removal from the cluster, if it was removed.
     pub removal: Option<String>,
+}
+
+/// Select the witnesses that may get this member's vote. Sent by the lookout to Raft.
+///
+/// A witness reads no DA. Elected with an old log, it would replace committed entries that only an absent member has.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub enum SupportWitnesses {
+    /// The tip is confirmed, so Raft's own comparison of logs suffices.
+    #[default]
+    All,
+    /// The names of those whose logs lack no block that this member has found.
+    Only(Vec<String>),
 }
 
 /// A peer gossiped a second header for a height. Sent by the peer-to-peer actor to the lookout.

@@ -29,7 +29,7 @@ pub(super) struct Inquiry {
     /// The last progress of a search that has neither reached the head nor kept failing.
     progress_at: Option<Instant>,
     /// Whether a current DA node showed nothing beyond the finding.
-    is_highest: bool,
+    pub(super) is_highest: bool,
 }
 
 impl Inquiry {

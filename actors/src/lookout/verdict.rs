@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::tips::TipSurvey;
+use baton_messages::tips::{MemberTip, TipSurvey};
 use baton_messages::types::Height;
 
 /// Time for which the check waits for sources that it can do without.
@@ -48,6 +48,8 @@ pub(super) struct Facts<'a> {
     pub(super) shared: &'a Finding,
     /// Whether the DA node has unread blocks, and serves them.
     pub(super) is_searching: bool,
+    /// Whether a current DA node has shown nothing beyond the finding.
+    pub(super) has_read_all: bool,
     /// The time since which enough voters for an election reply.
     pub(super) with_voters: Option<Duration>,
     /// Whether the node already serves a leader without a confirmation. Only evidence stops it then.
@@ -74,6 +76,11 @@ pub(super) enum Doubt {
     /// An election brings this node's log to the members that can check it, or shows which of them are running.
     #[error("confirming the last block with the other members")]
     Electing,
+    /// The first voter to appear could elect this node before it has seen that voter's evidence.
+    #[error("waiting for the other voters, to confirm the last block")]
+    Isolated,
+    #[error("the leader lacks entries that this node has committed: its majority runs on old disks")]
+    Contradicted,
     #[error("the vote record is ahead of this node: start the other machine, or restore the chain")]
     Record,
     #[error("a member has met a later run of this store: the disk was copied or restored")]
@@ -95,7 +102,15 @@ impl Doubt {
 
     /// Returns whether the doubt ends without an operator.
     pub(super) const fn is_passing(&self) -> bool {
-        matches!(self, Self::Looking | Self::Early | Self::Lagging(_) | Self::Applying | Self::Electing)
+        matches!(
+            self,
+            Self::Looking | Self::Early | Self::Lagging(_) | Self::Applying | Self::Electing | Self::Isolated
+        )
+    }
+
+    /// Returns whether a log with this doubt must not win an election.
+    pub(super) const fn abstains(&self) -> bool {
+        !matches!(self, Self::Applying | Self::Electing)
     }
 }
 
@@ -108,12 +123,29 @@ pub(super) fn refutation(findings: &[(&'static str, &Finding)], end: Height) -> 
     })
 }
 
+/// Returns the doubt that keeps this node from voting for a witness: the one that it would have with the witness's log.
+fn doubt_witness(facts: Facts<'_>, witness: &MemberTip) -> Option<Doubt> {
+    let logged = witness.evidence.as_ref().map_or(Height(0), |evidence| evidence.log_end);
+    let end = facts.end.max(witness.report.tip).max(logged);
+    judge(Facts { end, ..facts }).err().filter(Doubt::abstains)
+}
+
+/// Returns the names of the witnesses for which an unconfirmed node may vote.
+pub(super) fn supported_witnesses(facts: Facts<'_>) -> Vec<String> {
+    let members = facts.survey.iter().flat_map(|survey| &survey.members);
+    let supported = members.filter(|member| member.is_witness && doubt_witness(facts, member).is_none());
+    supported.map(|witness| witness.name.clone()).collect()
+}
+
 /// Returns the source that confirms the tip, or `None` if the node may produce although none does.
 ///
 /// A member's word outranks DA and peers, because a thief of the key can write to those.
 pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     let Facts { tip, end, survey, da, peers, shared, waits_for_da, .. } = facts;
     let members = survey.map_or(&[][..], |survey| &survey.members);
+    if survey.is_some_and(|survey| survey.is_contradicted) {
+        return Err(Doubt::Contradicted);
+    }
     if let Some(member) = members.iter().find(|member| member.report.vouches && member.report.tip <= end) {
         return Ok(Some(&member.name));
     }
@@ -121,7 +153,9 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
         return Err(Doubt::Conflict("a member", height));
     }
     if let Some(member) = members.iter().find(|member| member.report.tip > end) {
-        return Err(Doubt::Lagging(member.name.clone()));
+        // This node catches up with a witness only by electing it.
+        let refusal = if member.is_witness { doubt_witness(facts, member) } else { None };
+        return Err(refusal.unwrap_or_else(|| Doubt::Lagging(member.name.clone())));
     }
     if survey.is_some_and(|survey| survey.is_record_ahead && !survey.follows) {
         return Err(Doubt::Record);
@@ -145,13 +179,16 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
         true => Err(doubt),
         false if facts.is_trying => Ok(None),
         false if is_searching || *shared == Finding::Pending => Err(Doubt::Looking),
+        false if end > Height(0) && survey.is_some_and(|survey| survey.is_isolated) => Err(Doubt::Isolated),
         false if facts.with_voters.is_none() => Err(Doubt::Electing),
         false => Ok(None),
     };
     match da {
         _ if is_open && is_patient => Err(Doubt::Looking),
         _ if is_open => unconfirmed(Doubt::Looking),
-        Finding::Signed(height) if *height > tip => Err(Doubt::Applying),
+        Finding::Signed(height) if *height > tip && facts.has_read_all => Err(Doubt::Applying),
+        // The unread DA blocks may have a header that the log lacks.
+        Finding::Signed(height) if *height > tip => unconfirmed(Doubt::Looking).and(Err(Doubt::Applying)),
         Finding::Pruned => unconfirmed(Doubt::pruned()).map(|_| Some("DA")),
         // A confirmed member outranks all evidence, so the voters report theirs first.
         Finding::Clear => match facts.with_voters {
@@ -170,8 +207,6 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
 
 #[cfg(test)]
 mod tests {
-    use baton_messages::tips::MemberTip;
-
     use super::Finding::{Clear, Conflict, Pending, Pruned, Signed, Unknown};
     use super::*;
 
@@ -187,6 +222,7 @@ mod tests {
             peers: &Clear,
             shared: &BLIND,
             is_searching: false,
+            has_read_all: true,
             with_voters: Some(Duration::ZERO),
             is_trying: false,
             diverged_at: None,
@@ -247,6 +283,25 @@ mod tests {
         assert_eq!(judge(Facts { with_voters: None, ..clear }), Err(Doubt::Electing));
         assert_eq!(judge(clear), Err(Doubt::Looking));
         assert_eq!(judge(Facts { with_voters: Some(PATIENCE), ..clear }), Ok(Some("DA")));
+    }
+
+    #[test]
+    fn a_witness_is_judged_like_a_log_of_this_node() {
+        let mut survey = beside(8, false);
+        survey.members[0].is_witness = true;
+        for (da, has_read_all, is_supported) in [
+            (Signed(Height(8)), true, true),
+            (Signed(Height(8)), false, false),
+            (Signed(Height(9)), true, false),
+            (Pending, false, false),
+            (Unknown(String::new()), false, false),
+        ] {
+            let supported = supported_witnesses(Facts { has_read_all, ..facts(&survey, &da) });
+            assert_eq!(supported.len(), usize::from(is_supported), "{da:?}");
+        }
+        assert_eq!(judge(facts(&survey, &Signed(Height(9)))), Err(Doubt::Behind("DA", Height(9))));
+        survey.members[0].report.vouches = true;
+        assert_eq!(supported_witnesses(facts(&survey, &BLIND)), ["b"], "a failover needs no DA");
     }
 
     #[test]

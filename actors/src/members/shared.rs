@@ -26,6 +26,7 @@ use super::head_parts::{Assembly, HeadPart, PartError};
 use super::metrics::Metrics;
 use super::pledge::Pledges;
 use super::record::link::RecordLink;
+use super::stale_logs::StaleLogs;
 use super::transport::Transport;
 use super::wire;
 
@@ -58,6 +59,7 @@ pub struct ClusterState {
     pub(crate) moved: Arc<Moved>,
     /// This node's support for a candidate.
     pub(crate) pledges: Arc<Pledges>,
+    pub(crate) stale_logs: StaleLogs,
     pub(crate) awaited: Awaited,
     state: Mutex<State>,
 }
@@ -180,6 +182,7 @@ impl ClusterState {
             times,
             rollbacks: Arc::default(),
             moved: Arc::default(),
+            stale_logs: StaleLogs::default(),
             awaited: Awaited::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
             state: Mutex::default(),
@@ -539,4 +542,14 @@ pub(crate) fn is_initialised(view: &View) -> bool {
 /// Returns the config version, which is the log index of the effective membership.
 pub(crate) fn version(view: &View) -> LogIndex {
     LogIndex(view.membership_config.log_id().map_or(0, |id| id.index))
+}
+
+/// Returns whether `granted` contains a majority of every active configuration.
+pub(crate) fn is_quorum(membership: &Membership, granted: &[MemberId]) -> bool {
+    let joint = membership.get_joint_config();
+    !joint.is_empty()
+        && joint.iter().all(|voters| {
+            let count = voters.iter().filter(|voter| granted.contains(voter)).count();
+            count * 2 > voters.len()
+        })
 }

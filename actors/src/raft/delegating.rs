@@ -20,7 +20,8 @@ use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
 use baton_messages::tips::{
-    CheckResume, CollectFreshEvidence, FinishResume, GetDaEvidence, GetFreshEvidence, MemberTip, SurveyTips,
+    CheckResume, CollectFreshEvidence, FinishResume, GetDaEvidence, GetFreshEvidence, MemberTip,
+    SupportWitnesses, SurveyTips,
 };
 
 use super::requests::{control, da_network, pausing, relaying, reposting};
@@ -94,6 +95,7 @@ delegate! { ():
     ServeApp => |services, it| drop(services.registered.app.set(it.0));
     ServeControl => |services, it| drop(services.registered.control.set(it.0));
     ShareHint => |services, it| hints::share(services, it.0);
+    SupportWitnesses => |shared, it| shared.stale_logs.support(it);
 }
 
 delegate! { MessageResult<ExchangePeerAddresses>:
@@ -131,6 +133,7 @@ impl Raft {
         if let Some((evidence, check_resume)) = lookout {
             self.services.registered.evidence.get_or_init(|| evidence);
             self.shared.check_resume.get_or_init(|| check_resume);
+            self.shared.stale_logs.support(SupportWitnesses::Only(vec![]));
         }
         self
     }

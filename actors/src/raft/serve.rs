@@ -25,7 +25,7 @@ use crate::members::services::{
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
-use crate::members::validate::{self, Known};
+use crate::members::validate::{self, Fault, Known};
 use crate::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
 use crate::raft::change;
 use crate::raft::succession;
@@ -93,6 +93,13 @@ fn malformed(reason: impl std::fmt::Display) -> Refusal {
     Refusal { denial: Some(Denial::Malformed), reason: format!("{}: {reason}", Denial::Malformed) }
 }
 
+fn invalid(shared: &ClusterState, fault: Fault) -> Refusal {
+    if matches!(fault, Fault::Contradiction { .. }) {
+        shared.stale_logs.note_contradiction();
+    }
+    malformed(fault)
+}
+
 fn unreadable(error: StoreError) -> Refusal {
     Refusal { denial: Some(Denial::Stopped), reason: error.to_string() }
 }
@@ -144,7 +151,8 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
     match request {
         Request::Raft(call) => {
             let known = view.as_ref().map_or_else(Known::default, known);
-            validate::call(&call.call, &known).map_err(malformed)?;
+            validate::call(&call.call, &known).map_err(|fault| invalid(shared, fault))?;
+            admit_candidate(shared, caller, &call.call, view.as_ref())?;
             raft(shared, call, &known).await
         }
         // The sender treats an accepted status report as proof that it is still a member. While Raft is
@@ -237,6 +245,25 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             Ok(Answer::Accepted(count.await.ok().flatten()))
         }
     }
+}
+
+/// Denies a witness this node's vote until the lookout has judged the witness's log (ADR 55).
+fn admit_candidate(
+    shared: &ClusterState,
+    caller: &Caller,
+    call: &Call,
+    view: Option<&View>,
+) -> Result<(), Refusal> {
+    let (Call::Vote(_) | Call::PreVote(_), Some(view)) = (call, view) else { return Ok(()) };
+    let is_witness =
+        view.membership_config.membership().get_node(&caller.id).is_some_and(|member| member.witness);
+    if is_witness && !shared.stale_logs.supports(&caller.name) {
+        return Err(Refusal {
+            denial: None,
+            reason: "the witness's log may lack blocks that DA has".to_owned(),
+        });
+    }
+    Ok(())
 }
 
 /// Denies requests from a member whose disk was restored to an earlier state, until it has caught up.
@@ -369,7 +396,7 @@ async fn install(
     known: &Known,
 ) -> Result<Answer, Refusal> {
     let head = Head::decode(head).map_err(malformed)?;
-    validate::snapshot(&vote, record(head.log_id()), known).map_err(malformed)?;
+    validate::snapshot(&vote, record(head.log_id()), known).map_err(|fault| invalid(shared, fault))?;
     shared.reader().check_head(&head).map_err(malformed)?;
     let meta = head.meta().map_err(malformed)?;
     adopt(shared, cluster).await?;

@@ -22,7 +22,7 @@ use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
 use baton_messages::cluster::{Condition, ConditionReceived};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
-use baton_storage::raft_types::{Membership, TypeConfig};
+use baton_storage::raft_types::TypeConfig;
 use baton_storage::{LogIdRecord, VoteRecord};
 use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::time::{Instant, sleep};
@@ -30,7 +30,7 @@ use tracing::{debug, info};
 
 use super::{Openraft, Raft};
 use crate::members::question;
-use crate::members::shared::{ClusterState, View};
+use crate::members::shared::{ClusterState, View, is_quorum};
 use crate::members::transport::Gone;
 use crate::members::wire::Ballot;
 
@@ -74,16 +74,6 @@ pub(crate) fn grants(
     let is_free = own.committed && is_gone(own.voted_for);
     let last = answer.last_log_id.map(Into::into);
     answer.vote_granted || (is_free && ballot.last >= last && ballot.vote.term > own.term)
-}
-
-/// Returns whether `granted` contains a majority of every active configuration.
-fn is_quorum(membership: &Membership, granted: &[MemberId]) -> bool {
-    let joint = membership.get_joint_config();
-    !joint.is_empty()
-        && joint.iter().all(|voters| {
-            let count = voters.iter().filter(|voter| granted.contains(voter)).count();
-            count * 2 > voters.len()
-        })
 }
 
 impl Handler<MemberGone> for Raft {
@@ -247,6 +237,7 @@ impl Succession {
 
 #[cfg(test)]
 mod tests {
+    use baton_storage::raft_types::Membership;
     use std::collections::{BTreeMap, BTreeSet};
 
     use baton_storage::raft_types::{Vote, log_id};

@@ -297,7 +297,7 @@ impl Cluster {
 
     /// Restores a stopped machine of a majority from its image, and suspends the checks that rely on Raft until
     /// the running members agree.
-    pub(crate) fn restore_image(&mut self, index: usize, image: Machine) {
+    pub fn restore_image(&mut self, index: usize, image: Machine) {
         self.checks.agreeing = Some(BTreeSet::new());
         if let Some(readers) = &self.plan.readers {
             readers.end();

@@ -42,6 +42,7 @@ mod settings;
 mod shared_queue;
 mod sick;
 mod snapshots;
+mod stale_majority;
 mod status;
 mod succession;
 mod timing;

@@ -13,7 +13,7 @@ use super::Services;
 use crate::members::admit::MemberStatus;
 use crate::members::denial::Denial;
 use crate::members::question;
-use crate::members::shared::{ClusterState, View};
+use crate::members::shared::{ClusterState, View, is_quorum};
 use crate::members::transport::CallError;
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
@@ -23,6 +23,12 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     let (others, question) = (shared.others(), question::tip(own).within(REPLY_WITHIN));
     let replies = join_all(others.iter().map(|member| shared.ask(member, &question))).await;
     let is_outlived = replies.iter().any(|reply| matches!(reply, Err(CallError::Outlived(_))));
+    let mut reachable = vec![shared.id()];
+    for (member, reply) in others.iter().zip(&replies) {
+        if matches!(reply, Ok(_) | Err(CallError::Denied(_))) {
+            reachable.push(MemberId::of(member.storage));
+        }
+    }
     let (members, reports): (Vec<_>, Vec<_>) =
         others.into_iter().zip(replies).filter_map(|(member, reply)| Some((member, reply.ok()??))).unzip();
     let mut evidence = BTreeMap::new();
@@ -34,6 +40,7 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     for (member, report) in members.iter().zip(reports) {
         let status = ClusterState::member_status(Some(&view), MemberId::of(member.storage));
         let mut tip = member_tip(&member.name, status, report);
+        tip.is_witness = member.witness;
         tip.evidence = evidence.remove(&member.storage);
         survey.members.push(tip);
     }
@@ -47,6 +54,10 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     (survey.leads, survey.follows) = (leads(shared, &view), follows(shared, &view));
     let (record, last) = (&shared.record, shared.reader().last_log());
     let last = last.map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
+    reachable.extend(membership.nodes().filter(|(_, member)| member.is_record()).map(|(id, _)| *id));
+    survey.is_isolated = !had_leader && !is_quorum(membership, &reachable);
+    // A leader with a quorum has the cluster's log, whatever a damaged member sends.
+    survey.is_contradicted = shared.stale_logs.is_contradicted() && !survey.leads;
     survey.is_outlived = is_outlived;
     survey.is_record_unread = has_record && !record.is_usable() && record.trouble().is_none();
     survey.is_record_ahead = record.refusal(last).is_some();

@@ -415,6 +415,7 @@ impl Wiring {
             survey: port(&actors.raft),
             collect_evidence: port(&actors.raft),
             finish_resume: port(&actors.raft),
+            support_witnesses: port(&actors.raft),
             doubt: port(supervisor),
             fork: port(supervisor),
             intake: port(sequencer),

@@ -1,0 +1,48 @@
+//! Keeps a majority on old disks from electing a witness, and notices a leader that such a majority has elected.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use baton_messages::sync::{Mutex, MutexGuard};
+use baton_messages::tips::SupportWitnesses;
+use tokio::time::Instant;
+
+/// Time for which a contradiction counts. Its leader repeats the call more often.
+const CONTRADICTED_FOR: Duration = Duration::from_secs(5);
+
+/// The state that the lookout's messages and the requests of other members share.
+#[derive(Debug, Default)]
+pub(crate) struct StaleLogs(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    witnesses: SupportWitnesses,
+    contradicted_at: Option<Instant>,
+}
+
+impl StaleLogs {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn support(&self, witnesses: SupportWitnesses) {
+        self.state().witnesses = witnesses;
+    }
+
+    /// Returns whether the witness with this name may get this node's vote.
+    pub(crate) fn supports(&self, witness: &str) -> bool {
+        match &self.state().witnesses {
+            SupportWitnesses::All => true,
+            SupportWitnesses::Only(names) => names.iter().any(|name| name == witness),
+        }
+    }
+
+    /// Records that a leader has sent an entry in place of a committed one.
+    pub(crate) fn note_contradiction(&self) {
+        self.state().contradicted_at = Some(Instant::now());
+    }
+
+    pub(crate) fn is_contradicted(&self) -> bool {
+        self.state().contradicted_at.is_some_and(|at| at.elapsed() < CONTRADICTED_FOR)
+    }
+}

@@ -1,0 +1,52 @@
+//! Both followers return from old images before the intact member does (P13, L1).
+
+use baton_storage::memory::Keep;
+use sim::{ClusterPlan, DaCluster, DaState, cluster_run};
+
+/// Runs the members on old disks for ten seconds, then starts the intact one, and returns its index.
+fn return_from_images(sim: &mut DaCluster, da: DaState) -> usize {
+    let intact = sim.cluster.wait_for_leader();
+    let images = [(intact + 1) % 3, (intact + 2) % 3].map(|index| {
+        let machine = sim.cluster.machine(index);
+        (index, machine.twin(machine.disk.after_crash(Keep::All)))
+    });
+    for _ in 0..4 {
+        sim.finalize();
+    }
+    sim.cut_power();
+    for (index, image) in images {
+        sim.set(index, da, sim.head());
+        sim.cluster.restore_image(index, image);
+        sim.cluster.restart(index);
+    }
+    sim.pass(40);
+    sim.cluster.restart(intact);
+    intact
+}
+
+#[test]
+fn a_stale_witness_does_not_lock_out_the_intact_member() {
+    for (waits, da) in [(true, DaState::Current), (true, DaState::Away), (false, DaState::Slow)] {
+        cluster_run(1, move |seed| {
+            let plan = ClusterPlan { witness: Some(2), ..ClusterPlan::recommended() };
+            let mut sim = DaCluster::start_with(3, seed, waits, plan);
+            return_from_images(&mut sim, da);
+            sim.finalize();
+        });
+    }
+}
+
+#[test]
+fn a_member_that_old_disks_have_outvoted_is_not_eligible() {
+    cluster_run(1, |seed| {
+        let mut sim = DaCluster::start(3, seed, false);
+        sim.pause();
+        let intact = return_from_images(&mut sim, DaState::Away);
+        sim.pass(40);
+        for _ in 0..10 {
+            sim.pass(4);
+            let view = sim.cluster.ask(intact, async |node| node.supervisor().await).unwrap();
+            assert!(view.eligibility.reasons.iter().any(|reason| reason.contains("old disks")), "{view:?}");
+        }
+    });
+}
