@@ -9,7 +9,7 @@ use std::time::Duration;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::cluster::{Pause, Resume};
 use baton_messages::da::{Blob, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Height, Timestamp};
+use baton_messages::types::{DaHeight, Height, Timestamp, Tx};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 
@@ -117,7 +117,10 @@ impl DaCluster {
         let node = &self.nodes[index];
         !matches!(
             node.state.get(),
-            DaState::Away | DaState::Foreign | DaState::Fails(DaCall::GetAll | DaCall::Head)
+            DaState::Away
+                | DaState::Foreign
+                | DaState::Peerless
+                | DaState::Fails(DaCall::GetAll | DaCall::Head)
         ) && node.gap(height, self.network.newest()).is_none()
     }
 
@@ -221,6 +224,15 @@ impl DaCluster {
             .fold(self.tip(), Height::max);
         Vec::from_iter(self.cluster.up()).into_iter().for_each(|index| self.cluster.crash(index, Keep::None));
         end
+    }
+
+    /// Makes a DA block with a forced transaction.
+    pub fn force(&self, text: &str) -> Tx {
+        let (machine, tx) = (self.cluster.machine(0), crate::tx(text));
+        machine.oracle.attempt(&tx);
+        self.note_block();
+        machine.ledger.append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0.clone() }]);
+        tx
     }
 
     /// Makes a DA block with a header that the chain's key has signed elsewhere, and returns its DA height.

@@ -75,6 +75,8 @@ pub enum DaState {
     Foreign,
     /// Fails every request of one kind, and serves the others.
     Fails(DaCall),
+    /// Serves headers and submissions but no blobs, like a light node without useful peers.
+    Peerless,
 }
 
 /// The part of a DA node that outlasts its member's restarts.
@@ -162,6 +164,10 @@ impl DaNode {
     }
 
     async fn read(&self, call: DaCall, height: DaHeight, of: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        if self.control.state.get() == DaState::Peerless && !of.is_empty() {
+            self.admit_at(call, height).await?;
+            return Err(DaError::Unavailable("context deadline exceeded".to_owned()));
+        }
         let layer = match self.admit_at(call, height).await {
             Err(DaError::Unavailable(_)) if of.is_empty() => &*self.own,
             Err(error @ DaError::Unavailable(_)) => {

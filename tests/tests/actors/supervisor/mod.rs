@@ -3,6 +3,7 @@
 //! This module holds the shared rig. The tests are in the child modules.
 
 mod da;
+mod duty;
 mod elections;
 mod hand_off;
 mod health;
