@@ -13,6 +13,7 @@
 mod owed;
 mod pruned;
 pub mod stream;
+mod switching;
 
 use std::time::Duration;
 
@@ -117,10 +118,12 @@ pub struct Inbox {
     stream: Stream,
     /// The position after the last batch given to the executor.
     shown: ForcedPosition,
-    /// A position in the log whose DA blocks are pruned, and the position that replaces it.
+    /// A position in the log whose DA blocks are pruned or were never forced, and the position that replaces it.
     skipped: Option<(ForcedPosition, ForcedPosition)>,
     /// The operator has given up the pruned DA heights below this one.
     start: DaHeight,
+    /// The DA height at which forced inclusion was switched on, or zero. Blocks wait for no epoch that ends before it.
+    switched_at: DaHeight,
     owed: owed::Owed,
     head: Option<Head>,
     pace: Pace,
@@ -151,6 +154,7 @@ impl Inbox {
             shown: ForcedPosition::default(),
             skipped: None,
             start: DaHeight(0),
+            switched_at: DaHeight(0),
             owed: owed::Owed::default(),
             head: None,
             pace: Pace::default(),
@@ -240,6 +244,9 @@ impl Inbox {
     }
 
     fn follow_head(&mut self, DaHead { height, time }: DaHead) {
+        if self.head.is_none() {
+            self.skip_unforced(height);
+        }
         self.pace.observe(DaHead { height, time });
         let at = Instant::now();
         let since = self.head.filter(|head| head.height == height).map_or(at, |head| head.since);
@@ -304,7 +311,8 @@ impl Inbox {
         };
         let estimated = self.estimated(head).0;
         let epoch = self.stream.waits_for(head.height);
-        let due = epoch.end.0.saturating_add(self.epochs.size() / 2);
+        let due =
+            self.epochs.at(epoch.end.max(self.switched_at)).end.0.saturating_add(self.epochs.size() / 2);
         (estimated > due).then(|| {
             format!(
                 "DA heights {} to {} may contain forced transactions, and this node has not read them; the DA layer \
@@ -345,7 +353,11 @@ impl Handler<NextForced> for Inbox {
     fn handle(&mut self, message: NextForced, _: &mut Context<Self>) -> Self::Result {
         self.follow_log();
         let head = self.head.map_or(DaHeight(0), |head| head.height);
-        let forced = Forced { behind: self.behind(), ..self.stream.show(head, message.max_bytes) };
+        let mut forced = Forced { behind: self.behind(), ..self.stream.show(head, message.max_bytes) };
+        if self.is_switching() {
+            forced.from = self.reader.forced();
+            forced.end = forced.from;
+        }
         self.shown = forced.end;
         // Consumed transactions may have freed buffer space.
         if self.trouble.is_none() && self.to_read().is_some() {

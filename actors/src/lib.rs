@@ -31,6 +31,7 @@ pub mod da_submitter;
 pub mod da_tail;
 pub mod engine;
 pub mod executor;
+mod forced_switch;
 pub mod history;
 mod history_pieces;
 pub mod inbox;

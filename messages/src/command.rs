@@ -53,7 +53,7 @@ pub struct HeaderSignature {
 pub struct ForcedPosition {
     /// The first DA height of the epoch being consumed.
     pub da_height: DaHeight,
-    /// The number of transactions already consumed from that epoch.
+    /// The number of transactions already consumed from that epoch. `u64::MAX` while forced inclusion is off again.
     pub tx_index: u64,
 }
 

@@ -324,12 +324,11 @@ impl BlockBuilder {
 
     /// Returns the next forced transactions: one block of them, or during a backlog all that the inbox holds.
     ///
-    /// Returns no transactions and an unchanged forced inclusion position in two cases: this node has no
-    /// inbox, or a voter runs a version without forced inclusion.
+    /// Returns none if this node has no inbox, or a voter runs a version without forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
         let in_force = self.reader.command_version() >= FORCED_VERSION;
         let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
-            let position = self.reader.forced();
+            let position = crate::forced_switch::position_while_off(&self.reader);
             return Ok(Forced { from: position, end: position, ..Forced::default() });
         };
         let show = NextForced { max_bytes: self.backlog.map_or(self.max_bytes, |_| usize::MAX) };

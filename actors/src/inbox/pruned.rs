@@ -10,11 +10,7 @@ use baton_messages::types::DaHeight;
 use tracing::warn;
 
 use super::Inbox;
-use crate::da_tail;
-
-/// Number of epochs before its last DA block at which an old chain begins to force. A full node that switches the
-/// check on looks back as far.
-const LOOK_BACK_EPOCHS: u64 = 5;
+use crate::{da_tail, forced_switch};
 
 impl Inbox {
     /// Lets the inbox give up the pruned DA heights below `start`.
@@ -31,9 +27,8 @@ impl Inbox {
         let block_time = self.pace.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
         let from = if next >= tail {
             return None;
-        } else if logged == ForcedPosition::default() {
-            let look_back = self.epochs.size().saturating_mul(LOOK_BACK_EPOCHS);
-            tail.max(DaHeight(self.reader.da_progress().da_height.min(head).0.saturating_sub(look_back)))
+        } else if forced_switch::is_off(logged) {
+            tail.max(forced_switch::look_back(self.epochs, self.reader.da_progress().da_height.min(head)))
         } else if self.start > next {
             tail.min(self.start)
         } else if da_tail::has_expired(tail, head, block_time) {
