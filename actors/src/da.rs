@@ -10,11 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt, Context, Handler, ResponseActFuture, ResponseFuture, WrapFuture};
+use actix::{
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture,
+    ResponseFuture, WrapFuture,
+};
 use baton_messages::da::{
     AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, HasMempool, SubmitBlobs,
 };
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::reason::ReasonsFound;
 use baton_messages::types::{DaHeight, Grant, Term};
 pub use baton_ports::da::{DaLayer, Proof, credentials, json};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -28,9 +32,11 @@ use tracing::{debug, warn};
 
 pub use crate::da_pace as pace;
 use crate::da_pace::Pace;
+use read_watch::ReadWatch;
 
 pub mod accounts;
 pub mod celestia;
+mod read_watch;
 mod rpc;
 mod socket;
 
@@ -113,6 +119,7 @@ pub struct Da {
     reads: Arc<Semaphore>,
     heads: Arc<Semaphore>,
     pace: Pace,
+    read_watch: Option<ReadWatch>,
     /// Whether the warning about a wrong configured block time has been logged.
     warned_block_time: bool,
 }
@@ -128,7 +135,25 @@ impl Da {
         let reads = Arc::new(Semaphore::new(config.reads_in_flight));
         let heads = Arc::new(Semaphore::new(MAX_HEAD_REQUESTS));
         let (newest, pace) = (Term::default(), Pace::default());
-        Self { layer, config, metrics, newest, submits, reads, heads, pace, warned_block_time: false }
+        Self {
+            layer,
+            config,
+            metrics,
+            newest,
+            submits,
+            reads,
+            heads,
+            pace,
+            read_watch: None,
+            warned_block_time: false,
+        }
+    }
+
+    /// Reports to `reasons` while the DA node serves no blobs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reasons(self, reasons: Recipient<ReasonsFound>) -> Self {
+        Self { read_watch: Some(ReadWatch::new(reasons)), ..self }
     }
 
     /// Refuses a grant from an older term, because the DA submitter of that term may still be running.
@@ -218,10 +243,37 @@ impl Handler<SubmitBlobs> for Da {
 impl Handler<GetBlobs> for Da {
     type Result = ResponseFuture<Result<Vec<Blob>, DaError>>;
 
-    fn handle(&mut self, message: GetBlobs, _: &mut Context<Self>) -> Self::Result {
+    fn handle(&mut self, message: GetBlobs, ctx: &mut Context<Self>) -> Self::Result {
+        // Without a namespace, the DA node needs only the header.
+        let watcher = (self.read_watch.is_some() && !message.namespaces.is_empty()).then(|| ctx.address());
         let layer = Rc::clone(&self.layer);
         let work = async move { layer.get_all(message.height, &message.namespaces).await };
-        self.run("get_all", &self.reads, work)
+        let (began, read) = (Instant::now(), self.run("get_all", &self.reads, work));
+        Box::pin(async move {
+            let blobs = read.await;
+            if let Some(watcher) = watcher {
+                watcher.do_send(ReadEnded { began, error: blobs.as_ref().err().cloned() });
+            }
+            blobs
+        })
+    }
+}
+
+/// A read of blobs has ended. Sent to the actor by the read, which runs outside of it.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct ReadEnded {
+    began: Instant,
+    error: Option<DaError>,
+}
+
+impl Handler<ReadEnded> for Da {
+    type Result = ();
+
+    fn handle(&mut self, ReadEnded { began, error }: ReadEnded, _: &mut Context<Self>) {
+        if let Some(watch) = &mut self.read_watch {
+            watch.record(began, error.as_ref());
+        }
     }
 }
 

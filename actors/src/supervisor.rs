@@ -6,11 +6,12 @@
 //! report.
 //!
 //! The rules are in submodules: the choice of leader and voters in `policy`, grants in [`plan`], candidacy in
-//! [`election`], hand-offs in [`handoff`], and stall detection in [`watchdog`].
+//! [`election`], hand-offs in [`handoff`], and stall detection in `duty` and [`watchdog`].
 //! Losing leadership never ends the process (P8).
 
 mod control;
 pub mod da;
+mod duty;
 pub mod election;
 pub mod eligibility_log;
 mod handlers;
@@ -40,6 +41,7 @@ use baton_messages::cluster::{
     BroadcastCondition, Campaign, CollectDaHeads, Condition, HandOffError, HandedOff, Heartbeats,
     StartElection, TransferLeadership,
 };
+use baton_messages::da::CollectDaReadings;
 use baton_messages::engine::Work;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
@@ -217,8 +219,7 @@ pub struct Supervisor {
     plan: Plan,
     /// The kinds that the metrics show.
     exported: Option<Vec<Kind>>,
-    /// The tip and the time of this node's last stall, while the chain has not grown since.
-    stalled_at: Option<(Height, Moment)>,
+    duty: duty::Duty,
     pace: Option<pace::Pace>,
     peers: Peers,
     gate: Gate,
@@ -226,6 +227,7 @@ pub struct Supervisor {
     stall: StallWatch,
     da: DaWatch,
     posting: da::Posting,
+    collect_readings: Option<Recipient<CollectDaReadings>>,
     roster: roster::Upkeep,
     silence: HeartbeatPause,
     /// The disk space that the disk watch last reported.
@@ -264,8 +266,6 @@ pub struct Supervisor {
     last_summary: Option<StatusSummary>,
     /// Reason why the executor is paused.
     pause: Option<String>,
-    /// The tip at which the executor holds back blocks, and the time since which it does.
-    held_at: Option<(Height, Moment)>,
     /// The slow block on which the engine is working.
     work: Option<Work>,
     /// Whether a block is due, as reported by the executor.
@@ -329,7 +329,7 @@ impl Supervisor {
             began: Instant::now(),
             plan,
             exported: None,
-            stalled_at: None,
+            duty: duty::Duty::default(),
             pace: None,
             peers: Peers::default(),
             gate: Gate::new(times),
@@ -337,6 +337,7 @@ impl Supervisor {
             stall: StallWatch::new(config.stalled_after, times.election_max * ABDICATION_PAUSE),
             da: DaWatch::new(config.da_limit, config.da_every),
             posting: da::Posting::default(),
+            collect_readings: None,
             roster: roster::Upkeep::default(),
             silence: HeartbeatPause::new(times),
             space: baton_messages::cluster::DiskSpace::Enough,
@@ -356,7 +357,6 @@ impl Supervisor {
             eligibility_log: EligibilityLog::default(),
             last_summary: None,
             pause: None,
-            held_at: None,
             due: true,
             work: None,
             lapsed: None,
@@ -537,11 +537,7 @@ impl Supervisor {
             hangs = self.storage.answers(busy_for);
         }
         self.health_if_changed(Part::Storage, hangs, ctx);
-        let may = self.plan.grant().is_some() && self.plan.pause().is_none();
-        let due = may && self.due && !self.lease_lapsed() && self.finishing.is_none();
-        let stalls = self.stall.look(now, due, self.plan.tip());
-        self.remember_stall(ctx);
-        self.health_if_changed(Part::Progress, stalls, ctx);
+        self.review_duty(ctx);
         let lacks = self.sources.reader.complete_from() > self.sources.reader.initial_height();
         let lacks =
             lacks.then(|| format!("fetching old blocks: {} left", self.sources.reader.bodies_missing()));
@@ -564,7 +560,6 @@ impl Supervisor {
         self.export_kinds();
         self.log_eligibility(now);
         self.metrics.set_contact_ages(self.peers.ages(now));
-        self.review_hold(ctx);
         self.review_da(ctx);
         self.review_pace(ctx);
         self.review_roster(ctx);

@@ -2,6 +2,7 @@
 //!
 //! The DA submitter and the DA retriever send requests to the adapter, which calls Celestia's JSON-RPC API.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -9,9 +10,10 @@ use actix::Message;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 pub use crate::commitment::blob_commitment;
-use crate::types::{DaHeight, Grant, Hash, Height, Timestamp};
+use crate::types::{DaHeight, Grant, Hash, Height, MemberId, Timestamp};
 
 /// A version-0 Celestia namespace of 29 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -109,6 +111,27 @@ pub struct AwaitDaBlock {
     pub namespace: Namespace,
     /// The maximum time to wait.
     pub within: Duration,
+}
+
+/// Test whether this member can read DA and, if it cannot, whether the other voters can.
+///
+/// Sent by the supervisor to Raft. A repeat is harmless. The reply omits members that do not reply or reach no DA node.
+#[derive(Clone, Copy, Debug, Default, Message)]
+#[rtype(result = "BTreeMap<MemberId, DaReading>")]
+#[non_exhaustive]
+pub struct CollectDaReadings {}
+
+/// A member's ability to read DA. It is sent between members, so new variants go at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DaReading {
+    Works,
+    /// The DA node serves its newest block, but a due epoch of forced transactions is unread.
+    Behind,
+    /// The DA node does not serve the blobs of its newest block.
+    Fails,
+    /// The member's release lacks the test.
+    Untested,
 }
 
 /// A DA block's height and time.

@@ -129,7 +129,7 @@ table! {
     Connections "connections" as Connections, [TakesOver Votes], Own, OnRepair, "The certificate has expired, or new connections reach no majority";
     Majority "majority" as Connections, [Votes], Own, OnRepair, "New connections reach a majority only with the leader";
     Da "da" as Da, [Posts], Own, OnRepair, "A follower's DA node fails, or its account cannot pay one fee, while the leader posts";
-    DaNode "da_node" as Da, [Posts], Own, OnRecovery, "Blocks waited for the member's DA node, which fails or lags while another works";
+    DaNode "da_node" as Da, [Posts], Own, OnRecovery, "The member's DA node fails, lags or lacks blobs while another works";
     DaNetwork "da_network" as Da, [Posts], Own, OnRepair, "The member's DA node is on another network than the chain";
     Refused "refused" as Da, [Posts], Own, InTime, "DA took no block from the member, and none from another since";
     Unproven "unproven", [Unproven], Own, InTime, "DA took no block from the member, but took its successor's";
@@ -139,8 +139,9 @@ table! {
     Files "files", [], Own, OnRepair, "The member's certificate on disk would fail the next start";
     Fork "fork", [], Shared, InTime, "The key signed two blocks of one height";
     DaLimit "da_limit", [], Shared, ByItself, "Demand exceeds the DA layer's rate, so blocks are smaller";
-    HeldBack "held_back", [], Shared, OnRecovery, "The leader produces no blocks until DA or the genesis time allows them";
+    HeldBack "held_back", [], Shared, OnRecovery, "The leader waits for DA or the genesis time, or its next block is overdue";
     Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
+    DaRead "da_read", [], Own, OnRecovery, "The member's DA node serves no blobs";
 }
 
 impl Kind {

@@ -32,6 +32,8 @@ pub(crate) enum Query {
     StepTimes,
     /// Requests the receiver's `DaEvidence` from a read that began after this check did.
     FreshEvidence(Hash),
+    /// Requests the receiver's `DaReading`.
+    DaReading,
 }
 
 /// Anything that a member can send.
@@ -93,9 +95,12 @@ mod tests {
     fn the_encoding_of_queries_is_stable() {
         let mut report = TipReport::default();
         (report.tip, report.vouches) = (Height(7), true);
-        for (query, golden) in
-            [(Query::Clock, "010e"), (Query::Tip(report), "010e070001"), (Query::Evidence, "011a02")]
-        {
+        for (query, golden) in [
+            (Query::Clock, "010e"),
+            (Query::Tip(report), "010e070001"),
+            (Query::Evidence, "011a02"),
+            (Query::DaReading, "011a07"),
+        ] {
             let inquiry = Inquiry::Query(query);
             assert_eq!(hex::encode(inquiry.encode()), golden);
             assert_eq!(Inquiry::decode(&inquiry.encode()), Ok(inquiry));

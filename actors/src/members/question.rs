@@ -8,6 +8,7 @@ use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, MemberSettings,
 };
 use baton_messages::codec;
+use baton_messages::da::DaReading;
 use baton_messages::hint::BuildHint;
 use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::pace::StepTimes;
@@ -98,6 +99,7 @@ questions! {
     // DA and peers.
     da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(it) => it;
     da_network() -> Option<String> = Bulk(Query::DaNetwork), Answer::App(it) => codec::decode(&it).unwrap_or(None);
+    da_reading() -> Option<DaReading> = Bulk(Query::DaReading), Answer::App(it) => codec::decode(&it).unwrap_or(None);
     da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
     peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
 

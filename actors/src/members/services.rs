@@ -8,6 +8,7 @@ pub(crate) mod clocks;
 pub(crate) mod compare_settings;
 pub(crate) mod da_heads;
 pub(crate) mod da_networks;
+pub(crate) mod da_reads;
 pub(crate) mod forwarding;
 pub(crate) mod fresh_evidence;
 pub(crate) mod hints;
@@ -64,6 +65,7 @@ pub(crate) struct Services {
 pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
+    pub(crate) da_reads: OnceLock<da_reads::Probe>,
     pub(crate) clock: OnceLock<World>,
     pub(crate) tips: OnceLock<Recipient<MemberTip>>,
     pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,
@@ -78,7 +80,8 @@ pub(crate) struct Registered {
 #[derive(Default)]
 pub(crate) struct Load {
     da_network: da_networks::Poll,
-    da_queries: Slots<1>,
+    da_queries: Slots<4>,
+    da_reads: Slots<4>,
     da_reports: Slots<32>,
     disk_reads: Slots<2>,
     measurements: Slots<1>,

@@ -8,7 +8,9 @@ use baton_messages::cluster::{
     Resume, SurveyKeys,
 };
 use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
+use baton_messages::da::{CollectDaReadings, GetBlobs, Namespace};
 use baton_messages::da_network::DaNetworkSeen;
+use baton_messages::forced::NextForced;
 use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
@@ -28,8 +30,8 @@ use super::requests::{control, da_network, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::members::history::ServedHistory;
 use crate::members::services::{
-    app_calls, blocks, clocks, compare_settings, da_heads, forwarding, fresh_evidence, hints, history, keys,
-    peer_addresses, reporting, snapshots, step_times, timing, tips,
+    app_calls, blocks, clocks, compare_settings, da_heads, da_reads, forwarding, fresh_evidence, hints,
+    history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
 };
 use crate::world::World;
 
@@ -76,6 +78,7 @@ delegate! { async:
     CallControl => |shared, it| app_calls::call_control(&shared, it);
     CollectDaHeads => |services, _| da_heads::collect(&services);
     CollectFreshEvidence => |shared, it| fresh_evidence::collect(&shared, it);
+    CollectDaReadings => |services, _| da_reads::collect(&services);
     CompareHistory => |services, _| history::compare(&services);
     CompareSettings => |services, _| compare_settings::collect(&services);
     FetchBlocks => |services, it| blocks::fetch(&services, it);
@@ -107,6 +110,19 @@ impl Raft {
     #[must_use]
     pub fn serving_history(self, history: ServedHistory) -> Self {
         self.services.registered.history.get_or_init(|| history);
+        self
+    }
+
+    /// Enables the test of whether this node can read DA. `namespace` is that of headers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_reads(
+        self,
+        get: Recipient<GetBlobs>,
+        namespace: Namespace,
+        inbox: Option<Recipient<NextForced>>,
+    ) -> Self {
+        self.services.registered.da_reads.get_or_init(|| da_reads::Probe { get, namespace, inbox });
         self
     }
 

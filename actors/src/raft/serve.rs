@@ -20,8 +20,8 @@ use super::{roster, settings_record};
 use crate::members::admit::{self, Denial, MemberStatus};
 use crate::members::query::{Inquiry, Query};
 use crate::members::services::{
-    Services, app_calls, blocks, clocks, da_heads, da_networks, forwarding, fresh_evidence, hints, history,
-    keys, reporting, snapshots, step_times, timing, tips,
+    Services, app_calls, blocks, clocks, da_heads, da_networks, da_reads, forwarding, fresh_evidence, hints,
+    history, keys, reporting, snapshots, step_times, timing, tips,
 };
 use crate::members::shared::{ClusterState, View, record};
 use crate::members::transport::{Caller, Serve};
@@ -126,6 +126,7 @@ async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Res
             wire::encode(&tips::compare(services, &caller.name, caller_status, report).await?)
         }
         Query::DaNetwork => wire::encode(&da_networks::answer(services).await),
+        Query::DaReading => wire::encode(&da_reads::answer(services).await),
         Query::StepTimes => wire::encode(&step_times::answer(services).await?),
         Query::Status(_) => return Err(malformed("a status report is decoded as a request")),
         Query::FreshEvidence(check) => wire::encode(&fresh_evidence::answer(services, check).await?),

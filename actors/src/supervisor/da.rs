@@ -4,11 +4,12 @@
 //! The watchdog for overdue blocks does not detect a DA outage, because no block is due while production
 //! waits for DA.
 //!
-//! In a *DA stall*, the leader's DA submissions fail, or its production waits for DA. When a stall exceeds a
-//! time limit, the leader polls the members for their DA heights. The result is a reason for the policy:
+//! In a *DA stall*, the leader's DA submissions fail, its production waits for DA, or any member's reads of blobs
+//! fail. When a stall exceeds a time limit, the member polls the voters for their DA heights and for a test read.
+//! The result is a reason for the policy:
 //!
-//! - `DaNode`: another member's DA node responds while this one's does not, or is well ahead. The polls continue
-//!   after a hand-over, until that ends.
+//! - `DaNode`: another member's DA node responds while this one's does not, is well ahead, or serves what this member
+//!   cannot read. The polls continue after a hand-over, until that ends.
 //! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, and only
 //!   a submission tests another member's. It becomes `Unproven` once a successor has posted.
 //!
@@ -17,11 +18,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
+use baton_messages::da::{CollectDaReadings, DaReading};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::types::{DaHeight, Height, MemberId};
+use futures::future::{OptionFuture, join};
 use tracing::debug;
 
 use super::Supervisor;
@@ -39,8 +42,8 @@ const REFUSED: &str = "DA took no blocks from this member: check its account and
 /// Number of stall limits after an outage in which the submitter may wait for its last submission, which is no refusal.
 const AFTER_OUTAGE: u32 = 5;
 
-/// Time without a block after which a pause is reported to the other members.
-const REPORT_HOLD_AFTER: Duration = Duration::from_secs(5);
+/// Number of polls in a row in which another member must read better. DA nodes do not recover at the same instant.
+const WORSE_READINGS: u32 = 3;
 
 /// This node's observations since a block last reached DA.
 #[derive(Debug, Default)]
@@ -61,6 +64,8 @@ pub(super) struct Posting {
     refused_at: Moment,
     /// The members that could do better according to the last poll, while this node has a reason.
     better: Option<BTreeSet<MemberId>>,
+    /// Number of polls in a row in which another member has read better.
+    worse_readings: u32,
 }
 
 impl Posting {
@@ -146,23 +151,20 @@ fn check_better_da(own: Option<DaHeight>, other: Option<DaHeight>) -> Result<(),
 }
 
 impl Supervisor {
+    /// Enables comparing what the members can read from DA, in addition to their DA heights.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_readings(self, collect: Recipient<CollectDaReadings>) -> Self {
+        Self { collect_readings: Some(collect), ..self }
+    }
+
     /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
         self.da_trouble.is_some() || self.is_held_up()
     }
 
-    fn is_held_up(&self) -> bool {
+    pub(super) fn is_held_up(&self) -> bool {
         self.pause.is_some() && !self.due && self.plan.pause().is_none()
-    }
-
-    /// Reports a lasting pause to the other members, which otherwise see only that this leader has a grant.
-    pub(super) fn review_hold(&mut self, ctx: &mut Context<Self>) {
-        let (tip, now) = (self.plan.tip(), self.now());
-        let since = self.held_at.filter(|(height, _)| *height == tip).map_or(now, |(_, since)| since);
-        self.held_at = (self.plan.grant().is_some() && self.is_held_up()).then_some((tip, since));
-        let lasts = self.held_at.is_some() && now.saturating_sub(since) >= REPORT_HOLD_AFTER;
-        let text = self.pause.clone().filter(|_| lasts);
-        self.found(Kind::HeldBack, text, ctx);
     }
 
     fn has(&self, kind: Kind) -> bool {
@@ -193,18 +195,31 @@ impl Supervisor {
         let may =
             self.plan.grant().is_some() && !self.lease_lapsed() && !self.closing && self.hand_over.is_none();
         let has_others = self.peers.own().is_some() && !self.peers.is_sole_voter();
-        let waits = (may && has_others && self.waits_for_da()) || self.has(Kind::DaNode);
+        let waits =
+            (may && has_others && self.waits_for_da()) || self.has(Kind::DaNode) || self.has(Kind::DaRead);
+        if !waits {
+            self.posting.worse_readings = 0;
+        }
         if !self.da.look(self.now(), waits) {
             return;
         }
         self.metrics.da_questions.inc();
-        let poll = self.links.cluster.ask_da.send(CollectDaHeads).timeout(self.config.reply_within * 2);
-        ctx.spawn(poll.into_actor(self).map(|heads, this, ctx| this.end_da_poll(heads, ctx)));
+        let within = self.config.reply_within * 2;
+        let heads = self.links.cluster.ask_da.send(CollectDaHeads).timeout(within);
+        let readings = self
+            .collect_readings
+            .as_ref()
+            .map(|raft| raft.send(CollectDaReadings::default()).timeout(within));
+        let poll = join(heads, OptionFuture::from(readings)).into_actor(self);
+        ctx.spawn(poll.map(|(heads, readings), this, ctx| {
+            this.end_da_poll(heads, &readings.and_then(Result::ok).unwrap_or_default(), ctx);
+        }));
     }
 
     fn end_da_poll(
         &mut self,
         heads: Result<BTreeMap<MemberId, DaHeight>, MailboxError>,
+        readings: &BTreeMap<MemberId, DaReading>,
         ctx: &mut Context<Self>,
     ) {
         self.da.answered();
@@ -219,15 +234,52 @@ impl Supervisor {
             self.posting.stall.is_refused(own, now, self.config.da_limit) && self.da_trouble.is_some();
         let is_ahead = |head: &DaHeight| check_better_da(own, Some(*head)).is_ok();
         let lags = heads.values().any(is_ahead);
-        debug!(?own, ?heads, is_refused, "compared the DA heights");
+        debug!(?own, ?heads, ?readings, is_refused, "compared the DA heights");
+        let reading = readings.get(&self.sources.member).copied();
+        let readers = self.better_readers(own, &heads, readings);
+        self.posting.worse_readings =
+            if readers.is_empty() { 0 } else { self.posting.worse_readings.saturating_add(1) };
+        let reads_worse = self.posting.worse_readings >= WORSE_READINGS;
         heads.retain(|_, head| !lags || is_ahead(head));
-        self.posting.better = Some(heads.into_keys().collect());
+        self.posting.better = Some(if reads_worse { readers } else { heads.into_keys().collect() });
         if is_refused && !lags {
             self.posting.refused_at = now;
             self.found(Kind::Refused, Some(REFUSED.to_owned()), ctx);
         }
-        let problem = if own.is_some() { "is behind another member's" } else { "does not respond" };
-        self.found(Kind::DaNode, lags.then(|| format!("this member's DA node {problem}")), ctx);
+        let problem = match (own, reading) {
+            (None, _) => "does not respond",
+            _ if lags => "is behind another member's",
+            (_, Some(DaReading::Behind)) => "has not served the due forced transactions",
+            _ => "serves no blobs",
+        };
+        self.found(
+            Kind::DaNode,
+            (lags || reads_worse).then(|| format!("this member's DA node {problem}")),
+            ctx,
+        );
+    }
+
+    /// Returns the voters that read what this member cannot. Untested voters count only if no tested one does.
+    fn better_readers(
+        &self,
+        own_head: Option<DaHeight>,
+        heads: &BTreeMap<MemberId, DaHeight>,
+        readings: &BTreeMap<MemberId, DaReading>,
+    ) -> BTreeSet<MemberId> {
+        let standings = self.standings();
+        // A member may find no epoch due only because it has no forced inclusion, or because its DA node lags.
+        let comparable = standings.iter().filter(|member| !member.has_other_settings).map(|member| member.id);
+        let comparable = comparable
+            .filter(|id| heads.get(id).is_some_and(|head| check_better_da(Some(*head), own_head).is_err()));
+        let with = |reading| {
+            comparable.clone().filter(|id| readings.get(id) == Some(&reading)).collect::<BTreeSet<_>>()
+        };
+        let working = with(DaReading::Works);
+        match readings.get(&self.sources.member) {
+            Some(DaReading::Fails) if working.is_empty() => with(DaReading::Untested),
+            Some(DaReading::Fails | DaReading::Behind) => working,
+            _ => BTreeSet::new(),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use baton_messages::cluster::{
     PrepareStop, StopRefused,
 };
 use baton_messages::da::DaStateChanged;
-use baton_messages::engine::{BlockExecuted, EngineHealthChanged, EngineWorked, Work};
+use baton_messages::engine::{BlockExecuted, EngineHealthChanged, EngineWorked};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::raft::{Applied, LeadershipChanged, LeaseChanged, RaftHealthChanged, TermApplied};
 use baton_messages::reason::Kind;
@@ -429,10 +429,9 @@ impl Handler<GetSupervisorView> for Supervisor {
     fn handle(&mut self, _: GetSupervisorView, _: &mut Context<Self>) -> Self::Result {
         let caretaker = self.unfit_since.is_some() && self.harm().is_grave() && self.plan.grant().is_none();
         let waits = self.plan.waiting_for().map(|halt| halt.to_string());
-        let work = self.work.filter(Work::is_overdue).map(|work| work.to_string());
         let pause = match self.plan.grant() {
-            Some(_) if self.lease_lapsed() => Some("no quorum acknowledges this leader".to_owned()),
-            Some(_) => waits.or(work).or_else(|| self.pause.clone()),
+            Some(_) if self.lease_lapsed() => self.delay(),
+            Some(_) => waits.or_else(|| self.delay()),
             None if self.closing => Some(Halt::Closing.to_string()),
             None => waits.map(|waits| match &self.waits_for {
                 Some(reasons) => format!("{waits}; no other member can take over: {reasons}"),
@@ -440,6 +439,7 @@ impl Handler<GetSupervisorView> for Supervisor {
             }),
         };
         let hand_over = self.hand_over.as_ref().map(|hand_over| hand_over.waits_for());
+        let unreadable = self.plan.grant().and(self.plan.texts(Kind::DaRead).first()).cloned();
         let silent = self.silence.is_on().then(|| self.plan.reasons().join("; "));
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
@@ -453,7 +453,7 @@ impl Handler<GetSupervisorView> for Supervisor {
             silent,
             hand_over,
             last_failover: self.timeline.last().cloned(),
-            da_trouble: self.da_trouble.clone(),
+            da_trouble: self.da_trouble.clone().or(unreadable),
         })
     }
 }

@@ -12,9 +12,6 @@ use super::peers::can_produce;
 use super::plan::part_of;
 use super::{MAX_REASON_BYTES, Supervisor};
 
-/// Number of stall limits after which a member that has stalled gets another turn, although no block has followed.
-const STALL_MEMORY_LIMITS: u32 = 10;
-
 impl Supervisor {
     /// Returns this member's reasons, with the warnings last.
     pub(super) fn reasons(&self) -> Vec<String> {
@@ -76,19 +73,6 @@ impl Supervisor {
             self.metrics.in_trouble(&kinds);
             self.exported = Some(kinds);
         }
-    }
-
-    /// Reports an earlier stall until the chain grows, so that a cause that stops every leader moves the lead only once
-    /// to each member.
-    pub(super) fn remember_stall(&mut self, ctx: &mut Context<Self>) {
-        let (tip, now, stalls) = (self.plan.tip(), self.now(), self.stall.is_in_trouble());
-        let memory = self.config.stalled_after * STALL_MEMORY_LIMITS;
-        self.stalled_at = match self.leads() {
-            Some(_) => stalls.then_some((tip, now)),
-            None => self.stalled_at.filter(|(height, at)| *height == tip && now < *at + memory),
-        };
-        let text = self.stalled_at.filter(|_| !stalls).map(|_| format!("it produced no block after {tip}"));
-        self.found(Kind::Stalled, text, ctx);
     }
 
     /// Drops what this node's last term has shown, because a new term tests it again.

@@ -138,6 +138,11 @@ impl StallWatch {
         self.due_since = None;
     }
 
+    /// Extends the time limit by a time that does not count.
+    pub(super) fn postpone(&mut self, by: Duration) {
+        self.due_since = self.due_since.map(|since| since + by);
+    }
+
     fn passed(&mut self, passed: bool) -> Change {
         (passed && std::mem::take(&mut self.in_trouble)).then_some(None)
     }

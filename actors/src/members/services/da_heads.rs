@@ -1,24 +1,20 @@
 //! Collects the DA height that each voter sees.
 //!
-//! The leader requests the heights only when its blocks do not reach the DA layer. A member whose version
+//! A member requests the heights only while it has trouble with the DA layer. A member whose version
 //! does not support the request is omitted from the result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::da::GetDaHead;
-use baton_messages::types::{DaHeight, MemberId};
+use baton_messages::types::{DaHeight, Member, MemberId};
 
 use super::Services;
 use crate::members::question;
 
 pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaHeight> {
     let shared = &services.cluster;
-    let (Some(view), mut voters) = (shared.view(), shared.others()) else { return BTreeMap::new() };
-    voters.retain(|it| {
-        view.membership_config.membership().voter_ids().any(|id| id == MemberId::of(it.storage))
-    });
-    let replies = shared.ask_all(voters, &question::da_head()).await;
+    let replies = shared.ask_all(other_voters(services), &question::da_head()).await;
     let mut heads: BTreeMap<_, _> =
         replies.filter_map(|(it, head)| Some((MemberId::of(it.storage), head?))).collect();
     // Query this node's DA height last. A DA outage that affects all members may end while the requests are
@@ -32,8 +28,16 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaHeight>
     heads
 }
 
-/// Serves another member's request for the DA height. Returns `None` if this node is already serving such a
-/// request.
+pub(super) fn other_voters(services: &Services) -> Vec<Member> {
+    let Some(view) = services.cluster.view() else { return vec![] };
+    let mut voters = services.cluster.others();
+    voters.retain(|member| {
+        view.membership_config.membership().voter_ids().any(|id| id == MemberId::of(member.storage))
+    });
+    voters
+}
+
+/// Serves another member's request for the DA height. Returns `None` if this node is serving too many.
 pub(crate) async fn answer(services: &Services) -> Option<DaHeight> {
     let _slot = services.load.da_queries.take()?;
     own(services).await

@@ -7,6 +7,7 @@ use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::archive::Archive;
 use baton_actors::archiver::{self, Archiver};
 use baton_actors::barrier::{Barrier, Reads};
+use baton_actors::da::Da;
 use baton_actors::da_meter::{self, DaMeter};
 use baton_actors::da_network::{self, Gate};
 use baton_actors::engine;
@@ -38,7 +39,7 @@ use super::ports::PoolPorts;
 use super::producers::Producers;
 use super::reads::PlannedBarrier;
 use super::replacing::report_executions;
-use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
+use super::start::{Builder, StartedEngine, context, start_blocking};
 use super::{
     Between, ClusterPorts, DaPorts, ExtraPorts, Extras, Links, Node, OnStart, P2pPorts, RaftPorts,
     SequencerEvents, SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
@@ -128,6 +129,10 @@ impl Wiring {
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let supervisor =
             supervisor.pacing(self.settings.executor.block_time, builder.store.clone(), port(&actors.raft));
+        let executor = &self.settings.executor;
+        let supervisor = supervisor
+            .with_schedule(executor.block_time, executor.lazy.then_some(executor.lazy_interval))
+            .with_da_readings(port(&actors.raft));
         let doubts = lookout.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
@@ -222,8 +227,10 @@ impl Wiring {
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => {
                 let headers = self.settings.da_submitter.header_namespace;
+                let reasons = gate_links.reasons.clone();
                 let layer = Gate::around(layer, builder.store.clone(), headers, Some(gate_links));
-                DaPorts::of(da_actor.insert(start_da(layer, &self.settings.da, &self.metrics.da)))
+                let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone());
+                DaPorts::of(da_actor.insert(da.with_reasons(reasons).start()))
             }
             None => DaPorts::of(&Absent.start()),
         });
@@ -682,6 +689,11 @@ impl Wiring {
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
         Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
             .with_settings((!witness).then(|| Arc::new(settings)))
+            .with_da_reads(
+                actors.da.get,
+                self.settings.da_submitter.header_namespace,
+                actors.inbox.map(|inbox| inbox.next),
+            )
             .serving_clock(self.parts.world)
             .with_third_vote(self.third_vote)
     }
