@@ -224,6 +224,16 @@ async fn sigterm_at_any_moment_exits_with_0() {
     }
 }
 
+#[tokio::test]
+async fn sighup_does_not_stop_the_node() {
+    let site = Site::new(&FAST).await;
+    let node = site.started().await;
+    let height = site.height().await;
+    node.signal(Signal::HUP);
+    site.until("further blocks", || async { site.height().await > height + 20 }).await;
+    assert_eq!(node.terminate().await, Some(0), "{}", site.tail());
+}
+
 /// The node logs to a pipe that nobody reads, as with a stalled log collector. Neither production nor
 /// shutdown may wait for the pipe.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

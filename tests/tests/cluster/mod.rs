@@ -23,6 +23,7 @@ mod handoff;
 mod hints;
 mod history;
 mod keys;
+mod links;
 mod log;
 mod membership;
 mod openraft;

@@ -4,6 +4,7 @@ mod calls;
 mod certificates;
 mod handshakes;
 mod strangers;
+mod transfers;
 mod wires;
 
 use std::path::Path;

@@ -1,5 +1,6 @@
 //! Tests of the network adapter with real swarms on the loopback interface.
 
+mod links;
 mod mesh;
 
 use std::collections::BTreeSet;

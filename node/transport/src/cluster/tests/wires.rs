@@ -9,6 +9,7 @@ use std::time::Duration;
 use baton_messages::sync::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use crate::cluster::net::{Listen, Net};
 
@@ -23,6 +24,8 @@ struct State {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<(DuplexStream, SocketAddr)>>,
     /// Whether the network is partitioned. Existing connections then stay open but deliver nothing.
     cut: watch::Sender<bool>,
+    /// Makes the open connections read and drop all data.
+    discard: CancellationToken,
     /// Bandwidth per connection and direction, in bytes per second. Zero means unlimited.
     rate: usize,
     dials: usize,
@@ -31,7 +34,13 @@ struct State {
 impl Wires {
     pub(super) fn new() -> Self {
         let cut = watch::Sender::new(false);
-        Self(Arc::new(Mutex::new(State { listeners: BTreeMap::new(), cut, rate: 0, dials: 0 })))
+        Self(Arc::new(Mutex::new(State {
+            listeners: BTreeMap::new(),
+            cut,
+            discard: CancellationToken::new(),
+            rate: 0,
+            dials: 0,
+        })))
     }
 
     /// Returns the network interface of the host at `address`.
@@ -50,6 +59,11 @@ impl Wires {
     /// Stops all traffic without closing any connection.
     pub(super) fn cut(&self) {
         self.0.lock().unwrap().cut.send_replace(true);
+    }
+
+    /// Makes the open connections drop all data, like a broken proxy. New connections work.
+    pub(super) fn discard(&self) {
+        std::mem::take(&mut self.0.lock().unwrap().discard).cancel();
     }
 
     /// Lets new connections work again. Connections from before the partition remain dead.
@@ -71,10 +85,10 @@ impl Net for Host {
 
     async fn connect(&self, address: &str) -> io::Result<(DuplexStream, SocketAddr)> {
         let to: SocketAddr = address.parse().map_err(io::Error::other)?;
-        let (listener, cut, rate) = {
+        let (listener, cut, discard, rate) = {
             let mut state = self.wires.0.lock().unwrap();
             state.dials += 1;
-            (state.listeners.get(&to).cloned(), state.cut.subscribe(), state.rate)
+            (state.listeners.get(&to).cloned(), state.cut.subscribe(), state.discard.clone(), state.rate)
         };
         if *cut.borrow() {
             std::future::pending::<()>().await;
@@ -84,8 +98,8 @@ impl Net for Host {
         let ((near, near_end), (far_end, far)) = (duplex(BUFFER), duplex(BUFFER));
         let (near_read, near_write) = split(near_end);
         let (far_read, far_write) = split(far_end);
-        tokio::spawn(pump(near_read, far_write, cut.clone(), rate));
-        tokio::spawn(pump(far_read, near_write, cut, rate));
+        tokio::spawn(pump(near_read, far_write, cut.clone(), discard.clone(), rate));
+        tokio::spawn(pump(far_read, near_write, cut, discard, rate));
         listener.send((far, self.address)).await.map_err(|_| refused())?;
         Ok((near, to))
     }
@@ -124,6 +138,7 @@ async fn pump(
     mut from: ReadHalf<DuplexStream>,
     mut to: WriteHalf<DuplexStream>,
     mut cut: watch::Receiver<bool>,
+    discard: CancellationToken,
     rate: usize,
 ) {
     let mut buffer = vec![0; 16 << 10];
@@ -137,6 +152,9 @@ async fn pump(
             let _ = to.shutdown().await;
             return;
         };
+        if discard.is_cancelled() {
+            continue;
+        }
         if rate > 0 {
             tokio::time::sleep(Duration::from_secs_f64(read as f64 / rate as f64)).await;
         }
