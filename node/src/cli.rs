@@ -119,7 +119,10 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             args.node = with_home(args.node);
             recover::run(&args)
         }
-        Command::Start(args) => run::run(start::prepare(&with_home(*args))?),
+        Command::Start(args) => {
+            ignore_hangup()?;
+            run::run(start::prepare(&with_home(*args))?)
+        }
         Command::Doctor(mut args) => {
             args.node = with_home(args.node);
             doctor::run(&args)
@@ -293,6 +296,7 @@ fn log_from_env() -> Result<(), ExitError> {
 }
 
 fn serve_da(args: DaArgs, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+    ignore_hangup()?;
     let flags = matches.subcommand_matches("da").expect("the command is `da`");
     let mode = dev_da::StrictConfig::from_arg_matches(flags).map_err(ExitError::usage)?;
     log_from_env()?;
@@ -308,6 +312,7 @@ fn run_signer(args: &SignerArgs) -> Result<(), ExitError> {
     if let Some(command) = &args.command {
         return signer_service::run(command);
     }
+    ignore_hangup()?;
     let (config, key) = signer_service::prepare(&args.serve)?;
     block_on(async {
         signer_service::serve(config, key, stop_signal()?).await?;
@@ -315,6 +320,13 @@ fn run_signer(args: &SignerArgs) -> Result<(), ExitError> {
         crate::exit::leave_soon(ExitCode::Clean);
         Ok(())
     })
+}
+
+/// Lets a server survive SIGHUP, which log rotation and certificate hooks send.
+fn ignore_hangup() -> Result<(), ExitError> {
+    // tokio's handler stays installed after its listener and its runtime are dropped.
+    let listener = this_thread()?.block_on(async { signal(SignalKind::hangup()) });
+    listener.map(drop).map_err(|error| ExitError::other(format!("cannot listen for signals: {error}")))
 }
 
 /// Returns a future that completes on SIGTERM or SIGINT.
