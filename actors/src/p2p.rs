@@ -151,6 +151,7 @@ impl P2p {
         parts: Parts,
     ) -> Self {
         let now = Instant::now();
+        let detects_stalls = parts.network.detects_stalls();
         Self {
             network: parts.network,
             events: Some(parts.events),
@@ -160,7 +161,7 @@ impl P2p {
             judge: Judge::new(reader.clone(), reader.genesis().proposer_address.clone()),
             library: ServedBlocks::new(reader.clone(), config.signer.clone()),
             announcer: Announcer::new(reader.clone(), config.tail),
-            fetches: Fetches::new(config.range, config.max_fetches, reader.chain_id()),
+            fetches: Fetches::new(config.range, config.max_fetches, reader.chain_id(), detects_stalls),
             snapshots: snapshots::Exchange::new(config.snapshots, reader),
             term: Term(0),
             judging: 0,

@@ -20,6 +20,7 @@ use baton_messages::p2p::{
 };
 use baton_messages::types::{DaHeight, Height};
 use baton_messages::wire::validate::{Invalid, Payload};
+use baton_ports::p2p::network::LONGEST_REPLY;
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -294,7 +295,7 @@ impl RoundTask {
     }
 
     async fn range(self, from: Height, count: u64) -> Result<Round, Error> {
-        let within = self.config.reply_within;
+        let within = self.config.reply_within + LONGEST_REPLY;
         let headers = self.links.headers.send(FetchHeaders { from, count }).timeout(within);
         let data = async {
             let data = self.links.data.as_ref()?;

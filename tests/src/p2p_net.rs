@@ -14,11 +14,12 @@ use baton_messages::p2p::{PeerId, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
+use baton_transport::p2p::DEAD_CONNECTION_TIMEOUT;
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The request handler of a scripted peer. It returns a delay and a response, or `None` to never respond.
 pub type Script = Box<
@@ -40,8 +41,8 @@ struct State {
     rng: StdRng,
     peers: BTreeMap<PeerId, Peer>,
     links: BTreeSet<(PeerId, PeerId)>,
-    /// Links that are open and deliver nothing.
-    silenced: BTreeSet<(PeerId, PeerId)>,
+    /// Links that are open and deliver nothing, with the time of their node's next command.
+    silenced: BTreeMap<(PeerId, PeerId), Option<Instant>>,
     /// Peers that can neither dial nor be dialled.
     isolated: BTreeSet<PeerId>,
     /// Nodes that have unsubscribed from gossip.
@@ -117,7 +118,7 @@ impl P2pNet {
             rng: StdRng::seed_from_u64(seed),
             peers: BTreeMap::new(),
             links: BTreeSet::new(),
-            silenced: BTreeSet::new(),
+            silenced: BTreeMap::new(),
             isolated: BTreeSet::new(),
             unsubscribed: BTreeSet::new(),
             gossip: BTreeMap::new(),
@@ -155,6 +156,7 @@ impl P2pNet {
         });
         tokio::task::spawn_local(async move {
             while let Some(command) = commands.recv().await {
+                net.close_dead_connections(&id);
                 net.handle_command(&id, command);
             }
         });
@@ -214,12 +216,33 @@ impl P2pNet {
     }
 
     /// Makes all open connections drop later gossip and requests without closing. New connections work.
+    ///
+    /// A node that uses such a connection closes it after the time that the real network's pings take.
     pub fn silence_connections(&self) {
-        self.with(|state| state.silenced.clone_from(&state.links));
+        self.with(|state| {
+            for link in &state.links {
+                state.silenced.entry(link.clone()).or_default();
+            }
+        });
     }
 
     fn is_silenced(&self, from: &PeerId, to: &PeerId) -> bool {
-        self.with(|state| state.silenced.contains(&(from.clone(), to.clone())))
+        self.with(|state| state.silenced.contains_key(&(from.clone(), to.clone())))
+    }
+
+    /// Closes a node's connections that have been silenced for too long.
+    fn close_dead_connections(&self, node: &PeerId) {
+        let mut dead = vec![];
+        self.with(|state| {
+            for ((_, peer), since) in state.silenced.iter_mut().filter(|((from, _), _)| from == node) {
+                if since.get_or_insert_with(Instant::now).elapsed() >= DEAD_CONNECTION_TIMEOUT {
+                    dead.push(peer.clone());
+                }
+            }
+        });
+        for peer in dead {
+            self.cut(node, &peer);
+        }
     }
 
     /// Connects two peers. Both announce that they serve the chain, and whether they subscribe to gossip.

@@ -66,6 +66,8 @@ pub(super) struct Fetches {
     config: range::Config,
     limit: usize,
     chain_id: String,
+    /// Whether the network adapter fails a reply that has stopped moving.
+    detects_stalls: bool,
     ids: RequestIds,
     next: JobId,
     jobs: BTreeMap<JobId, Job>,
@@ -99,11 +101,12 @@ struct Report {
 }
 
 impl Fetches {
-    pub(super) fn new(config: range::Config, limit: usize, chain_id: &str) -> Self {
+    pub(super) fn new(config: range::Config, limit: usize, chain_id: &str, detects_stalls: bool) -> Self {
         Self {
             config,
             limit,
             chain_id: chain_id.to_owned(),
+            detects_stalls,
             ids: RequestIds::default(),
             next: 0,
             jobs: BTreeMap::new(),
@@ -128,6 +131,7 @@ impl Fetches {
 
     fn range<T>(&self, from: Height, count: u64) -> Range<T> {
         Range::new(self.config, from, count.clamp(1, MAX_FETCH), Instant::now())
+            .with_stall_detection(self.detects_stalls)
     }
 
     pub(super) fn headers(&mut self, from: Height, count: u64, reply: Reply<Fetched<P2pSignedHeader>>) {

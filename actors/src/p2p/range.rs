@@ -16,7 +16,7 @@ use baton_messages::types::Height;
 pub use baton_ports::p2p::RangeLimits as Config;
 use tokio::time::Instant;
 
-use super::network::AskId;
+use super::network::{AskId, LONGEST_REPLY};
 
 /// The failure reason for a request that timed out.
 const LATE: &str = "no response in time";
@@ -69,6 +69,7 @@ pub struct Range<T> {
     bytes: usize,
     began: Instant,
     trouble: Option<String>,
+    detects_stalls: bool,
 }
 
 impl<T> Range<T> {
@@ -85,7 +86,29 @@ impl<T> Range<T> {
             next += left;
         }
         let (open, queried_peers) = (BTreeMap::new(), BTreeSet::new());
-        Self { config, pieces, open, queried_peers, bytes: 0, began: now, trouble: None }
+        Self {
+            config,
+            pieces,
+            open,
+            queried_peers,
+            bytes: 0,
+            began: now,
+            trouble: None,
+            detects_stalls: false,
+        }
+    }
+
+    /// Sets whether the network adapter fails a reply that has stopped moving.
+    pub(super) fn with_stall_detection(self, detects_stalls: bool) -> Self {
+        Self { detects_stalls, ..self }
+    }
+
+    /// Returns whether the timeouts are suspended, because the first item may still be arriving over a slow link.
+    /// A retry would take just as long.
+    fn awaits_first_item(&self, now: Instant) -> bool {
+        self.detects_stalls
+            && self.pieces.first().is_some_and(|piece| piece.items.is_empty())
+            && now < self.began + LONGEST_REPLY
     }
 
     /// Returns the requests to send now.
@@ -232,6 +255,9 @@ impl<T> Range<T> {
 
     /// Marks timed-out requests as failed, and returns them with their peers.
     pub fn expired(&mut self, now: Instant) -> Vec<(AskId, PeerId)> {
+        if self.awaits_first_item(now) {
+            return vec![];
+        }
         let within = self.config.answer_within;
         let late = self.open.iter().filter(|(_, open)| open.since + within <= now);
         let late: Vec<_> = late.map(|(id, open)| (*id, open.peer.clone())).collect();
@@ -249,7 +275,7 @@ impl<T> Range<T> {
     /// Returns whether the fetch is complete, has timed out, or can make no more progress.
     #[must_use]
     pub fn is_over(&self, now: Instant) -> bool {
-        if self.began + self.config.end_after <= now {
+        if self.began + self.config.end_after <= now && !self.awaits_first_item(now) {
             return true;
         }
         let first_gap = self.pieces.iter().position(|piece| piece.left > 0);
@@ -334,6 +360,18 @@ mod tests {
 
     fn spread(questions: &[Question]) -> Vec<(&str, u64, u64)> {
         questions.iter().map(|asked| (&*asked.peer.0, asked.from.0, asked.amount)).collect()
+    }
+
+    #[test]
+    fn only_the_first_item_may_outlast_the_timeouts() {
+        let (config, began) = (Config::default(), Instant::now());
+        let mut range = Range::new(config, Height(1), 2, began).with_stall_detection(true);
+        range.questions(&[(PeerId::from("slow"), 1)], began, || AskId(1));
+        let late = began + config.end_after;
+        assert!(range.expired(late).is_empty() && !range.is_over(late));
+        assert!(range.is_over(began + LONGEST_REPLY));
+        range.answered(AskId(1), vec![Arc::new(())], 1);
+        assert!(range.is_over(late));
     }
 
     #[test]

@@ -34,7 +34,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
-use super::network::{AskFailure, AskId, Command, Token};
+use super::network::{AskFailure, AskId, Command, LONGEST_REPLY, Token};
 use super::peers::PeerBehaviour;
 use super::{P2p, RequestIds, metrics};
 use crate::blocking::blocking;
@@ -341,7 +341,10 @@ impl Handler<AskPeer> for P2p {
         let AskPeer { peer, request } = message;
         let (reply, answer) = oneshot::channel();
         let id = self.snapshots.ids.next();
-        let within = self.snapshots.config.answer_within;
+        let mut within = self.snapshots.config.answer_within;
+        if self.network.detects_stalls() && !matches!(request, SnapshotRequest::Offers { .. }) {
+            within = within.max(LONGEST_REPLY);
+        }
         self.snapshots.in_flight.retain(|_, (_, _, reply)| !reply.is_closed());
         self.snapshots.in_flight.insert(id, (peer.clone(), request, reply));
         if !self.send_command(Command::AskSnapshot { id, peer, request }) {

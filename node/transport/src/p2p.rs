@@ -12,6 +12,7 @@ mod codec;
 mod gossip_budget;
 mod host;
 pub mod inquiry;
+mod moving;
 pub mod node_key;
 #[cfg(test)]
 mod recorder;
@@ -36,7 +37,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use behaviour::{Behaviour, services};
+use behaviour::{Behaviour, PING_INTERVAL, PING_TIMEOUT, services};
 use host::{COMMANDS, EVENTS, Handle, Host};
 
 use crate::inquiry::Responder;
@@ -60,6 +61,12 @@ pub struct P2p {
 
 /// Idle connection timeout. It is effectively infinite, because gossip can arrive at any time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Maximum time until a connection that delivers nothing is closed.
+///
+/// libp2p reports the second failed ping in a row. That one fails while it opens a stream, which may take 10 s.
+pub const DEAD_CONNECTION_TIMEOUT: Duration =
+    Duration::from_secs(2 * PING_INTERVAL.as_secs() + PING_TIMEOUT.as_secs() + 10);
 
 /// The parsed network configuration.
 #[derive(Clone, Debug)]

@@ -15,6 +15,9 @@ use bytes::Bytes;
 /// at least one item.
 pub const MAX_ANSWER: usize = 16 << 20;
 
+/// Maximum duration of a reply that keeps moving. Peers are not trusted, so progress alone is not enough.
+pub const LONGEST_REPLY: Duration = Duration::from_secs(120);
+
 /// Identifies an outgoing request while it is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AskId(pub u64);
@@ -32,6 +35,12 @@ pub trait Network: Send + 'static {
     ///
     /// Returns an error if the adapter is overloaded. The command then has no effect.
     fn tell(&mut self, command: Command) -> Result<(), Overloaded>;
+
+    /// Returns whether the adapter fails a request whose reply has stopped moving. The actor then waits up to
+    /// [`LONGEST_REPLY`] for a reply that it needs.
+    fn detects_stalls(&self) -> bool {
+        false
+    }
 }
 
 /// The adapter's command queue is full.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use baton_messages::p2p::Verdict;
 use baton_messages::wire::p2p::{KAD_PROTOCOL, MAX_PUBSUB_RPC, Service};
-use baton_ports::p2p::network::Token;
+use baton_ports::p2p::network::{LONGEST_REPLY, Token};
 use libp2p::gossipsub::{
     self, IdentTopic, IdentityTransform, MessageAcceptance, MessageAuthenticity, MessageId, ValidationMode,
     WhitelistSubscriptionFilter,
@@ -20,8 +20,9 @@ use libp2p::{StreamProtocol, allow_block_list, connection_limits, identify, kad,
 use super::codec::Codec;
 use super::{inquiry, snapshots};
 
-/// Timeout for inbound and outbound exchange requests.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Timeout for a ping. On a slow link, it waits behind the blocks in the socket buffer.
+pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of concurrent streams per exchange protocol and connection.
 const MAX_STREAMS: usize = 16;
 /// Size limit of the gossip reader, in bytes. It is larger than the largest message, because the reader's
@@ -121,7 +122,7 @@ pub(super) fn topic(service: Service, chain_id: &str) -> IdentTopic {
 
 fn exchange(service: Service, chain_id: &str) -> Result<request_response::Behaviour<Codec>, String> {
     let config = request_response::Config::default()
-        .with_request_timeout(REQUEST_TIMEOUT)
+        .with_request_timeout(LONGEST_REPLY)
         .with_max_concurrent_streams(MAX_STREAMS);
     let both_ways = request_response::ProtocolSupport::Full;
     Ok(request_response::Behaviour::with_codec(Codec, [(protocol(service, chain_id)?, both_ways)], config))
@@ -174,7 +175,9 @@ impl Behaviour {
             limits: connection_limits::Behaviour::new(limits),
             blocked: allow_block_list::Behaviour::default(),
             identify: identify::Behaviour::new(identify),
-            ping: ping::Behaviour::default(),
+            ping: ping::Behaviour::new(
+                ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),
+            ),
             gossip: gossip(chain_id, keypair, services)?,
             headers: exchange(Service::Headers, chain_id)?,
             data: Toggle::from(data),

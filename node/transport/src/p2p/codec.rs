@@ -3,6 +3,7 @@
 //! Requests, single frames and complete replies all have size limits. See `docs/reference/wire.md` for the format.
 
 use std::io;
+use std::time::Duration;
 
 use baton_messages::wire::exchange::{
     HeaderRequest, HeaderResponse, MAX_AMOUNT, MAX_MESSAGE, Status, split_frame,
@@ -12,7 +13,14 @@ use bytes::BytesMut;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
+use tokio::time::Instant;
 
+use super::moving::Moving;
+
+/// Maximum time without progress on a stream.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after which a reply ends with its next complete item. The actor requests the rest again.
+const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 /// Maximum size of a request, in bytes. A request holds only a hash or two numbers.
 const MAX_REQUEST: usize = 1024;
 /// Size of the read buffer, in bytes.
@@ -28,14 +36,14 @@ fn malformed(reason: impl ToString) -> io::Error {
 
 /// A reader of length-prefixed frames with a size limit.
 struct Frames<'a, T> {
-    stream: &'a mut T,
+    stream: Moving<'a, T>,
     received: BytesMut,
     limit: usize,
 }
 
 impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
     fn new(stream: &'a mut T, limit: usize) -> Self {
-        Self { stream, received: BytesMut::new(), limit }
+        Self { stream: Moving::new(stream, STALL_TIMEOUT), received: BytesMut::new(), limit }
     }
 
     /// Reads the next message. Returns `None` if the stream ends at a frame boundary.
@@ -93,6 +101,7 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
+        let began = Instant::now();
         let mut frames = Frames::new(io, MAX_MESSAGE);
         let (mut responses, mut bytes) = (vec![], 0);
         loop {
@@ -115,7 +124,7 @@ impl request_response::Codec for Codec {
             let response = HeaderResponse::decode(&message).map_err(malformed)?;
             let over = response.status != Status::Ok;
             responses.push(response);
-            if over {
+            if over || began.elapsed() >= PARTIAL_AFTER {
                 return Ok(responses);
             }
         }
@@ -146,6 +155,7 @@ impl request_response::Codec for Codec {
         if responses.is_empty() {
             return Err(io::Error::other("the question is not answered"));
         }
+        let mut io = Moving::new(io, STALL_TIMEOUT);
         for response in responses {
             io.write_all(&response.to_frame()).await?;
         }

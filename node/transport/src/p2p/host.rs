@@ -24,7 +24,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::request_response::{self, InboundRequestId, OutboundFailure, OutboundRequestId, ResponseChannel};
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, identify};
+use libp2p::{Multiaddr, PeerId, Swarm, identify, ping};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::mpsc;
@@ -74,6 +74,10 @@ pub(super) struct Handle(pub(super) mpsc::Sender<Command>);
 impl Network for Handle {
     fn tell(&mut self, command: Command) -> Result<(), Overloaded> {
         self.0.try_send(command).map_err(|_| Overloaded)
+    }
+
+    fn detects_stalls(&self) -> bool {
+        true
     }
 }
 
@@ -460,6 +464,13 @@ impl Host {
                 self.on_identify(peer_id, info);
             }
             BehaviourEvent::Kad(event) => self.on_dht_event(event),
+            // libp2p only reports the failure. While the connection is open, the peer is not dialled again.
+            BehaviourEvent::Ping(ping::Event { peer, connection, result: Err(error) })
+                if !matches!(error, ping::Failure::Unsupported) =>
+            {
+                debug!(%peer, %error, "a peer answers no pings: closing its connection");
+                self.swarm.close_connection(connection);
+            }
             BehaviourEvent::Limits(never) => match never {},
             BehaviourEvent::Blocked(never) => match never {},
             BehaviourEvent::Identify(_) | BehaviourEvent::Ping(_) => {}
@@ -605,6 +616,7 @@ fn failure(error: OutboundFailure) -> AskFailure {
     match error {
         OutboundFailure::UnsupportedProtocols => AskFailure::Unsupported,
         OutboundFailure::Timeout => AskFailure::Timeout,
+        OutboundFailure::Io(error) if error.kind() == io::ErrorKind::TimedOut => AskFailure::Timeout,
         OutboundFailure::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
             AskFailure::Malformed(error.to_string())
         }

@@ -10,12 +10,15 @@ use baton_messages::codec;
 use baton_messages::snapshot::{
     self, MAX_SNAPSHOT_ANSWER, MAX_SNAPSHOT_REQUEST, SnapshotAnswer, SnapshotRequest,
 };
+use baton_ports::p2p::network::LONGEST_REPLY;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use serde::de::DeserializeOwned;
 
-/// Request timeout, long enough to transfer a 1 MiB chunk at 0.5 Mbit/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+use super::moving::Moving;
+
+/// Maximum time without progress on a stream.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of concurrent streams per connection, inbound and outbound together.
 const MAX_STREAMS: usize = 8;
 
@@ -27,7 +30,7 @@ pub(super) fn behaviour(chain_id: &str) -> Result<Behaviour, String> {
     let protocol = StreamProtocol::try_from_owned(snapshot::protocol(chain_id));
     let protocol = protocol.map_err(|error| error.to_string())?;
     let config = request_response::Config::default()
-        .with_request_timeout(REQUEST_TIMEOUT)
+        .with_request_timeout(LONGEST_REPLY)
         .with_max_concurrent_streams(MAX_STREAMS);
     let both_ways = request_response::ProtocolSupport::Full;
     Ok(Behaviour::with_codec(Codec, [(protocol, both_ways)], config))
@@ -42,7 +45,7 @@ async fn read<T: DeserializeOwned>(
     max_bytes: usize,
 ) -> io::Result<T> {
     let mut bytes = vec![];
-    io.take(max_bytes as u64 + 1).read_to_end(&mut bytes).await?;
+    Moving::new(io, STALL_TIMEOUT).take(max_bytes as u64 + 1).read_to_end(&mut bytes).await?;
     let malformed = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
     match bytes.len() {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -92,6 +95,7 @@ impl request_response::Codec for Codec {
     where
         T: AsyncWrite + Unpin + Send,
     {
+        let mut io = Moving::new(io, STALL_TIMEOUT);
         io.write_all(&codec::encode(&answer)).await?;
         io.flush().await
     }
