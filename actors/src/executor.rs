@@ -13,6 +13,7 @@ mod budget;
 mod building;
 mod clock_check;
 mod lazy;
+mod link_budget;
 mod links;
 mod metering;
 mod metrics;
@@ -56,6 +57,7 @@ use crate::world::World;
 use backlog::Backlog;
 use budget::Budget;
 use building::BlockBuilder;
+use link_budget::LinkBudget;
 pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
 use phase::Phase;
@@ -191,6 +193,9 @@ pub struct Executor {
     /// A proposal with an unknown outcome. It is retried unchanged, never replaced by another block at that
     /// height.
     in_doubt: Option<Proposal>,
+    /// The time of the first proposal of the current block.
+    proposed_at: Instant,
+    link_budget: LinkBudget,
     phase: Phase,
     signatures: Signatures,
     /// The next block's *slot*: the time at which it is due. It advances by the block time, so the schedule
@@ -249,6 +254,7 @@ impl Executor {
         let max_bytes = config.max_bytes;
         Self {
             max_bytes,
+            link_budget: LinkBudget::new(config.block_time),
             budget: Budget::new(config.block_time),
             da_limit: None,
             unlimited_until: Instant::now(),
@@ -265,6 +271,7 @@ impl Executor {
             pause_log: LogThrottle::default(),
             signing_log: LogThrottle::default(),
             in_doubt: None,
+            proposed_at: Instant::now(),
             phase: Phase::Starting,
             signatures: Signatures::new(),
             slot: Instant::now(),
@@ -392,7 +399,7 @@ impl Executor {
             return self.begin_paused_round(&reason, ctx);
         }
         if let Some(proposal) = self.in_doubt.clone() {
-            return self.begin_proposal(proposal, ctx);
+            return self.repeat_proposal(proposal, ctx);
         }
         if let Some((reason, due)) = self.reason_to_wait() {
             // Do not report a short wait for the signer as a pause. Production simply runs at the signer's
@@ -415,6 +422,7 @@ impl Executor {
             config: self.config.clone(),
             max_bytes: self.max_bytes,
             budget: self.budget.get(),
+            link_bytes: self.reader.has_other_members().then(|| self.link_budget.get()),
             links: self.links.clone(),
             metrics: self.metrics.clone(),
             world: self.world.clone(),
@@ -517,6 +525,7 @@ impl Executor {
                     // Skip the slots that were missed during a pause.
                     self.slot = self.round_began;
                 }
+                self.proposed_at = Instant::now();
                 self.begin_proposal(proposal, ctx);
             }
             Ok(None) => {

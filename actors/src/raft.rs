@@ -39,7 +39,7 @@ mod transfer;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::rc::Rc;
+use std::rc::{self, Rc};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -226,6 +226,8 @@ pub struct Raft {
     appended: Option<Hash>,
     /// The last proposed block, unless its proposal has failed.
     proposed: Rc<RefCell<Option<Arc<Block>>>>,
+    /// The term of the last entry that adds to the shared queue, and a token that lives until it is decided.
+    adding: Option<(Term, rc::Weak<()>)>,
     proposing: Rc<Cell<bool>>,
     /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,
@@ -309,6 +311,7 @@ impl Raft {
             full: None,
             appended: None,
             proposed: Rc::default(),
+            adding: None,
             proposing: Rc::default(),
             settled: Rc::default(),
             held_records: held_records::HeldRecords::default(),

@@ -35,6 +35,7 @@ use baton_messages::relay::{Acknowledge, ProposeQueue};
 use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt, TxsProposed};
 use baton_messages::types::{Hash, Height, Place, Term};
 use baton_ports::gathering::{self, Gathering};
+use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::backend::StoreError;
 use baton_storage::{FIRST_SHARED, QueueStore, Reader};
 use rand::RngExt;
@@ -540,7 +541,8 @@ impl Sequencer {
                 debug!(txs = batch.txs.len(), again = batch.repeated, "forwarding");
                 let message =
                     ForwardTxs { leader: batch.leader, txs: batch.txs.clone(), checked: self.scanned };
-                let answer = forward.send(message).timeout(self.config.forward.reply_within);
+                let answer =
+                    forward.send(message).timeout(self.config.forward.reply_within + LONGEST_TRANSFER);
                 let done = answer
                     .into_actor(self)
                     .map(move |answer, this, ctx| this.end_forward(&batch, answer, ctx));

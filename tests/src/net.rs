@@ -14,6 +14,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use baton_actors::raft::transport::progress::unless_stalled;
 use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
 use baton_actors::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
@@ -574,9 +575,13 @@ impl Transport for Endpoint {
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
         let connection = self.net.wires.connection(&self.address, &to.address, class);
-        let round_trip = self.clone().round_trip(connection, to, class, request);
+        let round_trip = self.clone().round_trip(connection.clone(), to, class, request);
+        let wires = self.net.wires.clone();
         Box::pin(async move {
-            tokio::time::timeout(within, round_trip).await.unwrap_or(Err(CallError::TimedOut(within)))
+            let last_progress = || wires.last_progress(&connection).filter(|_| class != Class::Urgent);
+            unless_stalled(within, last_progress, round_trip)
+                .await
+                .unwrap_or(Err(CallError::TimedOut(within)))
         })
     }
 

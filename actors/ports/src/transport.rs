@@ -4,6 +4,8 @@
 //! The TCP implementation is in `node/transport/src/cluster`. Simulations run the same implementation over a
 //! simulated network.
 
+pub mod progress;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,8 +101,8 @@ impl CallError {
 
 /// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
 ///
-/// Callers add this time to their timeouts, so that a large block can arrive in time. A block that times out
-/// on every attempt prevents the commit of all later entries.
+/// Callers add this time to their timeouts, for the receiver's disk, and for a member or a transport that
+/// reports no [progress].
 #[must_use]
 pub fn transfer_time(bytes: usize) -> Duration {
     let units = u64::try_from(bytes >> 16).unwrap_or(u64::MAX);
@@ -123,6 +125,9 @@ pub trait Transport: Send + Sync + 'static {
     ///
     /// The call is refused if the remote storage UUID differs from `to.storage`. During joining and bootstrap
     /// only the address is known, and `to.storage` is nil. Any node of the same chain may then reply.
+    ///
+    /// Except in [`Class::Urgent`], `within` should count from the last [progress] of a slow frame on the call's
+    /// connection. A caller with a fixed deadline drops the future.
     fn call(
         &self,
         to: Member,

@@ -42,6 +42,16 @@ impl Executor {
         }));
     }
 
+    /// Resolves a proposal with an unknown outcome.
+    pub(super) fn repeat_proposal(&mut self, proposal: Proposal, ctx: &mut Context<Self>) {
+        // If slow links have delayed the commit, a second entry with the same transactions would time out too.
+        if !proposal.block.txs().is_empty() && self.reader.tip().hash == proposal.block.hash() {
+            self.backlog = proposal.backlog;
+            return self.committed(&proposal.block, ctx);
+        }
+        self.begin_proposal(proposal, ctx);
+    }
+
     fn end_proposal(
         &mut self,
         proposal: &Proposal,
@@ -100,6 +110,7 @@ impl Executor {
         self.phase.enter(Phase::Executing);
         self.in_doubt = None;
         self.last_block_at = Some(self.round_began);
+        self.link_budget.committed(block.tx_bytes(), self.proposed_at.elapsed());
         self.count(block);
         self.trace_roots(block);
         self.signatures.committed_to = block.height();

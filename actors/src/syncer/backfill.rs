@@ -12,6 +12,7 @@ use baton_messages::chain::{Block, Signer};
 use baton_messages::cluster::{FetchBlocks, FetchError, FetchedBlock};
 use baton_messages::signer::SignAgain;
 use baton_messages::types::{Hash, Height};
+use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError, verdict};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -29,7 +30,7 @@ use crate::log_throttle::LogThrottle;
 pub struct Config {
     /// Maximum size of the blocks in one reply, in bytes.
     pub max_bytes: usize,
-    /// Timeout for each request.
+    /// Timeout for each request, without the time of a slow transfer.
     pub reply_within: Duration,
     /// Initial backoff after a failure. It doubles with each consecutive failure, up to `longest_pause`.
     pub first_pause: Duration,
@@ -42,8 +43,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             max_bytes: 1 << 20,
-            // Long enough to time out on one or two unresponsive members and still fetch the largest block at
-            // 4 MiB/s.
+            // Long enough to time out on one or two unresponsive members.
             reply_within: Duration::from_secs(60),
             first_pause: Duration::from_millis(100),
             longest_pause: Duration::from_secs(5),
@@ -297,7 +297,7 @@ async fn fill(
 ) -> Result<usize, Error> {
     let Some((from, hash)) = reader.missing()? else { return Ok(0) };
     let request = FetchBlocks { from, hash, max_bytes: config.max_bytes, down_to, attempt };
-    let mut blocks = source.fetch.send(request).timeout(config.reply_within).await??;
+    let mut blocks = source.fetch.send(request).timeout(config.reply_within + LONGEST_TRANSFER).await??;
     let above = reader.block(from.next())?;
     blocks.truncate(linked(&blocks, (from, hash), down_to, above));
     if blocks.is_empty() {

@@ -18,6 +18,7 @@ use baton_messages::cluster::{FetchBlocks, FetchError};
 use baton_messages::command::HeaderSignature;
 use baton_messages::signer::{SignAgain, SignError};
 use baton_messages::types::{Hash, Height};
+use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::{BackfillError, Reader, StoreError};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -205,7 +206,7 @@ impl RepairTask {
         let Self { height, hash, .. } = *self;
         for attempt in 0..MEMBERS {
             let request = FetchBlocks { from: height, hash, max_bytes: 1, down_to: height, attempt };
-            let blocks = self.source.fetch.send(request).timeout(self.within).await??;
+            let blocks = self.source.fetch.send(request).timeout(self.within + LONGEST_TRANSFER).await??;
             let given = blocks.into_iter().find(|given| given.block.hash() == hash);
             let signature = given.and_then(|given| {
                 given.signature.filter(|it| fits(&self.source, &self.reader, given.block.header(), it))

@@ -25,6 +25,7 @@ use baton_messages::snapshot::{
     SnapshotRefused,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::snapshots::SnapshotError;
 use baton_storage::{Base, Completion, Reader, Snapshots, Writer};
 use futures::future::join_all;
@@ -464,7 +465,8 @@ impl Step {
         attempt: u32,
     ) -> Result<bytes::Bytes, Error> {
         let wanted = FetchChunk { height, index, hash, attempt };
-        let chunk = self.source.fetch.send(wanted).timeout(self.source.config.reply_within).await??;
+        let within = self.source.config.reply_within + LONGEST_TRANSFER;
+        let chunk = self.source.fetch.send(wanted).timeout(within).await??;
         let (snapshots, kept) = (self.source.snapshots.clone(), chunk.clone());
         let kept = blocking(self.source.completion, move || snapshots.keep_chunk(height, index, &kept)).await;
         kept.map_err(SnapshotError::from)?;

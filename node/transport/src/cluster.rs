@@ -28,6 +28,7 @@ pub mod limits;
 mod link;
 pub mod metrics;
 pub mod net;
+mod progress;
 pub mod refusals;
 pub mod security;
 mod slots;
@@ -371,9 +372,7 @@ impl<N: Net> Transport for Cluster<N> {
             let mut dropped = DroppedCallCounter { metrics: metrics.clone(), class, ended: false };
             let started = Instant::now();
             let result = match link {
-                Ok(link) => tokio::time::timeout(within, link.call(request, started + within))
-                    .await
-                    .unwrap_or(Err(CallError::TimedOut(within))),
+                Ok(link) => link.call(request, within).await,
                 Err(error) => Err(error),
             };
             dropped.ended = true;

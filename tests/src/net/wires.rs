@@ -11,6 +11,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use baton_actors::raft::transport::Class;
+use baton_actors::raft::transport::progress::PROGRESS_INTERVAL;
 use baton_transport::cluster::Limits;
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +51,10 @@ struct Pipe {
     delivered: u64,
     /// The ends of the undelivered frames.
     ends: VecDeque<u64>,
+    /// The time for which the first undelivered frame has been arriving.
+    arriving_for: Duration,
+    /// The last time at which a slow frame moved.
+    progressed: Option<Instant>,
 }
 
 impl Pipe {
@@ -57,8 +62,14 @@ impl Pipe {
         self.ends.back().map_or(0, |end| end - self.delivered)
     }
 
-    fn deliver(&mut self, bytes: u64) {
+    fn deliver(&mut self, bytes: u64, elapsed: Duration) {
         self.delivered += bytes;
+        self.arriving_for += elapsed;
+        if self.ends.front().is_some_and(|end| *end <= self.delivered) {
+            self.arriving_for = Duration::ZERO;
+        } else if self.arriving_for >= PROGRESS_INTERVAL {
+            self.progressed = Some(Instant::now());
+        }
         self.ends.retain(|end| *end > self.delivered);
     }
 }
@@ -102,7 +113,7 @@ impl State {
             pipes.sort_by_key(|pipe| pipe.backlog());
             for (sharing, pipe) in (1..=pipes.len() as u64).rev().zip(pipes) {
                 let bytes = pipe.backlog().min(left / sharing);
-                pipe.deliver(bytes);
+                pipe.deliver(bytes, elapsed);
                 left -= bytes;
             }
         }
@@ -167,6 +178,13 @@ impl Wires {
         let closes_at = state.closes_at(connection)?;
         *closes_at = (*closes_at).min(Instant::now() + Limits::default().of(connection.route.2).silence);
         Some(*closes_at)
+    }
+
+    /// Returns the last time at which a slow frame moved on the connection.
+    pub(super) fn last_progress(&self, connection: &Connection) -> Option<Instant> {
+        let state = self.state();
+        let progressed = |direction| state.pipes.get(&(connection.clone(), direction))?.progressed;
+        progressed(Direction::Request).max(progressed(Direction::Reply))
     }
 
     /// Waits until the connection takes another call.

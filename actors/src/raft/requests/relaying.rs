@@ -1,5 +1,7 @@
 //! Carries clients' posts to the leader, and writes the leader's changes of the shared queue to the log.
 
+use std::rc::Rc;
+
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verdict};
 use baton_messages::raft::ProposeError;
@@ -23,9 +25,15 @@ impl Handler<ProposeQueue> for Raft {
 
     fn handle(&mut self, message: ProposeQueue, ctx: &mut Context<Self>) -> Self::Result {
         self.held_records.on_queue_entry(ctx);
-        let written =
-            self.check_queue_entry(message).map(|(term, entry)| self.write(term, Command::Queue(entry)));
+        let undecided = Rc::new(());
+        let written = self.check_queue_entry(message).map(|(term, entry)| {
+            if !entry.added.is_empty() {
+                self.adding = Some((term, Rc::downgrade(&undecided)));
+            }
+            self.write(term, Command::Queue(entry))
+        });
         Box::pin(async move {
+            let _undecided = undecided;
             match written?.await? {
                 (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),
                 (_, Verdict::Committed(_) | Verdict::Recorded | Verdict::Internal) => Ok(()),
@@ -45,6 +53,14 @@ impl Raft {
         }
         if let Some(names) = &self.full {
             return Err(ProposeError::NoRoom(names.clone()));
+        }
+        // The sequencer proposes again after a timeout. On a slow link, its entries would pile up ahead of the blocks.
+        if self
+            .adding
+            .as_ref()
+            .is_some_and(|(earlier, undecided)| *earlier == term && undecided.strong_count() > 0)
+        {
+            return Err(ProposeError::NoQuorum);
         }
         if let Some(block) = self.proposed.borrow().as_ref().filter(|block| block.height() == checked.next())
         {
@@ -79,7 +95,10 @@ pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admit
     if !is_supported && shared.reported_version(leader) < Some(SHARED_VERSION) {
         return Err(no_leader(ACTIVATING));
     }
-    shared.ask_leader(Some(leader), &question::admit(posts)).await.map_err(|error| match error {
+    // Progress does not extend this call. Its clients stop waiting, and abandoned batches would fill a slow link.
+    let (question, within) = (question::admit(posts), shared.times.request_timeout);
+    let reply = timeout(within, shared.ask_leader(Some(leader), &question)).await;
+    reply.map_err(|_| no_leader(CallError::TimedOut(within)))?.map_err(|error| match error {
         LeaderError::Call(_, CallError::TooLarge { bytes, limit }) => RelayError::TooLarge { bytes, limit },
         error => no_leader(error),
     })?

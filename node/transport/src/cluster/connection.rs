@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_ports::transport::progress::unless_stalled;
 use baton_ports::transport::{Caller, Class};
 use bytes::Bytes;
 use prometheus_client::metrics::counter::Counter;
@@ -115,20 +116,26 @@ pub(super) struct Liveness(Mutex<Activity>);
 struct Activity {
     /// The time of the last received byte.
     last_received: Instant,
+    /// The time of the last written byte.
+    last_sent: Instant,
     /// The time at which this node began to wait for a reply, or `None` if it is not waiting. Sending a call
-    /// or ping starts the wait, and receiving any byte ends it. While a large frame is being sent, each
-    /// successful write restarts the wait.
+    /// or ping starts the wait, and receiving any byte ends it. Each successful write of a large frame
+    /// restarts the wait, unless an earlier frame began it.
     awaiting_since: Option<Instant>,
     /// Whether a large frame is being sent.
     large: bool,
+    /// Whether the wait began before the frame that is being sent.
+    awaits_earlier: bool,
 }
 
 impl Liveness {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self(Mutex::new(Activity {
             last_received: Instant::now(),
+            last_sent: Instant::now(),
             awaiting_since: None,
             large: false,
+            awaits_earlier: false,
         })))
     }
 
@@ -141,21 +148,30 @@ impl Liveness {
         let mut activity = self.activity();
         activity.last_received = Instant::now();
         activity.awaiting_since = None;
+        activity.awaits_earlier = false;
     }
 
     /// Records that bytes were written, and restarts the wait for a reply if they belong to a large frame.
     ///
-    /// Progress on a large frame proves that the peer is reading. Writing a small frame proves nothing,
-    /// because it fits into the socket buffer even if the peer is dead.
+    /// Progress on a large frame suggests that the peer is reading. Writing a small frame proves nothing,
+    /// because it fits into the socket buffer even if the peer is dead. Retries prove nothing either: a broken
+    /// proxy can discard any number of them.
     fn sent(&self) {
         let mut activity = self.activity();
-        if activity.large {
-            activity.awaiting_since = Some(Instant::now());
+        activity.last_sent = Instant::now();
+        if activity.large && !activity.awaits_earlier {
+            activity.awaiting_since = Some(activity.last_sent);
         }
     }
 
     fn start_frame(&self, bytes: usize) {
-        self.activity().large = bytes > LARGE_BODY_BYTES;
+        let mut activity = self.activity();
+        activity.large = bytes > LARGE_BODY_BYTES;
+        activity.awaits_earlier = activity.awaiting_since.is_some();
+    }
+
+    pub(super) fn last_sent(&self) -> Instant {
+        self.activity().last_sent
     }
 
     /// Starts the reply timer, unless it is already running.
@@ -183,8 +199,8 @@ pub(super) enum Item<Hold> {
     Call {
         /// The call id.
         id: u64,
-        /// The time at which the call expires.
-        deadline: Instant,
+        /// The call's timeout.
+        within: Duration,
         /// The encoded request.
         body: Bytes,
     },
@@ -206,7 +222,7 @@ pub(super) struct WriteFailure {
 
 /// Writes queued items until the channel closes, then shuts the stream down and returns `None`.
 ///
-/// Returns a `WriteFailure` if a write fails, or if writing one frame takes longer than `stall`.
+/// Returns a `WriteFailure` if a write fails, or if a frame makes no progress for `stall`.
 pub(super) async fn write_all<Hold>(
     mut writer: Writer,
     mut items: mpsc::Receiver<Item<Hold>>,
@@ -217,13 +233,12 @@ pub(super) async fn write_all<Hold>(
     while let Some(item) = items.recv().await {
         let (frame, _hold) = match item {
             Item::Frame(frame, hold) => (frame, hold),
-            Item::Call { id, deadline, body } => {
-                let left = deadline.saturating_duration_since(Instant::now());
-                if left.is_zero() || !is_wanted(id) {
+            Item::Call { id, within, body } => {
+                if !is_wanted(id) {
                     continue;
                 }
-                // Round up, so that the peer still handles a call with less than 1 ms left.
-                let within = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).saturating_add(1);
+                // Round up, so that the peer still handles a call with a timeout below 1 ms.
+                let within = u32::try_from(within.as_millis()).unwrap_or(u32::MAX).saturating_add(1);
                 (Frame::Call { id, within, body }, None)
             }
         };
@@ -232,16 +247,16 @@ pub(super) async fn write_all<Hold>(
         if matches!(frame, Frame::Call { .. } | Frame::Ping) {
             liveness.expect_reply();
         }
-        let written = tokio::time::timeout(stall, frame.write(&mut writer)).await;
+        let written = unless_stalled(stall, || Some(liveness.last_sent()), frame.write(&mut writer)).await;
         liveness.start_frame(0);
         match written {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => {
+            Some(Ok(())) => {}
+            Some(Err(error)) => {
                 let reason = format!("the connection broke: {error}");
                 return Some(WriteFailure { reason, closed_by_peer: true });
             }
-            Err(_) => {
-                let reason = format!("a frame could not be sent within {stall:?}");
+            None => {
+                let reason = format!("sending a frame made no progress for {stall:?}");
                 return Some(WriteFailure { reason, closed_by_peer: false });
             }
         }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use baton_messages::types::Member;
 use baton_ports::transport::{CallError, Caller, Class};
-use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tracing::debug;
@@ -25,6 +24,7 @@ use crate::cluster::limits::ClassLimits;
 use crate::cluster::link::{Pending, Request, describe};
 use crate::cluster::metrics::{By, Metrics};
 use crate::cluster::net::Net;
+use crate::cluster::progress::{Arrival, Progress};
 use crate::cluster::refusals::PeerInfo;
 
 /// Extra capacity of the write queue for control frames.
@@ -41,6 +41,7 @@ pub(super) struct Dialler<N: Net> {
     pub(super) class: Class,
     pub(super) limits: ClassLimits,
     pub(super) pending: Pending,
+    pub(super) progress: Progress,
 }
 
 /// Reserves space in the write queue, then receives the next call. Until there is space, calls stay in
@@ -215,6 +216,7 @@ impl<N: Net> Dialler<N> {
         let mut tick = tokio::time::interval((self.limits.silence / 4).max(Duration::from_millis(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut received_frame, mut on_purpose) = (false, false);
+        let mut arrival = Arrival::default();
         let mut called = Instant::now();
         if let Ok(room) = out.try_reserve() {
             self.begin(first, room);
@@ -228,7 +230,7 @@ impl<N: Net> Dialler<N> {
                     on_purpose = refusal.is_none();
                     break (reason.to_owned(), refusal);
                 }
-                frame = reader.next() => {
+                frame = arrival.next(&mut reader, || self.progress.record()) => {
                     let frame = match frame {
                         Some(Ok(frame)) => frame,
                         Some(Err(error)) => match Failure::from(error) {
@@ -294,7 +296,9 @@ impl<N: Net> Dialler<N> {
                         on_purpose = true;
                         break (IDLE.to_owned(), None);
                     }
-                    if silence >= self.limits.silence / 2 || liveness.idle_time() >= self.shared.limits.idle {
+                    // The peer closes a connection on which it receives nothing, even during a long reply.
+                    let idle = liveness.idle_time().max(liveness.last_sent().elapsed());
+                    if silence >= self.limits.silence / 2 || idle >= self.shared.limits.idle {
                         let _ = out.try_send(Item::bare(Frame::Ping));
                     }
                 }
@@ -324,12 +328,12 @@ impl<N: Net> Dialler<N> {
 
     /// Registers a call as pending and queues it for writing, unless the caller has cancelled it.
     fn begin(&self, request: Request, room: mpsc::Permit<'_, Item<()>>) {
-        let Request { id, body, deadline, waiting } = request;
+        let Request { id, body, within, waiting } = request;
         if waiting.answer.is_closed() {
             return;
         }
         self.pending.lock().insert(id, waiting);
-        room.send(Item::Call { id, deadline, body });
+        room.send(Item::Call { id, within, body });
     }
 
     fn handle_frame(&self, frame: Frame, peer: &mut Caller) -> Result<(), (By, Refusal)> {
@@ -337,6 +341,9 @@ impl<N: Net> Dialler<N> {
             Frame::Answer { id, body } => {
                 if let Some(waiting) = self.pending.take(id) {
                     let _ = waiting.answer.send(Ok((peer.clone(), body)));
+                } else {
+                    // A receipt, or the reply to an abandoned call that was ahead of the pending ones.
+                    self.progress.record();
                 }
             }
             Frame::Denied { id, reason } => {

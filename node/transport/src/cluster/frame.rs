@@ -40,7 +40,7 @@ pub enum Frame {
     Call {
         /// The call id, unique on this connection.
         id: u64,
-        /// The remaining timeout of the call, in milliseconds.
+        /// The time for the reply once the request has arrived, in milliseconds.
         within: u32,
         /// The encoded request.
         body: Bytes,

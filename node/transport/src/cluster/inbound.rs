@@ -22,6 +22,7 @@ use crate::cluster::inquiry;
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::{By, GaugeGuard, Metrics};
 use crate::cluster::net::{Listen, Net};
+use crate::cluster::progress::{Arrival, receipt};
 use crate::cluster::refusals::PeerInfo;
 use crate::cluster::slots::{InboundSlot, InboundSlots};
 
@@ -148,7 +149,11 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
     let mut cluster = gate.cluster_since(announced_cluster);
     let mut tick = tokio::time::interval(limits.idle.max(Duration::from_millis(1)));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut arrival = Arrival::default();
     let refusal = loop {
+        let send_receipt = || {
+            let _ = out.try_send(Item::bare(receipt()));
+        };
         let frame = tokio::select! {
             biased;
             () = admission.ended.cancelled() => break admission.refusal(),
@@ -158,7 +163,7 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
                 }
                 break None;
             }
-            frame = reader.next() => frame,
+            frame = arrival.next(&mut reader, send_receipt) => frame,
             Ok(()) = cluster.changed() => {
                 let known = *cluster.borrow_and_update();
                 if let Some(known) = known {

@@ -48,7 +48,7 @@ pub struct Limits {
     /// Idle time after which the dialling node sends a ping. The accepting node closes the connection after
     /// three such periods without any data.
     pub idle: Duration,
-    /// Timeout for writing one frame. The connection is closed when it expires.
+    /// Maximum time without progress in writing a frame. The connection is closed when it expires.
     pub stall: Duration,
     /// Time without calls after which a link and its connection are dropped.
     pub forget: Duration,

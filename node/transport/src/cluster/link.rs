@@ -4,19 +4,21 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
+use baton_ports::transport::progress::unless_stalled;
 use baton_ports::transport::{CallError, Caller, Class};
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::Instant;
 
 use crate::cluster::TransportState;
 use crate::cluster::dialler::Dialler;
 use crate::cluster::limits::ClassLimits;
 use crate::cluster::metrics::{GaugeGuard, Metrics};
 use crate::cluster::net::Net;
+use crate::cluster::progress::Progress;
 
 type Answer = Result<(Caller, Bytes), CallError>;
 
@@ -31,7 +33,7 @@ struct CallSlot {
 pub(super) struct Request {
     pub(super) id: u64,
     pub(super) body: Bytes,
-    pub(super) deadline: Instant,
+    pub(super) within: Duration,
     pub(super) waiting: PendingCall,
 }
 
@@ -94,6 +96,7 @@ pub(super) struct Link {
     places: Arc<Semaphore>,
     queue: Arc<Semaphore>,
     pending: Pending,
+    progress: Progress,
     next: Arc<AtomicU64>,
     metrics: Metrics,
 }
@@ -114,10 +117,18 @@ impl Link {
             places: Arc::new(Semaphore::new(limits.in_flight)),
             queue: Arc::new(Semaphore::new(limits.waiting)),
             pending: pending.clone(),
+            progress: Progress::default(),
             next: Arc::default(),
             metrics: shared.gate.metrics.clone(),
         };
-        let dialler = Dialler { shared: shared.clone(), member, class, limits, pending };
+        let dialler = Dialler {
+            shared: shared.clone(),
+            member,
+            class,
+            limits,
+            pending,
+            progress: link.progress.clone(),
+        };
         shared.runtime.spawn(dialler.run(received));
         link
     }
@@ -127,13 +138,19 @@ impl Link {
         self.requests.is_closed()
     }
 
-    /// Sends a call and waits for the reply. The caller must enforce `deadline` by dropping the future.
-    pub(super) async fn call(&self, body: Bytes, deadline: Instant) -> Answer {
+    /// Sends a call and waits for the reply. The progress of any frame counts, because the call may be behind it.
+    pub(super) async fn call(&self, body: Bytes, within: Duration) -> Answer {
+        let last_progress = || self.progress.last().filter(|_| self.class != Class::Urgent);
+        let answer = unless_stalled(within, last_progress, self.round_trip(body, within)).await;
+        answer.unwrap_or(Err(CallError::TimedOut(within)))
+    }
+
+    async fn round_trip(&self, body: Bytes, within: Duration) -> Answer {
         let place = self.place().await?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let _cancel_guard = CancelGuard { pending: self.pending.clone(), id };
-        let request = Request { id, body, deadline, waiting: PendingCall { answer, _place: place } };
+        let request = Request { id, body, within, waiting: PendingCall { answer, _place: place } };
         let gone = || CallError::Unreachable(format!("the connection to {} was closed", self.name));
         self.requests.send(request).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())?
