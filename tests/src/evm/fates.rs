@@ -92,6 +92,14 @@ fn outbids(new: &PendingTx, old: &PendingTx) -> bool {
     is_raised(new.max_fee, old.max_fee) && is_raised(new.tip, old.tip)
 }
 
+/// Returns whether a fate names a size limit of blocks that the transaction exceeds.
+fn is_oversized(tx: &PendingTx, fate: &Fate) -> bool {
+    let reason = fate.to_string();
+    let limit =
+        reason.split_once("block.max_bytes is now ").and_then(|(_, limit)| limit.parse::<usize>().ok());
+    limit.is_some_and(|limit| tx.raw.encoded_len() > limit)
+}
+
 /// The observations of all pools.
 pub(super) struct Fates {
     config: Config,
@@ -269,7 +277,7 @@ impl Fates {
         }
         let is_repeated = !self.justified.insert((hash, fate.to_string())) && self.is_shared;
         let objection = || self.refutes(node, tx, fate, now).or_else(|| self.protects(node, tx, fate));
-        let objection = if is_repeated { None } else { objection() };
+        let objection = if is_repeated || is_oversized(tx, fate) { None } else { objection() };
         assert!(
             objection.is_none(),
             "P3: n{node} dropped {hash} (nonce {} of {}) as {fate:?}, but {}",
