@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::command::Lane;
-use baton_messages::da_limit::{DaLimit, DaLimitChanged, GetDaLimit};
+use baton_messages::da_limit::{DaLimit, DaLimitChanged, GetDaLimit, GetHeldBytes};
 use baton_messages::raft::Applied;
 use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::sequencer::GetQueueView;
-use baton_messages::types::{Height, Timestamp};
+use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::{Reader, Submitting};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
@@ -25,7 +25,7 @@ use rule::{Bounds, Rule};
 const SCAN_BLOCKS: usize = 256;
 const SCAN_BYTES: usize = 8 << 20;
 
-/// Interval of reports while there is a limit.
+/// Interval of reports while there is a limit, and minimum interval between readings of the queue.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 const WARNING: &str = "the DA layer limits blocks, because users send more bytes than it takes";
@@ -92,7 +92,11 @@ pub struct DaMeter {
     counted: Height,
     /// Whether a limit has been reported, and the next report is scheduled.
     is_reporting: bool,
-    awaits_queue: bool,
+    /// The earliest time for the next reading of the queue. `None` during a reading.
+    next_queue_reading: Option<Instant>,
+    held_bytes: Option<Recipient<GetHeldBytes>>,
+    /// The DA height at which the last observed submission began.
+    announced: Option<DaHeight>,
 }
 
 impl DaMeter {
@@ -109,8 +113,16 @@ impl DaMeter {
             began,
             counted,
             is_reporting: false,
-            awaits_queue: false,
+            next_queue_reading: Some(began),
+            held_bytes: None,
+            announced: None,
         }
+    }
+
+    /// Keeps transactions that cannot run from counting as demand.
+    #[must_use]
+    pub fn with_held_bytes(self, held_bytes: Recipient<GetHeldBytes>) -> Self {
+        Self { held_bytes: Some(held_bytes), ..self }
     }
 
     fn is_submitting(&self) -> bool {
@@ -140,7 +152,10 @@ impl DaMeter {
             }
         }
         self.rule.posted(done.0);
-        if self.is_submitting() {
+        if let Submitting::Since(since) = self.reader.da_notes(Lane::Data).submitting {
+            if self.announced.replace(since) != Some(since) {
+                self.rule.resubmitting();
+            }
             self.rule.submitting();
         }
     }
@@ -160,7 +175,10 @@ impl DaMeter {
         self.read_log();
         let budget = self.rule.decide()?;
         // The cast turns a debt into zero.
-        Some(DaLimit::new(budget.da_rate.ceil() as usize, budget.assured as usize, budget.credit as usize))
+        let mut limit =
+            DaLimit::new(budget.da_rate.ceil() as usize, budget.assured as usize, budget.credit as usize);
+        limit.submission_bytes = budget.submission_bytes as usize;
+        Some(limit)
     }
 
     fn review(&mut self, ctx: &mut Context<Self>) -> Option<DaLimit> {
@@ -170,14 +188,23 @@ impl DaMeter {
             self.links.reasons.do_send(Kind::DaLimit.found([WARNING.to_owned()]));
             self.report(ctx);
         }
-        if self.rule.needs_queue() && !std::mem::replace(&mut self.awaits_queue, true) {
-            let view = self.links.queue_view.send(GetQueueView).timeout(self.config.reply_within);
-            ctx.spawn(view.into_actor(self).map(|view, this, _| {
-                this.awaits_queue = false;
-                this.rule.queued(view.map_or(0.0, |view| view.bytes as f64));
-            }));
-        }
+        self.begin_queue_reading(self.held_bytes.clone(), ctx);
         limit
+    }
+
+    /// Passes the queue's bytes, less the held ones, to the rule if it needs them.
+    fn begin_queue_reading(&mut self, held: Option<Recipient<GetHeldBytes>>, ctx: &mut Context<Self>) {
+        if !self.rule.needs_queue() || self.next_queue_reading.is_none_or(|next| Instant::now() < next) {
+            return;
+        }
+        self.next_queue_reading = None;
+        let reading = ready_bytes(self.links.queue_view.clone(), held, self.config.reply_within);
+        ctx.spawn(reading.into_actor(self).map(|bytes, this, _| {
+            this.next_queue_reading = Some(Instant::now() + REPORT_INTERVAL);
+            if let Some(bytes) = bytes {
+                this.rule.queued(bytes as f64);
+            }
+        }));
     }
 
     /// Reports the limit until it has ended. The timer also ends it on a lazy chain, whose log may be idle.
@@ -207,6 +234,8 @@ impl Actor for DaMeter {
         {
             self.read_log();
             self.rule.resume(bytes, took);
+            // The pool is still loading, and the first block must not take the whole queue meanwhile.
+            self.begin_queue_reading(None, ctx);
             self.review(ctx);
         }
     }
@@ -224,8 +253,21 @@ impl Handler<GetDaLimit> for DaMeter {
     type Result = Option<DaLimit>;
 
     fn handle(&mut self, _: GetDaLimit, ctx: &mut Context<Self>) -> Self::Result {
-        self.review(ctx)
+        let limit = self.review(ctx);
+        self.rule.producing();
+        limit
     }
+}
+
+/// Returns the bytes of the queued transactions that are not known to be held, or `None` if the queue does not reply.
+async fn ready_bytes(
+    queue: Recipient<GetQueueView>,
+    held: Option<Recipient<GetHeldBytes>>,
+    reply_within: Duration,
+) -> Option<usize> {
+    let queued = queue.send(GetQueueView).timeout(reply_within).await.ok()?.bytes;
+    let Some(held) = held else { return Some(queued) };
+    Some(queued.saturating_sub(held.send(GetHeldBytes).timeout(reply_within).await.unwrap_or(0)))
 }
 
 fn seconds_between(earlier: Timestamp, later: Timestamp) -> f64 {

@@ -31,7 +31,7 @@ use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, Wr
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
-use baton_messages::da_limit::GetDaLimit;
+use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::GetPosition;
 use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
@@ -182,8 +182,8 @@ pub struct DaSubmitter {
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
     da_limit: Option<Recipient<GetDaLimit>>,
-    /// Whether DA's rate limits blocks. Data then waits for no batch, which would leave that rate unused.
-    is_limited: bool,
+    /// The limit while DA does not keep up. Data then waits for no batch, which would leave DA's rate unused.
+    limit: Option<DaLimit>,
 }
 
 impl DaSubmitter {
@@ -220,7 +220,7 @@ impl DaSubmitter {
             mempool: None,
             has_mempool: false,
             da_limit: None,
-            is_limited: false,
+            limit: None,
         }
     }
 
@@ -238,17 +238,17 @@ impl DaSubmitter {
         Self { mempool, ..self }
     }
 
-    /// Suspends the batching of data while DA's rate limits blocks.
+    /// Suspends the batching of data, and shortens its submissions, while DA's rate limits blocks.
     #[doc(hidden)]
     #[must_use]
     pub fn with_da_limit(self, da_limit: Option<Recipient<GetDaLimit>>) -> Self {
-        Self { da_limit: da_limit.filter(|_| self.config.batching.strategy != Strategy::Immediate), ..self }
+        Self { da_limit, ..self }
     }
 
     fn begin_limit_check(&self, ctx: &mut Context<Self>) {
         let Some(meter) = &self.da_limit else { return };
         let limit = meter.send(GetDaLimit).timeout(self.config.interval).into_actor(self);
-        ctx.spawn(limit.map(|limit, this, _| this.is_limited = matches!(limit, Ok(Some(_)))));
+        ctx.spawn(limit.map(|limit, this, _| this.limit = limit.ok().flatten()));
     }
 
     fn look_for_work(&mut self, ctx: &mut Context<Self>) {
@@ -278,7 +278,8 @@ impl DaSubmitter {
             return Ok(true);
         }
         let waiting = self.waiting(lane)?;
-        let limited = (self.is_limited && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
+        let limited =
+            (self.limit.is_some() && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
         let Some(reason) = self.config.batching.verdict(&waiting).or(limited) else { return Ok(false) };
         debug!(%lane, reason = reason.name(), ?waiting, "a batch is due");
         if reason != Reason::Immediate {
@@ -356,6 +357,10 @@ impl DaSubmitter {
             }
         }
         let LaneState { max_blobs, max_bytes, searched, failures, .. } = *self.lane(lane);
+        let max_bytes = match self.limit {
+            Some(limit) if (lane, step) == (Lane::Data, Step::Post) => max_bytes.min(limit.submission_bytes),
+            Some(_) | None => max_bytes,
+        };
         self.lane(lane).busy = true;
         // Reuse a recent DA head, so that back-to-back submissions need no extra request.
         let head = self.head.filter(|(_, at)| at.elapsed() < self.config.da_block_time);
@@ -668,6 +673,7 @@ impl Actor for DaSubmitter {
     fn started(&mut self, ctx: &mut Context<Self>) {
         // Clear any DA problem that an earlier submitter reported.
         self.publish_state();
+        self.begin_limit_check(ctx);
         self.look_for_work(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
             this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);

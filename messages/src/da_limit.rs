@@ -14,12 +14,14 @@ pub struct DaLimit {
     pub assured_bytes: usize,
     /// The unspent bytes. Zero while blocks repay an overdraft.
     pub credit_bytes: usize,
+    /// The size at which a submission of data is full.
+    pub submission_bytes: usize,
 }
 
 impl DaLimit {
     #[must_use]
     pub const fn new(bytes_per_second: usize, assured_bytes: usize, credit_bytes: usize) -> Self {
-        Self { bytes_per_second, assured_bytes, credit_bytes }
+        Self { bytes_per_second, assured_bytes, credit_bytes, submission_bytes: usize::MAX }
     }
 
     /// Returns the bytes that a block may take of transactions with these sizes, in this order.
@@ -42,10 +44,16 @@ impl fmt::Display for DaLimit {
     }
 }
 
-/// Get the current limit, or `None` while DA keeps up. Sent to the DA meter.
+/// Get the current limit, or `None` while DA keeps up. Sent by the leader's producers to the DA meter.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<DaLimit>")]
 pub struct GetDaLimit;
+
+/// Get the bytes of the queued transactions that are known to wait for a nonce, funds or a lower fee. They are no
+/// demand for DA. Sent by the DA meter to the pool, or to the sequencer if there is none.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "usize")]
+pub struct GetHeldBytes;
 
 /// The limit has begun, changed or ended. Sent by the DA meter to the pool, a few times per second at most.
 #[derive(Clone, Copy, Debug, Message)]

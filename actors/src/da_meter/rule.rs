@@ -2,7 +2,10 @@
 //!
 //! There is no budget until DA has fallen behind. Then blocks get DA's rate, corrected by the backlog's distance from
 //! its target: the bytes that DA takes in one *period*. Times are in seconds, and rates in bytes per second.
+//!
+//! `onset.rs` decides when a limit begins.
 
+mod onset;
 #[cfg(test)]
 mod tests;
 
@@ -13,10 +16,6 @@ const PERIOD_DA_BLOCKS: f64 = 5.0;
 /// Lower bounds of the period, in blocks and in seconds.
 const PERIOD_BLOCKS: f64 = 4.0;
 const MIN_PERIOD: f64 = 2.5;
-/// The delay that DA may have without consequence, if the pause is far away.
-const GRACE: f64 = 10.0;
-/// A smaller backlog or queue never starts a limit.
-const MIN_BACKLOG_BYTES: f64 = 131_072.0;
 const MIN_TARGET_BYTES: f64 = 16_384.0;
 /// The rate that DA is assumed to reach. The small submissions of a quiet chain measure only latency.
 const ASSUMED_RATE: f64 = 16_384.0;
@@ -30,6 +29,8 @@ const SATURATED_RUN: u64 = 2;
 const MIN_BLOCK_BYTES: f64 = 512.0;
 /// The largest transaction that need not wait until another one's overdraft is repaid.
 const MAX_RESERVE_BYTES: f64 = 16_384.0;
+/// The multiple of DA's proven rate that blocks keep in a surge. Ordinary traffic may have used all of that rate.
+const SURGE_HEADROOM: f64 = 1.5;
 const MAX_SAMPLES: usize = 16;
 
 /// The settings from which the rule derives its thresholds.
@@ -62,6 +63,7 @@ pub(super) struct Budget {
     pub(super) assured: f64,
     /// The unspent bytes. Negative after an overdraft.
     pub(super) credit: f64,
+    pub(super) submission_bytes: f64,
 }
 
 /// A completed submission.
@@ -77,18 +79,41 @@ struct Flight {
     began: f64,
     /// The pending bytes when it began.
     pending: f64,
+    /// Its presumed size.
+    bytes: f64,
+}
+
+/// The evidence for a limit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Basis {
+    /// Submissions have shown DA's rate.
+    Measured,
+    /// Blocks outran a late submission. DA may only be down, and has carried the rate `proven` before.
+    Surge { proven: f64 },
+    /// Ready transactions wait beside a saturated lane, presumably because of a limit that this member has missed.
+    Queue,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Limit {
+    basis: Basis,
+    began: f64,
     rate: f64,
     credit: f64,
+    /// The last time without credit.
+    spent_at: f64,
     /// The assured bytes that recent blocks have not used.
     reserve: f64,
     /// The time for which DA has had room, less the time for which it was saturated.
     slack: f64,
     /// The rate when the slack was last zero.
     tight_rate: f64,
+}
+
+impl Limit {
+    const fn is_surge(&self) -> bool {
+        matches!(self.basis, Basis::Surge { .. })
+    }
 }
 
 /// The data lane's history as the log shows it, and the limit that follows from it.
@@ -109,6 +134,8 @@ pub(super) struct Rule {
     saturated: u64,
     /// The number of the last of these during which the backlog grew.
     growing: u64,
+    /// The time for which this node has been building blocks without a limit, and when it last did.
+    unlimited: (f64, f64),
     limit: Option<Limit>,
 }
 
@@ -126,6 +153,7 @@ impl Rule {
             samples: VecDeque::new(),
             saturated: 0,
             growing: 0,
+            unlimited: (0.0, f64::NEG_INFINITY),
             limit: None,
         }
     }
@@ -144,11 +172,20 @@ impl Rule {
         let allowed = self.allowed_rate(limit.rate);
         let most = allowed * (2.0 * self.bounds.block_time).max(0.5);
         let is_saturated = self.is_saturated(self.backlog(limit.rate), limit.rate);
+        if limit.credit <= 0.0 {
+            limit.spent_at = now;
+        }
         // A debt ends when DA has room. One from before a fall of the rate could otherwise never be repaid.
         let credit = if is_saturated { limit.credit } else { limit.credit.max(0.0) };
         limit.credit = (credit + allowed * passed).min(most);
         limit.reserve = (limit.reserve + allowed * passed / 2.0).min(MAX_RESERVE_BYTES);
-        limit.slack += if is_saturated { -passed } else { passed };
+        // DA is back, and does not take the surge quickly.
+        if limit.is_surge() && self.busy.1 > limit.began && now - self.busy.1 > 2.0 * self.period {
+            limit.basis = Basis::Measured;
+        }
+        // An outage keeps the backlog high, so the end of a surge shows only in a budget that blocks do not spend.
+        let has_surge_ended = limit.is_surge() && now - limit.spent_at > self.period;
+        limit.slack += if is_saturated && !has_surge_ended { -passed } else { passed };
         // While the rate still rises, DA has room because of the budget, and not for lack of demand.
         if limit.slack <= 0.0 || limit.rate > 1.1 * limit.tight_rate {
             (limit.slack, limit.tight_rate) = (0.0, limit.rate);
@@ -171,10 +208,17 @@ impl Rule {
     /// Records that a submission is in flight. Until then, pending bytes only wait for their batch.
     pub(super) fn submitting(&mut self) {
         if self.flight.is_none() && !self.blocks.is_empty() {
-            self.flight = Some(Flight { began: self.now, pending: self.pending });
+            self.flight = Some(self.new_flight());
             if self.now - self.busy.1 > self.period / PERIOD_DA_BLOCKS {
                 (self.busy.0, self.saturated, self.growing) = (self.now, 0, 0);
             }
+        }
+    }
+
+    /// Records that the submission in flight was lost, and another one has begun. The lost time is no measure of DA.
+    pub(super) fn resubmitting(&mut self) {
+        if self.flight.is_some() {
+            self.flight = Some(self.new_flight());
         }
     }
 
@@ -184,7 +228,7 @@ impl Rule {
         let bytes: f64 = self.blocks.drain(..count).map(|(.., bytes)| bytes).sum();
         self.pending -= bytes;
         let Some(flight) = self.flight.take_if(|_| count > 0) else { return };
-        self.busy.1 = self.now;
+        let previous_end = std::mem::replace(&mut self.busy.1, self.now);
         self.samples.truncate(MAX_SAMPLES - 1);
         self.samples.push_front(Sample { bytes, took: (self.now - flight.began).max(0.001) });
         self.fit_period();
@@ -199,65 +243,26 @@ impl Rule {
         if let Some(limit) = &mut self.limit {
             // The newest submission shows a rise first. It may also be an outlier.
             limit.rate = (bytes / self.samples[0].took).clamp(rate, 2.0 * rate);
+            // A submission far below the proven rate may only measure an outage. The next one carries the surge.
+            if let Basis::Surge { proven } = limit.basis
+                && (previous_end > limit.began || limit.rate > proven / 2.0)
+            {
+                limit.basis = Basis::Measured;
+            }
         } else if self.growing >= (if is_near_pause { 2 } else { 4 }) && self.is_late() {
-            self.fit_period_to_latency();
-            self.begin_limit(rate);
-        }
-    }
-
-    /// Returns whether the size of the queue decides if DA is the limit.
-    pub(super) fn needs_queue(&self) -> bool {
-        self.limit.is_none() && self.flight.is_some() && self.saturated >= SATURATED_RUN
-    }
-
-    /// Records the size of the queue. A backlog does not grow under a limit, so a member that has missed the limit's
-    /// start recognises it by the transactions that wait.
-    pub(super) fn queued(&mut self, bytes: f64) {
-        if self.needs_queue() && bytes > MIN_BACKLOG_BYTES.max(self.best_rate() * self.period) {
-            self.begin_limit(self.measured_rate());
+            self.begin_limit(Basis::Measured, rate);
         }
     }
 
     /// Returns the next block's budget, or `None` while DA keeps up.
     pub(super) fn decide(&mut self) -> Option<Budget> {
         if self.limit.is_none() {
-            let rate = self.rate_in_surge()?;
-            self.fit_period_to_latency();
-            self.begin_limit(rate);
+            self.judge_flight();
         }
         let Limit { rate, credit, reserve, .. } = self.limit?;
         let half = self.allowed_rate(rate) * self.bounds.block_time / 2.0;
         let assured = half.max(reserve).max(MIN_BLOCK_BYTES);
-        Some(Budget { da_rate: rate, assured, credit })
-    }
-
-    fn begin_limit(&mut self, rate: f64) {
-        self.limit = Some(Limit { rate, credit: 0.0, reserve: 0.0, slack: 0.0, tight_rate: rate });
-    }
-
-    /// Returns DA's presumed rate if blocks outrun it so far that the end of the submission would come too late.
-    fn rate_in_surge(&self) -> Option<f64> {
-        let (flight, (_, oldest, _)) = (self.flight.filter(|_| self.is_late())?, self.blocks.front()?);
-        let rate = self.best_rate();
-        let is_surge = self.pending > 2.0 * rate * (self.now - oldest + self.bounds.block_time);
-        let is_outrun = self.pending > 2.0 * self.in_flight(flight);
-        (is_surge && (is_outrun || self.pending > rate * self.bounds.max_lag / 3.0)).then_some(rate)
-    }
-
-    /// Returns whether a considerable backlog has waited for DA itself, and for longer than usual.
-    fn is_late(&self) -> bool {
-        let waited = self.blocks.front().map_or(0.0, |(_, oldest, _)| self.now - oldest.max(self.busy.0));
-        let grace = GRACE.min(self.bounds.max_lag / 12.0).max(self.period);
-        self.pending > MIN_BACKLOG_BYTES && (waited >= grace || self.pending > self.bounds.max_bytes / 2.0)
-    }
-
-    /// Takes the shortest submission before a limit for DA's latency. Under a limit, each one takes about a period.
-    fn fit_period_to_latency(&mut self) {
-        // The first samples after a start may already belong to a flood.
-        if self.samples.len() > 2 {
-            let latency = self.samples.iter().map(|sample| sample.took).fold(f64::INFINITY, f64::min);
-            self.period = self.period.max(self.bounds.period(latency));
-        }
+        Some(Budget { da_rate: rate, assured, credit, submission_bytes: self.submission_bytes() })
     }
 
     /// Lengthens the period if DA's latency exceeds it, which shows in smaller submissions that take just as long.
@@ -290,18 +295,42 @@ impl Rule {
     }
 
     /// Returns the best recent rate, which an outage does not lower.
-    fn best_rate(&self) -> f64 {
-        self.samples.iter().take(5).map(|sample| sample.bytes / sample.took).fold(ASSUMED_RATE, f64::max)
+    fn proven_rate(&self) -> f64 {
+        self.samples.iter().take(5).map(|sample| sample.bytes / sample.took).fold(0.0, f64::max)
     }
 
-    fn in_flight(&self, flight: Flight) -> f64 {
-        flight.pending.min(self.bounds.submission_bytes)
+    fn best_rate(&self) -> f64 {
+        self.proven_rate().max(ASSUMED_RATE)
+    }
+
+    /// Returns the highest rate that the submission in flight can still reach.
+    fn rate_at_most(&self, flight: Flight) -> f64 {
+        flight.bytes / (self.now - flight.began).max(0.001)
+    }
+
+    fn new_flight(&self) -> Flight {
+        // A block is never split.
+        let first = self.blocks.front().map_or(0.0, |(.., bytes)| *bytes);
+        Flight {
+            began: self.now,
+            pending: self.pending,
+            bytes: self.pending.min(self.submission_bytes()).max(first),
+        }
+    }
+
+    /// Returns the maximum size of a submission. Under a limit, there must be time to repeat one before the pause.
+    fn submission_bytes(&self) -> f64 {
+        let Some(limit) = self.limit else { return self.bounds.submission_bytes };
+        let longest = (self.bounds.max_lag / 8.0).max(2.0 * self.period);
+        (limit.rate.max(self.proven_rate()) * longest)
+            .max(2.0 * MIN_TARGET_BYTES)
+            .min(self.bounds.submission_bytes)
     }
 
     /// Returns the pending bytes without those that DA has presumably received. This removes the sawtooth of
     /// submissions, which would make the budget oscillate.
     fn backlog(&self, rate: f64) -> f64 {
-        let received = |flight: Flight| self.in_flight(flight).min(rate * (self.now - flight.began));
+        let received = |flight: Flight| flight.bytes.min(rate * (self.now - flight.began));
         self.pending - self.flight.map_or(0.0, received)
     }
 
@@ -315,8 +344,19 @@ impl Rule {
 
     fn allowed_rate(&self, measured: f64) -> f64 {
         // An overdue submission shows that the rate has fallen. It may also be an outage, so blocks keep a share.
-        let at_most = |flight: Flight| self.in_flight(flight) / (self.now - flight.began).max(0.001);
-        let rate = self.flight.map_or(measured, at_most).min(measured).max(measured * MIN_SHARE);
-        (rate + (self.target(rate) - self.backlog(rate)) / self.period).max(rate * MIN_SHARE)
+        let at_most = self.flight.map_or(measured, |flight| self.rate_at_most(flight));
+        let rate = at_most.min(measured).max(measured * MIN_SHARE);
+        let allowed = (rate + (self.target(rate) - self.backlog(rate)) / self.period).max(rate * MIN_SHARE);
+        allowed.max(self.ordinary_rate(at_most))
+    }
+
+    /// Returns the rate that blocks keep in a surge, so that ordinary traffic continues until DA's rate is known.
+    fn ordinary_rate(&self, at_most: f64) -> f64 {
+        let Some(Limit { basis: Basis::Surge { proven }, .. }) = self.limit else { return 0.0 };
+        // Smaller blocks do not postpone the pause while DA is down.
+        let seems_down = at_most < proven * MIN_SHARE;
+        let is_pause_far =
+            self.pending < (self.best_rate() * self.bounds.max_lag).min(self.bounds.max_bytes) / 8.0;
+        if seems_down || is_pause_far { SURGE_HEADROOM * proven } else { 0.0 }
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, MessageResult, ResponseFuture};
 use baton_messages::cluster::{ForwardError, ForwardedTxs, MembershipDenialChanged};
+use baton_messages::da_limit::GetHeldBytes;
 use baton_messages::engine::BlockExecuted;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, LeadershipChanged};
@@ -226,6 +227,14 @@ impl Handler<HoldTxs> for Sequencer {
 
     fn handle(&mut self, message: HoldTxs, _: &mut Context<Self>) {
         self.queue.hold(&message.0);
+    }
+}
+
+impl Handler<GetHeldBytes> for Sequencer {
+    type Result = usize;
+
+    fn handle(&mut self, _: GetHeldBytes, _: &mut Context<Self>) -> usize {
+        self.queue.held_bytes()
     }
 }
 

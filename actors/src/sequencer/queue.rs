@@ -66,6 +66,10 @@ impl Queue {
         self.bytes
     }
 
+    pub(super) const fn held_bytes(&self) -> usize {
+        self.held_bytes
+    }
+
     /// Returns whether the transaction is queued.
     #[must_use]
     pub fn contains(&self, hash: &Hash) -> bool {

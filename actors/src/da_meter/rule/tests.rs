@@ -20,6 +20,8 @@ struct Model {
     queue: f64,
     /// The last height of the submission in flight, its unsent bytes, and the latency that it has had.
     flight: Option<(u64, f64, f64)>,
+    /// The time before which no submission begins.
+    posts_from: f64,
 }
 
 #[derive(Debug, Default)]
@@ -28,11 +30,27 @@ struct Seen {
     lag: f64,
     /// The share of the time with a limit.
     limited: f64,
+    /// The most bytes that a block has left in the queue.
+    left: f64,
 }
 
 impl Model {
     fn new(bounds: Bounds) -> Self {
-        Self { rule: Rule::new(bounds), step: 0, tx_bytes: 2e4, batch_delay: 0.0, queue: 0.0, flight: None }
+        Self {
+            rule: Rule::new(bounds),
+            step: 0,
+            tx_bytes: 2e4,
+            batch_delay: 0.0,
+            queue: 0.0,
+            flight: None,
+            posts_from: 0.0,
+        }
+    }
+
+    /// Loses the submission in flight. The next leader searches for it before it posts again.
+    fn fail_over(&mut self) {
+        self.flight = None;
+        self.posts_from = self.rule.now + 3.0;
     }
 
     fn run(&mut self, seconds: f64, demand: f64, da_rate: f64, latency: f64) -> Seen {
@@ -44,6 +62,7 @@ impl Model {
             self.queue = (self.queue + demand * STEP).min(2e7);
             rule.queued(self.queue);
             let budget = rule.decide();
+            rule.producing();
             if (rule.now + STEP / 2.0) % rule.bounds.block_time < STEP {
                 let txs = match budget {
                     Some(it) if it.credit > 0.0 => (it.credit.max(it.assured) / self.tx_bytes).ceil(),
@@ -55,6 +74,7 @@ impl Model {
                     self.queue -= bytes;
                     rule.committed(self.step, 0.0, bytes);
                 }
+                seen.left = seen.left.max(self.queue);
             }
             if let Some((height, unsent, waited)) = &mut self.flight {
                 let sent = unsent.min(da_rate * STEP);
@@ -68,12 +88,14 @@ impl Model {
             }
             let is_due =
                 budget.is_some() || rule.pending >= 4e6 || rule.now - rule.busy.1 >= self.batch_delay;
-            if self.flight.is_none() && is_due {
+            if self.flight.is_none() && is_due && rule.now >= self.posts_from {
+                let most = rule.new_flight().bytes;
                 let sums = rule.blocks.iter().scan(0.0, |sum, (height, _, bytes)| {
                     *sum += bytes;
-                    (*sum <= rule.bounds.submission_bytes).then_some((*height, *sum, 0.0))
+                    (*sum <= most).then_some((*height, *sum, 0.0))
                 });
                 self.flight = sums.last();
+                rule.resubmitting();
                 rule.submitting();
             }
             seen.lag = seen.lag.max(rule.blocks.front().map_or(0.0, |(_, time, _)| rule.now - time));
@@ -203,4 +225,88 @@ fn an_outage_after_a_slow_submission_starts_no_limit() {
         let seen = model.run(seconds, 5e4, 1e9, latency);
         assert!(seen.limited <= 0.0, "{latency}: {seen:?}");
     }
+}
+
+#[test]
+fn a_burst_in_an_outage_delays_no_ordinary_traffic() {
+    for (bounds, latency) in [(FAST, 0.4), (CELESTIA, 3.0)] {
+        for (usual, burst) in [(5e3, 7e5), (5e3, 3e6), (5e4, 3e6)] {
+            for (before, after) in
+                [(0.0, 60.0), (2.0, 60.0), (9.0, 5.0), (9.0, 200.0), (16.0, 5.0), (16.0, 200.0)]
+            {
+                let mut model = Model { tx_bytes: 1e3, ..Model::new(bounds) };
+                model.run(60.0, usual, 1e6, latency);
+                model.run(before, usual, 0.0, latency);
+                model.queue += burst;
+                for (seconds, rate) in [(after, 0.0), (60.0, 1e6)] {
+                    let seen = model.run(seconds, usual, rate, latency);
+                    assert!(
+                        seen.left <= 2.0 * usual,
+                        "{latency} {usual} {burst} {before} {after} {rate}: {seen:?}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_flood_in_an_outage_stays_limited() {
+    let mut model = Model::new(FAST);
+    model.run(60.0, 5e3, 1e6, 0.4);
+    model.run(15.0, 1e6, 0.0, 0.4);
+    let pending = model.rule.pending;
+    assert!(model.run(300.0, 1e6, 0.0, 0.4).limited > 0.99);
+    assert!(model.rule.pending - pending < 300.0 * 1e5);
+}
+
+#[test]
+fn a_failover_in_a_flood_stays_below_a_near_pause() {
+    for rate in [1e4, 3e4, 1e5] {
+        for excess in [1.5, 2.0, 3.0, 4.0] {
+            for (start, failover) in
+                [1, 5, 9].into_iter().flat_map(|start| (1..45).map(move |failover| (start, failover)))
+            {
+                let mut model = Model { tx_bytes: 4e3, ..Model::new(Bounds { max_lag: 35.0, ..FAST }) };
+                model.run(f64::from(start) * STEP, 0.0, rate, 0.3);
+                let before = model.run(f64::from(failover), excess * rate, rate, 0.3);
+                model.fail_over();
+                let after = model.run(60.0, excess * rate, rate, 0.3);
+                assert!(before.lag.max(after.lag) < 35.0, "{rate} {excess} {start} {failover}: {after:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_limit_from_the_queue_ends_with_the_queue() {
+    let mut rule = Rule::new(FAST);
+    rule.committed(9, 3.0, 3e5);
+    rule.resume(2.5e5, 2.5);
+    rule.submitting();
+    for (queued, is_limited) in [(5e6, true), (2e5, true), (1e4, false)] {
+        rule.queued(queued);
+        assert_eq!(rule.decide().is_some(), is_limited, "{queued}");
+    }
+}
+
+#[test]
+fn an_established_leader_takes_no_limit_from_its_queue() {
+    let mut model = Model { tx_bytes: 4e3, ..Model::new(FAST) };
+    model.run(30.0, 2e4, 1e9, 2.4);
+    model.rule.queued(5e6);
+    assert!(model.run(60.0, 6e4, 1e9, 2.4).limited <= 0.0);
+}
+
+#[test]
+fn a_varying_latency_near_the_pause_rarely_starts_a_limit() {
+    let mut model = Model { tx_bytes: 200.0, ..Model::new(Bounds { max_lag: 50.0, ..CELESTIA }) };
+    let mut state = 7_u32;
+    let mut random = || {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        f64::from(state) / f64::from(u32::MAX)
+    };
+    let runs = (0..500).map(|_| model.run(10.0, 2e4 * (0.5 + random()), 1e9, 3.0 + 7.0 * random()));
+    let limited = runs.map(|seen| seen.limited).sum::<f64>() / 500.0;
+    assert!(limited < 0.03, "{limited}");
 }

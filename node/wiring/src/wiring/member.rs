@@ -122,8 +122,9 @@ impl Wiring {
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
-        actors.meter = (!self.settings.supervisor.witness)
-            .then(|| self.start_meter(&actors, &supervisor_ctx.address(), da_meter));
+        actors.meter = (!self.settings.supervisor.witness).then(|| {
+            self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
+        });
         let producers = self.producers(&actors);
         let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
@@ -458,6 +459,7 @@ impl Wiring {
     fn start_meter(
         &self,
         actors: &Actors,
+        sequencer: &Addr<Sequencer>,
         supervisor: &Addr<Supervisor>,
         metrics: da_meter::Metrics,
     ) -> Addr<DaMeter> {
@@ -476,7 +478,9 @@ impl Wiring {
         let changed = actors.pool.as_ref().and_then(|pool| pool.da_limit.clone());
         let links =
             da_meter::Links { reasons: port(supervisor), queue_view: actors.sequencer.view.clone(), changed };
-        context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader))
+        let held =
+            actors.pool.as_ref().and_then(|pool| pool.held_bytes.clone()).unwrap_or_else(|| port(sequencer));
+        context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader).with_held_bytes(held))
     }
 
     fn start_notary(&self, actors: &Actors) {

@@ -72,6 +72,7 @@ impl Pool {
             PoolPorts {
                 check_backlog: Some(actor.clone().recipient()),
                 da_limit: Some(actor.clone().recipient()),
+                held_bytes: Some(actor.clone().recipient()),
                 proposed: Some(actor.clone().recipient()),
                 ..PoolPorts::of(&actor)
             }

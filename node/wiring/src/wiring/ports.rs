@@ -12,7 +12,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::control::{HandOffInTerm, PlanHandOff};
 use baton_messages::da::{DaStateChanged, GetBlobs, GetDaHead, SubmitBlobs};
-use baton_messages::da_limit::DaLimitChanged;
+use baton_messages::da_limit::{DaLimitChanged, GetHeldBytes};
 use baton_messages::engine::{
     BlockExecuted, EngineHealthChanged, ExecuteBlock, FilterTxs, GetPosition, InitChain, PendingTxs,
     Rollback, SetFinal,
@@ -127,6 +127,8 @@ ports! {
         proposed: Option<Recipient<TxsProposed>>,
         /// Makes the pool prefer the highest fee per byte, if it can.
         da_limit: Option<Recipient<DaLimitChanged>>,
+        /// Reports the bytes that no block can take yet, if the pool can tell.
+        held_bytes: Option<Recipient<GetHeldBytes>>,
     }
 }
 

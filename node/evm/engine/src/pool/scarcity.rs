@@ -1,7 +1,7 @@
 //! Applies the DA layer's limit to the pool, and suggests tips under it.
 
 use actix::{Context, Handler};
-use baton_messages::da_limit::{DaLimit, DaLimitChanged};
+use baton_messages::da_limit::{DaLimit, DaLimitChanged, GetHeldBytes};
 
 use super::index::Index;
 use super::market::Market;
@@ -37,6 +37,19 @@ impl Pool {
     pub fn tip_for_bytes(&self, bytes: usize) -> u128 {
         let index = self.index();
         index.marginal_bid.map_or(0, |bid| index.market().tip_above(bid, bytes))
+    }
+}
+
+impl Handler<GetHeldBytes> for Mempool {
+    type Result = usize;
+
+    fn handle(&mut self, _: GetHeldBytes, _: &mut Context<Self>) -> usize {
+        let index = self.pool.index();
+        if index.is_behind() {
+            return 0;
+        }
+        let waiting = index.senders.values().flat_map(|sender| sender.waiting(index.head.base_fee));
+        waiting.map(|entry| entry.tx.raw.0.len()).sum()
     }
 }
 
