@@ -18,6 +18,7 @@ mod handlers;
 mod intake;
 pub mod metrics;
 mod mirror;
+mod oversized;
 pub mod queue;
 pub mod refusals;
 mod sharing;
@@ -132,6 +133,8 @@ pub struct Sequencer {
     reader: Reader,
     store: QueueStore,
     queue: Queue,
+    /// Maximum encoded bytes of a block's transactions.
+    block_bytes: usize,
     window: Window,
     waiters: Waiters,
     /// Height of the last scanned block. No queued transaction is in a block up to this height.
@@ -210,6 +213,7 @@ impl Sequencer {
             reader,
             store,
             queue: Queue::default(),
+            block_bytes: usize::MAX,
             window,
             waiters: Waiters::default(),
             scanned: Height::default(),
@@ -465,6 +469,7 @@ impl Sequencer {
         // No message announces a block body that the scan waits for, or a snapshot with another shared queue.
         self.catch_up_or_report(ctx);
         self.undo_old_drops();
+        self.drop_oversized();
         self.begin_append(ctx);
         self.waiters.forget_absent();
         // A snapshot removes shared transactions without reporting what became of them.
@@ -617,7 +622,7 @@ impl Sequencer {
                     let cause = metrics::Cause { cause: forward::cause(&error) };
                     self.metrics.forward_failures.get_or_create(&cause).inc();
                     debug!(%error, txs = batch.txs.len(), "failed to forward transactions: retrying");
-                    if matches!(error, ForwardError::Refused(_)) {
+                    if matches!(error, ForwardError::Refused(_)) && !self.drop_if_oversized(&batch.txs) {
                         warn!(
                             %error,
                             "the leader rejects a transaction: keeping it in this node's queue. Check that \

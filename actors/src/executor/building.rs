@@ -264,7 +264,8 @@ impl BlockBuilder {
         let mut rest = &all[..];
         while !rest.is_empty() && backlog::fitting(&forced.txs, self.max_bytes) == forced.txs.len() {
             let (part, later) = rest.split_at(backlog::fitting(rest, self.max_bytes));
-            let statuses = self.filter(part, self.config.max_bytes).await?;
+            // An engine may remove a transaction above the limit, although a forced one gets a block of its own.
+            let statuses = self.filter(part, self.config.max_bytes.max(part[0].tx.encoded_len())).await?;
             let is_valid = |index: &usize| statuses.get(*index) != Some(&FilterStatus::Remove);
             forced.txs.extend((0..part.len()).filter(is_valid).map(|index| part[index].clone()));
             rest = later;

@@ -244,6 +244,7 @@ impl Handler<Applied> for Sequencer {
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
         self.review_admission();
         self.catch_up_or_report(ctx);
+        self.drop_oversized();
         self.begin_append(ctx);
         self.review_leaving();
     }

@@ -40,6 +40,8 @@ pub struct Queue {
     by_hash: HashTable<Slot>,
     hasher: DefaultHashBuilder,
     bytes: usize,
+    /// An upper bound on the encoded size of the queued transactions.
+    largest: usize,
     /// Sequence numbers of *held* transactions, which the engine cannot execute yet.
     held: BTreeSet<u64>,
     held_bytes: usize,
@@ -143,6 +145,7 @@ impl Queue {
         let Entry::Vacant(free) = self.by_hash.entry(tag, is_same, |slot| slot.tag) else { return false };
         free.insert(Slot { tag, order });
         self.bytes += tx.0.len();
+        self.largest = self.largest.max(tx.encoded_len());
         self.by_order.insert(order, Queued { tx, hash, since: now });
         true
     }
@@ -181,6 +184,19 @@ impl Queue {
         self.by_order.from(0).map(|(_, queued)| queued.tx.clone()).collect()
     }
 
+    /// Returns the transactions whose encoded size exceeds `max_bytes`. Searches the queue only if there may be any.
+    pub(super) fn larger_than(&mut self, max_bytes: usize) -> Vec<Hash> {
+        if self.largest <= max_bytes {
+            return Vec::new();
+        }
+        let larger = self.by_order.from(0).filter(|(_, queued)| queued.tx.encoded_len() > max_bytes);
+        let hashes: Vec<Hash> = larger.map(|(_, queued)| queued.hash).collect();
+        if hashes.is_empty() {
+            self.largest = max_bytes;
+        }
+        hashes
+    }
+
     /// Marks transactions as held.
     pub fn hold(&mut self, hashes: &[Hash]) {
         for hash in hashes {
@@ -215,14 +231,16 @@ impl Queue {
             });
             taken.collect()
         };
-        let kept = (max_bytes / 4).min(self.held_bytes + 8 * self.held.len());
-        let mut room = max_bytes - kept;
         let fresh = || {
             self.by_order
                 .from(self.first_candidate())
                 .map(|(order, _)| order)
                 .filter(|order| !self.held.contains(order))
         };
+        // The reserve yields to a first transaction that needs it, which would otherwise hold up all later ones.
+        let spare = fresh().next().and_then(|first| max_bytes.checked_sub(self.tx(first).encoded_len()));
+        let kept = (max_bytes / 4).min(self.held_bytes + 8 * self.held.len()).min(spare.unwrap_or(max_bytes));
+        let mut room = max_bytes - kept;
         let mut shown = fit(&mut fresh(), &mut room, MAX_TXS - MAX_TXS / 4);
         room += kept;
         let mut in_turn =
@@ -336,6 +354,13 @@ mod tests {
             queue.remove(hash);
         }
         assert_eq!((queue.held_bytes, queue.next(20)), (0, vec![]));
+    }
+
+    #[test]
+    fn held_transactions_leave_room_for_a_large_one() {
+        let mut queue = queue(&["h=1", "f=0123456789012345"]);
+        queue.hold(&[tx("h=1").hash()]);
+        assert_eq!(queue.next(20), [tx("f=0123456789012345")]);
     }
 
     #[test]

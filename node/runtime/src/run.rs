@@ -397,9 +397,12 @@ fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
     }
 }
 
-/// Refuses to start if a queued transaction no longer fits into a block. The transaction was accepted, so the
-/// node may neither drop it (P3) nor let later transactions overtake it.
+/// Refuses to start a single sequencer if a queued transaction no longer fits into a block, so that the operator can
+/// still have it mined. A cluster needs its member, and the leader's limit decides there.
 fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
+    if store.reader().has_other_members() {
+        return Ok(());
+    }
     let room = max_block_bytes.saturating_sub(TX_FRAME);
     let largest = store.queue().load()?.into_iter().map(|(_, tx)| tx.0.len()).max().unwrap_or(0);
     match largest > room {

@@ -552,6 +552,7 @@ impl Wiring {
         Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
             .on_witness(self.settings.supervisor.witness)
             .with_block_time(self.settings.executor.block_time)
+            .with_block_bytes(self.settings.executor.max_bytes)
     }
 
     /// Returns the outgoing links of each actor that a test can replace.
