@@ -18,6 +18,8 @@ use crate::da_reader::{DaReader, Gap, Scan};
 const IN_FLIGHT: usize = 16;
 /// Maximum number of DA blocks in one search. The next search continues from there.
 const MAX_SEARCH_BLOCKS: u64 = 10_000;
+/// The same for a submission whose start is known. It expires long before, so the length of a downtime must not matter.
+const MAX_SEARCH_BLOCKS_FROM_START: u64 = 1_000;
 
 impl Posting {
     /// Searches DA for the blobs of a submission with an unknown outcome, and records the blobs that it
@@ -41,7 +43,8 @@ impl Posting {
         let from = self.search_from(began)?.max(searched);
         debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
         let (mut scan, mut start) = (Scan::new(self.da(), from, IN_FLIGHT), from);
-        while let Some(block) = scan.read(start.0.saturating_add(MAX_SEARCH_BLOCKS), head).await {
+        let max_blocks = if began.is_some() { MAX_SEARCH_BLOCKS_FROM_START } else { MAX_SEARCH_BLOCKS };
+        while let Some(block) = scan.read(start.0.saturating_add(max_blocks), head).await {
             match block {
                 Ok((da_height, blobs)) => {
                     for blob in blobs.into_iter().filter(|blob| wanted.contains(&blob.data)) {

@@ -129,7 +129,7 @@ impl Lasting {
     /// Applies a step, and judges its effect.
     fn take(&mut self, step: Step) {
         let leader = self.service.leader();
-        let vote = self.service.sim.cluster.node(leader).vote();
+        let term = self.service.sim.cluster.node(leader).vote().map_or(0, |vote| vote.leader_id.term);
         self.apply(step, leader);
         self.service.require_service();
         // Some faults show only when an epoch or a timeout ends.
@@ -138,7 +138,11 @@ impl Lasting {
         let may_move =
             matches!(step, Step::DeadConnections | Step::Transfer | Step::Kill | Step::Change { .. })
                 || (leader == self.victim && self.is_victim_worse);
-        if !may_move && self.service.sim.cluster.node(leader).vote() != vote {
+        let cluster = &self.service.sim.cluster;
+        // Only a submission tests a member's account and token, so each other member gets one turn (ADR 19).
+        let turns = if matches!(step, Step::AllDaNodesFail(DaCall::Submit)) { cluster.len() - 1 } else { 0 };
+        let moves = cluster.node(leader).vote().map_or(0, |vote| vote.leader_id.term) - term;
+        if !may_move && moves > turns as u64 {
             self.service.fail(&format!("needless failover: no member could do better than n{leader}"));
         }
     }

@@ -52,16 +52,19 @@ pub(crate) async fn answer(services: &Services) -> Option<DaReading> {
     test(services, services.cluster.times.request_timeout / 2).await
 }
 
-/// Returns `None` if the DA node reports no head.
+/// Returns `None` if the DA node reports no head, or the read was not sent.
 async fn test(services: &Services, within: Duration) -> Option<DaReading> {
     let probe = services.registered.da_reads.get()?;
     let began = Instant::now();
     let left = || within.saturating_sub(began.elapsed());
     let height = services.da_head.as_ref()?.send(GetDaHead).timeout(left()).await.ok()?.ok()?.height;
     let read = probe.get.send(GetBlobs { height, namespaces: vec![probe.namespace] }).timeout(left()).await;
-    // Behind a load balancer, the head may be another DA node's.
-    if !matches!(read, Ok(Ok(_) | Err(DaError::FromTheFuture(_)))) {
-        return Some(DaReading::Fails);
+    match read {
+        // Behind a load balancer, the head may be another DA node's.
+        Ok(Ok(_) | Err(DaError::FromTheFuture(_))) => {}
+        // This member's own searches can use up its request slots or its rate limit, and a successor's would too.
+        Ok(Err(DaError::NotSent(_))) => return None,
+        Ok(Err(_)) | Err(_) => return Some(DaReading::Fails),
     }
     let Some(inbox) = &probe.inbox else { return Some(DaReading::Works) };
     let forced = inbox.send(NextForced { max_bytes: 0 }).timeout(left()).await.ok()?;
