@@ -23,6 +23,10 @@ pub(super) struct Release {
 impl Task {
     /// Reads and repairs the blocks that this member is about to prune, and those that the leader could not replace.
     pub(super) async fn release(&self, release: &mut Release, head: &Head) -> Result<(), Error> {
+        // After a Raft snapshot, the blocks in and below the gap look pruned. They must still be read back once it closes.
+        if !self.reader.gaps().is_empty() {
+            return Ok(());
+        }
         if let Some((from, _)) = head.lost().filter(|lost| Some(*lost) != release.lost) {
             release.height = release.keep_blocks.map_or(from, |_| from.min(release.height.next())).previous();
         }

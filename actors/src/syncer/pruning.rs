@@ -95,8 +95,11 @@ impl Syncer {
         // Keep blocks that DA has lost, because they must be posted again.
         let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
         let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
-        // A new member closes its gap by pruning, and cannot keep for the archive what it never had.
-        let never_had = self.reader.complete_from();
+        // A new member closes its gap by pruning, and cannot keep for the archive what it never had. A gap among the
+        // blocks to keep closes by fetching instead.
+        let complete_from = self.reader.complete_from();
+        let is_gap_old = complete_from.previous().0 <= tip.0.saturating_sub(links.keep);
+        let never_had = if is_gap_old { complete_from } else { Height(0) };
         let included = self.prune_limit.map_or(included, |limit| included.min(limit.next().max(never_had)));
         // A witness must close its gap, however small.
         let done = if self.config.executes { pruned } else { Height(0) };
