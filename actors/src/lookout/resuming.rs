@@ -247,7 +247,7 @@ impl Handler<CheckResume> for Lookout {
                 Some(doubt) => {
                     let code = this.code(&doubt);
                     Err(ChangeError::Refused(format!(
-                        "the chain stays paused: {doubt} (code {code}); see {GUIDE}"
+                        "the chain stays paused: {doubt} (code {code}); this may be a copy, see {GUIDE}"
                     )))
                 }
             }

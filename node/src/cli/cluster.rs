@@ -262,7 +262,7 @@ pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
                 if let Ok(Answer::Status(status)) = reply(&node, Command::Status).await
                     && let Some(pause) = status.paused.filter(|pause| awaits_da(pause))
                 {
-                    note(&format!("{pause}. They begin once a DA node confirms it"));
+                    note(&format!("{pause}\nblocks begin by themselves once DA confirms the last one"));
                 }
                 return print("resumed\n");
             }

@@ -182,8 +182,10 @@ fn a_resume_that_waits_for_da_survives_a_failover() {
         let mut cluster = paused_long_without_da(seed);
         assert_awaits_da(&mut cluster);
         let (leader, tip) = (cluster.wait_for_leader(), highest_tip(&cluster));
+        let before = pause_reason(&mut cluster);
         cluster.kill(leader);
         cluster.pass(5 * SECOND);
+        assert_ne!(pause_reason(&mut cluster), before, "the code must be the new leader's");
         assert_eq!(highest_tip(&cluster), tip);
         cluster.machine(0).ledger.heal();
         cluster.reach(tip.0 + 5);

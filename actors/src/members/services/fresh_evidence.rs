@@ -1,4 +1,4 @@
-//! Has each member read DA anew before a resume. What a member read before the command proves nothing about it.
+//! Has each member read DA anew before a resume. A read from before the command confirms nothing.
 
 use std::time::Duration;
 

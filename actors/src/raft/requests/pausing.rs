@@ -62,7 +62,7 @@ pub(crate) async fn record(
     if resumes {
         match check_tip(shared).await {
             Ok(()) => {}
-            Err(ChangeError::Unconfirmed(cause)) => reason = Some(format!("{RESUME_AWAITS_DA} {cause}")),
+            Err(ChangeError::Unconfirmed(cause)) => reason = Some(waiting_reason(&cause)),
             Err(error) => return Err(error),
         }
     }
@@ -79,7 +79,12 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
     let term = Term(view.current_term);
     let reason = match check_tip(shared).await {
         Ok(()) => None,
-        Err(ChangeError::Refused(refusal)) => Some(refusal),
+        Err(ChangeError::Refused(refusal)) => {
+            warn!("{refusal}");
+            Some(shortened(refusal))
+        }
+        // The cause changes, and each leader has its own code.
+        Err(ChangeError::Unconfirmed(cause)) => Some(waiting_reason(&cause)),
         Err(error) => return Err(error),
     };
     // An operator may have paused the chain again: during the check, or in an entry that is not applied yet.
@@ -89,10 +94,22 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
     if !has_applied_term || !reader.pause().is_some_and(|pause| awaits_da(&pause)) {
         return Ok(());
     }
-    if let Some(refusal) = &reason {
-        warn!("{refusal}");
+    if reader.pause().as_deref() == reason.as_deref() {
+        return Ok(());
     }
     append(shared, &raft, term, reason).await.map(drop)
+}
+
+fn waiting_reason(cause: &str) -> String {
+    shortened(format!("{RESUME_AWAITS_DA} {cause}"))
+}
+
+/// Cuts a reason to the length that the log takes. The lookout's reasons quote the DA node.
+fn shortened(mut reason: String) -> String {
+    while reason.len() > MAX_PAUSE_REASON {
+        reason.pop();
+    }
+    reason
 }
 
 /// Returns the lookout's reply to [`CheckResume`].
@@ -107,14 +124,8 @@ async fn append(
     shared: &ClusterState,
     raft: &Openraft,
     term: Term,
-    mut reason: Option<String>,
+    reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
-    // The lookout's reasons quote the DA node.
-    if let Some(text) = &mut reason {
-        while text.len() > MAX_PAUSE_REASON {
-            text.pop();
-        }
-    }
     match confirmed(shared, raft, term, Command::Pause(reason)).await? {
         (index, Verdict::Recorded) => Ok(index),
         (index, verdict) => {

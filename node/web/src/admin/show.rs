@@ -135,8 +135,9 @@ enum Note {
     Waits { node: String, what: String },
     #[error("production is paused: {0} (`baton resume` ends the pause)")]
     Paused(String),
+    /// A resume that waits for DA, or that DA has contradicted. Repeating it changes nothing.
     #[error("{0}")]
-    AwaitsDa(String),
+    ResumeHeld(String),
     #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
     Maintenance,
     #[error("{node} produces no blocks: {reason}")]
@@ -173,8 +174,8 @@ fn notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     notes.extend(status.waits_for.iter().map(|what| Note::Waits { node: node(), what: what.clone() }));
     if let Some(reason) = &status.paused {
-        notes.push(if awaits_da(reason) {
-            Note::AwaitsDa(reason.clone())
+        notes.push(if awaits_da(reason) || reason.starts_with("the chain stays paused") {
+            Note::ResumeHeld(reason.clone())
         } else {
             Note::Paused(reason.clone())
         });
