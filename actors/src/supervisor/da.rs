@@ -11,7 +11,7 @@
 //! - `DaNode`: another member's DA node responds while this one's does not, is well ahead, or serves what this member
 //!   cannot read. The polls continue after a hand-over, until that ends.
 //! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, and only
-//!   a submission tests another member's. It becomes `Unproven` once a successor has posted.
+//!   a submission tests another member's. It becomes `Unproven` once a successor has posted, or has no DA node.
 //!
 //! An outage that affects all members gives no reason, so the leader stays (hazards L3, S5).
 
@@ -181,10 +181,22 @@ impl Supervisor {
             }
             self.found(Kind::Refused, None, ctx);
         }
+        // A refusal may have been congestion. The member is then a better choice than a leader without a DA node.
+        if self.has(Kind::Refused) && self.is_led_without_da() {
+            self.found(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
+            self.found(Kind::Refused, None, ctx);
+        }
         if now >= self.posting.refused_at + self.config.da_limit * REFUSAL_MEMORY_LIMITS {
             self.found(Kind::Refused, None, ctx);
             self.found(Kind::Unproven, None, ctx);
         }
+    }
+
+    /// Returns whether another member leads, and reports that its own DA node is unusable.
+    fn is_led_without_da(&self) -> bool {
+        let mut reports = self.peers.recent_voters(self.now(), self.config.times.election_max * 2);
+        let Some(leader) = reports.find(|report| Some(report.member) == self.leader) else { return false };
+        self.leads().is_none() && leader.kinds().any(|kind| matches!(kind, Kind::DaNode | Kind::DaNetwork))
     }
 
     pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
