@@ -4,6 +4,7 @@
 //! the archive restores the chain, with every loss reported.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -91,8 +92,9 @@ struct Driver {
     originals: BTreeMap<String, Bytes>,
     /// The runs that were lost before they were due for pruning, and are not repaired yet.
     owed: BTreeMap<String, Height>,
-    /// Whether a run was lost after it was due.
-    may_lose: bool,
+    /// The blocks of the runs that were lost after they were due. Members have read them back, so they need not read
+    /// the shorter runs that replace them.
+    released: Vec<Range<Height>>,
 }
 
 impl Driver {
@@ -117,7 +119,7 @@ impl Driver {
             ..bucket.setup(retention)
         });
         let (originals, owed) = Default::default();
-        let mut this = Self { cluster, bucket, rng, retention, originals, owed, may_lose: false };
+        let mut this = Self { cluster, bucket, rng, retention, originals, owed, released: vec![] };
         this.until("a first upload", |bucket| bucket.head().last > Height(0));
         this
     }
@@ -203,8 +205,16 @@ impl Driver {
         }
         if let Some(first) = first_block_in(name) {
             self.originals.insert(name.clone(), before.clone());
-            self.may_lose |= first <= due;
-            self.owed.extend((first > due).then(|| (name.clone(), first)));
+            if first <= due {
+                let names = contents.objects.keys().chain(self.originals.keys());
+                let next_run =
+                    names.filter_map(|name| first_block_in(name)).filter(|next| *next > first).min();
+                // A run's length divides its first height.
+                let longest_end = Height(first.0 + (1 << first.0.trailing_zeros()));
+                self.released.push(first..next_run.map_or(longest_end, |next| next.min(longest_end)));
+            } else if !self.released.iter().any(|blocks| blocks.contains(&first)) {
+                self.owed.insert(name.clone(), first);
+            }
         }
         let after = match self.rng.below(3) {
             // Deleting the head is the operator's way to give blocks up.
@@ -236,11 +246,11 @@ impl Driver {
         if self.retention.blocks == 0 {
             let head = self.bucket.head();
             assert!(head.first == Height(1) || head.lost().is_some(), "P14: an unreported loss: {head:?}");
-            if !self.may_lose || (head.lost().is_some() && self.rng.percent(50)) {
+            if self.released.is_empty() || (head.lost().is_some() && self.rng.percent(50)) {
                 self.bucket
                     .lock()
                     .objects
-                    .extend(self.originals.clone().into_iter().filter(|_| self.may_lose));
+                    .extend(self.originals.clone().into_iter().filter(|_| !self.released.is_empty()));
                 self.until("the return of all blocks", |bucket| {
                     let head = bucket.head();
                     head.first == Height(1) && head.lost().is_none() && head.check.pass.is_none()
