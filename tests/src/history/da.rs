@@ -87,6 +87,14 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
     let mut run = run::Run::start(&history, plan);
     super::background::worsen_network(&mut run.sim.cluster, seed, faults);
     run.go();
+    let at = run.sim.cluster.elapsed();
+    match history.plot {
+        Plot::Running if faults.inject_optional(at, "stolen key", "a second header on DA") => run.steal_key(),
+        Plot::PausedCopy if faults.inject_optional(at, "DA returns to a copy", "on all members") => {
+            run.show_copy_da()
+        }
+        _ => {}
+    }
     if run.sim.cluster.has_resumed_checks() {
         faults.coverage.injected("old disks that agree again");
     }

@@ -258,6 +258,30 @@ impl<'a> Run<'a> {
         self.lost = Some(Lost { end, hashes, places, sources: Vec::from_iter(source) });
     }
 
+    fn repair_da_nodes(&self) {
+        for index in &self.machines {
+            self.sim.set(*index, DaState::Current, DaHeight(0));
+        }
+    }
+
+    /// Posts a second header for the tip. A member must keep the evidence, and the chain must continue (P13).
+    pub(super) fn steal_key(&mut self) {
+        self.repair_da_nodes();
+        self.sim.finalize();
+        self.sim.continue_elsewhere(self.sim.tip());
+        self.sim.pass(WATCH_BLOCKS);
+        let cluster = &self.sim.cluster;
+        let has_evidence = cluster.up().any(|index| !cluster.reader(index).evidence().is_empty());
+        assert!(has_evidence, "P13: no member has noticed two headers of one height; {}", cluster.describe());
+        self.sim.finalize();
+    }
+
+    /// Repairs the DA nodes of a paused copy, whose resume may be waiting for them.
+    pub(super) fn show_copy_da(&mut self) {
+        self.repair_da_nodes();
+        self.pass(WATCH_BLOCKS, false);
+    }
+
     fn paused_copy(&mut self) {
         let (history, end, mark) = (self.history, self.sim.tip(), self.sim.head());
         self.sim.make_blocks(history.before);
