@@ -100,6 +100,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         if rng.percent(70) { service.sim.cluster.wait_for_leader() } else { rng.index(shape.voters) };
     let mut history =
         Lasting { service, changed, victim, is_victim_worse: false, victims_da: DaState::Current };
+    let has_lost_peers = steps.iter().any(|step| matches!(step, Step::DeadPeerConnections));
     for step in steps {
         let name = match step {
             Step::Change { key, .. } if history.changed.contains(&key) => format!("reset {key}"),
@@ -112,7 +113,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
             history.take(step);
         }
     }
-    history.service.finish();
+    history.service.finish(has_lost_peers);
 }
 
 struct Lasting {

@@ -187,11 +187,18 @@ impl Service {
         }
     }
 
-    /// Requires that the full node follows, and checks the stored chains.
-    pub(super) fn finish(&mut self) {
+    /// Requires that the full node follows, and checks the stored chains. `may_be_stranded` is set after an outage of the
+    /// full node.
+    pub(super) fn finish(&mut self, may_be_stranded: bool) {
         let goal = self.sim.tip();
         self.until("L1: the full node does not follow", FOLLOWS_WITHIN, |sim| {
-            sim.cluster.full_is_level(goal)
+            {
+                // It reads no DA and keeps its whole history, so it cannot follow once every member has pruned its next block.
+                let cluster = &sim.cluster;
+                let own = cluster.full().map_or(Height(0), |full| full.tip().height);
+                cluster.full_is_level(goal)
+                    || (may_be_stranded && cluster.up().all(|index| cluster.reader(index).pruned() > own))
+            }
         });
         // The final check needs the whole chain on the member with the highest tip.
         let cluster = &mut self.sim.cluster;
