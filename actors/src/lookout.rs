@@ -109,9 +109,10 @@ pub struct Lookout {
     confirmed_at: Option<Instant>,
     /// The last time at which this node had a leader, or led.
     led_at: Option<Instant>,
-    /// The last time at which DA or an operator confirmed the tip, or at which a confirmed chain was not paused. A
-    /// member of a paused copy vouches for ever, so its word does not count.
-    current_at: Option<Instant>,
+    /// The last time at which DA or an operator confirmed the tip. A member of a paused copy vouches for ever.
+    verified_at: Option<Instant>,
+    /// The last time at which the tip was confirmed and the chain not paused.
+    running_at: Option<Instant>,
     resuming: resuming::State,
     survey: Option<TipSurvey>,
     inquiry: Inquiry,
@@ -141,7 +142,8 @@ impl Lookout {
             doubted_since: Instant::now(),
             confirmed_at: None,
             led_at: None,
-            current_at: None,
+            verified_at: None,
+            running_at: None,
             resuming: resuming::State::default(),
             survey: None,
             inquiry: Inquiry::default(),
@@ -391,7 +393,7 @@ impl Lookout {
         let is_member =
             self.survey.iter().flat_map(|survey| &survey.members).any(|member| member.name == source);
         if !is_member {
-            self.current_at = Some(Instant::now());
+            self.verified_at = Some(Instant::now());
         }
         (self.confirmed_at, self.inquiry) = (Some(Instant::now()), Inquiry::default());
         TipDoubted::default()

@@ -107,7 +107,8 @@ impl Lookout {
 
     /// Returns whether the pause has lasted as long as the time without a leader that ends a confirmation.
     fn resume_needs_da(&self) -> bool {
-        self.setup.waits_for_da && (self.is_awaiting_da() || !is_recent(self.current_at))
+        let is_short = is_recent(self.running_at) && !self.is_awaiting_da();
+        self.setup.waits_for_da && !is_short && !is_recent(self.verified_at)
     }
 
     /// Notes that the chain runs, or has the leader repeat the check of a resume that waits for DA.
@@ -115,7 +116,7 @@ impl Lookout {
         if self.reader.pause().is_none() {
             self.resuming.check = None;
             if self.confirmed_at.is_some() {
-                self.current_at = Some(Instant::now());
+                self.running_at = Some(Instant::now());
             }
             return;
         }
@@ -199,6 +200,8 @@ impl Handler<GetFreshEvidence> for Lookout {
         let task = ctx.spawn(read.into_actor(self).map(|evidence, this, _| {
             if let Some(read) = &mut this.resuming.for_leader {
                 read.evidence = evidence;
+                // As on the leader, a recent start's check stands in for a head that does not fit the clock.
+                read.evidence.is_highest |= is_recent(this.verified_at);
             }
         }));
         let mut evidence = DaEvidence::default();
