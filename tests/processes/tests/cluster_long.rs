@@ -144,6 +144,9 @@ async fn two_releases_hand_over_in_both_directions() {
             "scripts/upgrade.sh runs this",
         );
     };
+    let version =
+        std::process::Command::new(&old).arg("--version").output().expect("the old release runs").stdout;
+    let clock_reason = if String::from_utf8_lossy(&version).contains(" 0.2.") { "settings" } else { "clock" };
     let flags = [&CALM_FLAGS[..], &["--node.block_time=500ms"]].concat();
     let mut members = Members::new(Wish { program: Some(old), ..Wish::of(3, &flags) }).await;
     members.set_program(2, None);
@@ -167,7 +170,7 @@ async fn two_releases_hand_over_in_both_directions() {
     members.terminate(2).await;
     members.start(2, &[("BATON_CLOCK_OFFSET_MS", "28800000".to_owned())]);
     shows(&members, 2, "clock: this node's clock").await;
-    shows(&members, 0, "n2 is not preferred as leader: settings: this node's clock").await;
+    shows(&members, 0, &format!("n2 is not preferred as leader: {clock_reason}: this node's clock")).await;
 
     // A stopping leader takes the new member as a last resort, which hands over once an old one is better.
     hand_off(&members, 0).await;
