@@ -27,7 +27,8 @@ define_seeded() { # name, budget in minutes, seeds of the first round, most seed
 }
 
 define_step build 120 build
-define_seeded histories 120 30 1000 'run simulated histories::'
+define_seeded histories 120 30 1000 'run simulated histories:: --skip themed_histories::'
+define_seeded themes 60 10 200 'run simulated themed_histories::'
 define_seeded seeds 60 10 200 'run simulated --skip histories:: --skip trust::'
 define_step record 60 'scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::'
 define_step proofs 30 'BATON_PROOF_CHANGES=29000 run simulated proofs::cost::'
