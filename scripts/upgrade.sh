@@ -40,7 +40,8 @@ else
 fi
 # Version 4 brings the replicated queue and consistent reads.
 if ((version >= 4)); then trial "settings in a mixed cluster" a_weaker_member_shows; fi
-if git cat-file -e "$commit:actors/src/supervisor/verdict.rs" 2>/dev/null; then
+if git cat-file -e "$commit:actors/src/supervisor/verdict.rs" 2>/dev/null ||
+    git cat-file -e "$commit:actors/src/leadership.rs" 2>/dev/null; then
     trial "hand-overs in a mixed cluster" two_releases_hand_over
 fi
 exit "$status"

@@ -10,7 +10,7 @@ use baton_storage::raft_types::{Entry, Payload, log_id};
 use baton_storage::{Completion, OpenOptions, Store, Writer};
 use uuid::Uuid;
 
-use crate::executor::build;
+use crate::production::executor::build;
 
 pub(crate) struct TestChain {
     pub(crate) disk: Disk,

@@ -3,11 +3,11 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{self, Kv};
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::guard::{Guard, GuardStore};
-use baton_actors::signer::slot::ChainId;
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::engine::kv::{self, Kv};
+use baton_actors::signing::signer::FileGuard;
+use baton_actors::signing::signer::guard::{Guard, GuardStore};
+use baton_actors::signing::signer::slot::ChainId;
 use baton_benches::feed::{CHAIN, Chain, Feed};
 use baton_benches::place;
 use baton_messages::chain::Block;

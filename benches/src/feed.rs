@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baton_actors::executor::build;
+use baton_actors::production::executor::build;
 use baton_messages::chain::Block;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, StateRoot, Timestamp, Tx};

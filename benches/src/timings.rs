@@ -3,7 +3,7 @@
 use std::ops::Sub;
 use std::time::Duration;
 
-use baton_actors::executor;
+use baton_actors::production::executor;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 

@@ -40,21 +40,21 @@ macro_rules! mutations {
 }
 
 mutations! {
-    IgnoreVerdict: "ignore verdict", "E1, A1", "actors/src/raft/proposing.rs",
+    IgnoreVerdict: "ignore verdict", "E1, A1", "actors/src/consensus/raft/proposing.rs",
         "A block that the state machine rejected is reported as committed.";
-    LeadBeforeOwnEntry: "lead before own-term apply", "E2, A2", "actors/src/raft/notify.rs",
+    LeadBeforeOwnEntry: "lead before own-term apply", "E2, A2", "actors/src/consensus/raft/notify.rs",
         "A leader is notified that its term's first entry is applied before it is applied.";
-    ElectUnasked: "elect unasked", "S37", "actors/src/raft/succession.rs",
+    ElectUnasked: "elect unasked", "S37", "actors/src/consensus/raft/succession.rs",
         "A member whose connections to the leader broke starts a new term without a pre-vote.";
-    SpeakWhileDiskHangs: "heartbeat despite WAL hang", "E3, S1", "actors/src/supervisor/watchdog.rs",
+    SpeakWhileDiskHangs: "heartbeat despite WAL hang", "E3, S1", "actors/src/leadership/supervisor/watchdog.rs",
         "A storage thread that hangs in disk I/O is never reported.";
     KeepIdentity: "keep identity after wipe", "E4, A9", "messages/src/types.rs",
         "A member's identity does not depend on its storage, so it survives a wipe.";
-    FormAlone: "form a cluster alone", "E4, A12", "actors/src/raft/bootstrap.rs",
+    FormAlone: "form a cluster alone", "E4, A12", "actors/src/consensus/raft/bootstrap.rs",
         "An empty node forms a cluster alone when a listed peer does not reply.";
-    ExecuteBeforeCommit: "execute before commit", "E5, I9", "actors/src/executor/proposing.rs",
+    ExecuteBeforeCommit: "execute before commit", "E5, I9", "actors/src/production/executor/proposing.rs",
         "A block is executed when it is proposed.";
-    SignBeforeCommit: "sign before commit", "A13, I3", "actors/src/executor/proposing.rs",
+    SignBeforeCommit: "sign before commit", "A13, I3", "actors/src/production/executor/proposing.rs",
         "A header is signed when its block is proposed.";
     EqualTime: "equal time allowed", "E8, I6", "storage/src/verdict.rs",
         "A block may have the same timestamp as its parent.";
@@ -62,29 +62,29 @@ mutations! {
         "The parent hash of a block is not compared with the tip.";
     Register: "register FSM", "E10, S4", "storage/src/writer.rs",
         "The store keeps the body of the newest block only.";
-    ExitOnDemotion: "exit on demotion", "E11, S12", "actors/src/supervisor.rs",
+    ExitOnDemotion: "exit on demotion", "E11, S12", "actors/src/leadership/supervisor.rs",
         "The process exits when it stops its producers.";
-    NoDaFence: "no DA fence", "E12, D1, I5", "actors/src/da.rs",
+    NoDaFence: "no DA fence", "E12, D1, I5", "actors/src/availability/da.rs",
         "The DA adapter accepts blobs under a grant of an older term.";
-    NoGuardFence: "no guard fence", "I5, A5", "actors/src/signer/guard.rs",
+    NoGuardFence: "no guard fence", "I5, A5", "actors/src/signing/signer/guard.rs",
         "The guard accepts headers under a grant of an older term.";
-    NoTermFence: "no term fence", "I5, A4", "actors/src/raft/proposing.rs",
+    NoTermFence: "no term fence", "I5, A4", "actors/src/consensus/raft/proposing.rs",
         "A proposal is accepted regardless of the term of its grant.";
-    NoDaReceipt: "DA receipt is lost", "E13, D3", "actors/src/da_submitter/posting.rs",
+    NoDaReceipt: "DA receipt is lost", "E13, D3", "actors/src/availability/da_submitter/posting.rs",
         "A submission that the DA layer accepted is not recorded.";
-    BooleanLeadership: "boolean leadership", "E14, A3", "actors/src/supervisor/plan.rs",
+    BooleanLeadership: "boolean leadership", "E14, A3", "actors/src/leadership/supervisor/plan.rs",
         "A grant stays valid while this node leads, even in a later term.";
-    NoGuard: "no signer guard", "E17, I1", "actors/src/signer/guard.rs",
+    NoGuard: "no signer guard", "E17, I1", "actors/src/signing/signer/guard.rs",
         "The guard allows signing a different header at the guarded height.";
-    GuardAfterSignature: "guard after signature", "A14, I11", "actors/src/signer.rs",
+    GuardAfterSignature: "guard after signature", "A14, I11", "actors/src/signing/signer.rs",
         "The guard is written after the signature is created and recorded.";
-    GuardWithoutSync: "guard without fsync", "A14, I11", "actors/src/signer.rs",
+    GuardWithoutSync: "guard without fsync", "A14, I11", "actors/src/signing/signer.rs",
         "The guard is written but not synced.";
-    OldKeyAfterRotation: "old key after a rotation", "C11", "actors/src/executor/building.rs",
+    OldKeyAfterRotation: "old key after a rotation", "C11", "actors/src/production/executor/building.rs",
         "The leader ignores the engine's next proposer, and keeps signing with the old key.";
-    HangingEngineIsWell: "hanging engine is healthy", "E18, S3", "actors/src/engine.rs",
+    HangingEngineIsWell: "hanging engine is healthy", "E18, S3", "actors/src/execution/engine.rs",
         "An engine call that exceeds its timeout is not reported.";
-    CommitWithoutQuorum: "commit at majority-1", "A22, B13", "actors/src/raft/network.rs",
+    CommitWithoutQuorum: "commit at majority-1", "A22, B13", "actors/src/consensus/raft/network.rs",
         "An append counts as acknowledged although the follower did not reply.";
     AckBeforeSync: "stale ack accepted", "B13, A10", "storage/src/log_store.rs",
         "An append is acknowledged before it is durable.";
@@ -92,39 +92,39 @@ mutations! {
         "A vote is sent before it is durable.";
     CutMatchingEntry: "append delete-then-write", "B12", "storage/src/log_store.rs",
         "Truncating the log also removes the last entry that matches the leader's log.";
-    DrainEarly: "drain queue early", "B3, I4", "actors/src/sequencer/handlers.rs",
+    DrainEarly: "drain queue early", "B3, I4", "actors/src/production/sequencer/handlers.rs",
         "A batch is removed from the queue when the executor reads it, before the commit.";
     AcceptBeforeSync: "accept before durable", "E23, B2, I4", "storage/src/queue.rs",
         "A transaction is accepted before it is durable.";
-    ForgetForwarded: "forget what was forwarded", "B2, B6, I4", "actors/src/sequencer.rs",
+    ForgetForwarded: "forget what was forwarded", "B2, B6, I4", "actors/src/production/sequencer.rs",
         "A follower drops a transaction as soon as a leader has accepted it.";
-    WindowFromTip: "window not rebuilt", "B4, B5, I4", "actors/src/sequencer.rs",
+    WindowFromTip: "window not rebuilt", "B4, B5, I4", "actors/src/production/sequencer.rs",
         "After a restart, the replay window starts at the tip instead of being rebuilt.";
-    RetryWithSibling: "retry with a sibling", "A6", "actors/src/executor/proposing.rs",
+    RetryWithSibling: "retry with a sibling", "A6", "actors/src/production/executor/proposing.rs",
         "After a proposal with an unknown outcome, a different block is built for the same height.";
-    PostBeforeExecution: "post before execution", "P10, D2", "actors/src/da_submitter/posting.rs",
+    PostBeforeExecution: "post before execution", "P10, D2", "actors/src/availability/da_submitter/posting.rs",
         "Blocks are posted to DA up to the tip, even if they are not executed yet.";
-    TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/executor/publish_queue.rs",
+    TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/production/executor/publish_queue.rs",
         "A signed block is published to peers before it is executed.";
-    LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/supervisor/leading.rs",
+    LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/leadership/supervisor/leading.rs",
         "A leader stays healthy although its guard refuses to sign.";
-    StrangerForEver: "stranger for ever", "B15, L1", "actors/src/sequencer/handlers.rs",
+    StrangerForEver: "stranger for ever", "B15, L1", "actors/src/production/sequencer/handlers.rs",
         "A node whose membership was once denied rejects transactions even after the denial ends.";
-    ActivateEarly: "activate too early", "A25", "actors/src/raft/maintenance.rs",
+    ActivateEarly: "activate too early", "A25", "actors/src/consensus/raft/maintenance.rs",
         "A new log entry version is activated as soon as one voter supports it.";
-    LocalForcedPosition: "local forced cursor", "E7, B8, B9, I8", "actors/src/inbox.rs",
+    LocalForcedPosition: "local forced cursor", "E7, B8, B9, I8", "actors/src/production/inbox.rs",
         "The forced-inclusion position is local to the node, and advances before the commit.";
-    UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/checker.rs",
+    UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/following/header_verifier.rs",
         "A full or light node accepts headers from peers without verifying their signatures.";
-    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/syncer/follow/cursor.rs",
+    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/execution/syncer/follow/cursor.rs",
         "A full or light node moves its stored DA cursor past blobs that it holds only in memory.";
-    LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/supervisor/da.rs",
+    LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/leadership/supervisor/da.rs",
         "A leader that has lost its DA connection never requests the other voters' DA heads.";
-    ReadBeforeCommitIsKnown: "read before the commit is known", "P12", "actors/src/raft/requests/read_index.rs",
+    ReadBeforeCommitIsKnown: "read before the commit is known", "P12", "actors/src/consensus/raft/requests/read_index.rs",
         "A read waits only for the entries that this member already knows to be committed.";
-    ReadFromDeposedLeader: "read from a deposed leader", "P12", "actors/src/raft/requests/read_index.rs",
+    ReadFromDeposedLeader: "read from a deposed leader", "P12", "actors/src/consensus/raft/requests/read_index.rs",
         "A read uses a leader's commit index although no quorum has confirmed that leader.";
-    DeafToDenial: "deaf to denial", "B15, P3", "actors/src/members/removal.rs",
+    DeafToDenial: "deaf to denial", "B15, P3", "actors/src/consensus/members/removal.rs",
         "A node keeps accepting transactions although the other members deny its membership.";
     HeadWithoutSync: "snapshot without fsync", "B11, B13", "storage/src/store.rs",
         "A snapshot counts as stored before it is durable.";
@@ -138,61 +138,61 @@ mutations! {
         "The receipts of an Ethereum block remain after the block is rolled back.";
     WorkLooksHung: "work looks like a hang", "P11", "node/evm/engine/src/embedded/working.rs",
         "The EVM gives no sign of life while it executes a slow block.";
-    NoTurns: "forced backlog takes every block", "P11", "actors/src/executor/backlog.rs",
+    NoTurns: "forced backlog takes every block", "P11", "actors/src/production/executor/backlog.rs",
         "Queued transactions get no block of their own during a backlog of forced ones.";
-    NoShedding: "forced backlog is never shed", "P11, E7", "actors/src/executor/backlog.rs",
+    NoShedding: "forced backlog is never shed", "P11, E7", "actors/src/production/executor/backlog.rs",
         "Forced transactions that are not owed delay owed ones beyond their deadline.";
     ForcedLeftBehind: "snapshot without forced position", "E7, B9", "storage/src/head.rs",
         "A member that installs a snapshot loses the forced-inclusion position.";
     PauseOutlivesSnapshot: "snapshot lifts no pause", "P5", "storage/src/writer.rs",
         "A member stays paused after it installs a snapshot taken after the pause ended.";
-    QueueWithoutIncoming: "queue without incoming", "P9", "actors/src/sequencer/intake.rs",
+    QueueWithoutIncoming: "queue without incoming", "P9", "actors/src/production/sequencer/intake.rs",
         "Transactions that are being stored do not count towards the queue limit.";
-    AcceptBeforeQuorum: "accept before the quorum", "P3", "actors/src/sequencer/sharing.rs",
+    AcceptBeforeQuorum: "accept before the quorum", "P3", "actors/src/production/sequencer/sharing.rs",
         "A transaction is acknowledged when its log entry is proposed.";
     QueueLeftBehind: "snapshot without the queue", "P3, P5", "storage/src/writer.rs",
         "A member that installs a snapshot loses the shared queue.";
-    HandOffUnexecuted: "hand off before execution", "F2", "actors/src/supervisor/handoff.rs",
+    HandOffUnexecuted: "hand off before execution", "F2", "actors/src/leadership/supervisor/handoff.rs",
         "Leadership is handed to a member whose engine has not executed the last block.";
-    ExecutedAtCommit: "executed at commit", "P3", "actors/src/sequencer/waiters.rs",
+    ExecutedAtCommit: "executed at commit", "P3", "actors/src/production/sequencer/waiters.rs",
         "A request that waits for execution gets its reply at the commit.";
     SnapshotOvertakes: "snapshot overtakes the log", "B12, P4", "storage/src/writer.rs",
         "A snapshot is written before log changes that were queued ahead of it.";
     HeightsNeverPass: "rule heights never pass", "D11, P5", "messages/src/settings.rs",
         "The settings record follows a rule whose first block is already committed.";
-    NoSecondOpinion: "no second opinion on the time", "A19", "actors/src/timekeeper/inquiry.rs",
+    NoSecondOpinion: "no second opinion on the time", "A19", "actors/src/leadership/timekeeper/inquiry.rs",
         "A node never compares its clock with the other members or the DA layer.";
-    SkipAbovePruned: "skip above a pruned range", "P13", "actors/src/lookout/sources.rs",
+    SkipAbovePruned: "skip above a pruned range", "P13", "actors/src/leadership/tip_verifier/sources.rs",
         "After a pruned height, the lookout reads only the newest DA blocks.";
-    GapStays: "a gap is never retried", "P7", "actors/src/lookout/sources.rs",
+    GapStays: "a gap is never retried", "P7", "actors/src/leadership/tip_verifier/sources.rs",
         "The lookout does not notice that a DA node has fetched a missing block.";
-    DeafToEvidence: "deaf to the members' evidence", "P13", "actors/src/lookout/sources.rs",
+    DeafToEvidence: "deaf to the members' evidence", "P13", "actors/src/leadership/tip_verifier/sources.rs",
         "A member ignores the headers that the DA nodes of other members have shown.";
-    AdvancingIsCurrent: "an advancing DA node is current", "P13", "actors/src/lookout/freshness.rs",
+    AdvancingIsCurrent: "an advancing DA node is current", "P13", "actors/src/leadership/tip_verifier/freshness.rs",
         "A DA node counts as current once its head has advanced twice.";
-    RecentIsCurrent: "a recent DA head is current", "P13", "actors/src/lookout/freshness.rs",
+    RecentIsCurrent: "a recent DA head is current", "P13", "actors/src/leadership/tip_verifier/freshness.rs",
         "A DA head from shortly before the start confirms a tip.";
-    BlindAbstains: "a member without DA abstains", "P7", "actors/src/lookout/verdict.rs",
+    BlindAbstains: "a member without DA abstains", "P7", "actors/src/leadership/tip_verifier/verdict.rs",
         "A member without DA is no candidate, although another DA node shows nothing beyond its log.";
-    TryWhileSearching: "produce during the search", "P13", "actors/src/lookout/verdict.rs",
+    TryWhileSearching: "produce during the search", "P13", "actors/src/leadership/tip_verifier/verdict.rs",
         "With `try`, a member produces before it has read up to its DA node's head.";
-    OutlivedProduces: "an outlived disk produces", "P13", "actors/src/lookout/verdict.rs",
+    OutlivedProduces: "an outlived disk produces", "P13", "actors/src/leadership/tip_verifier/verdict.rs",
         "A member produces although another one refuses its disk as restored.";
-    ResumeUnchecked: "resume unchecked", "P13", "actors/src/lookout/resuming.rs",
+    ResumeUnchecked: "resume unchecked", "P13", "actors/src/leadership/tip_verifier/resuming.rs",
         "A paused copy resumes although the chain has continued elsewhere.";
-    PruneOnHead: "prune on the archive's head", "P14", "actors/src/archiver/release.rs",
+    PruneOnHead: "prune on the archive's head", "P14", "actors/src/retention/archiver/release.rs",
         "A member prunes the blocks that the archive's head lists, without reading them back.";
-    LossUnreported: "archive's loss unreported", "P14", "actors/src/archiver/checking.rs",
+    LossUnreported: "archive's loss unreported", "P14", "actors/src/retention/archiver/checking.rs",
         "A check of the archive passes over blocks that it cannot replace.";
-    GenesisUnchecked: "archive's genesis unchecked", "P14", "actors/src/archiver/repair.rs",
+    GenesisUnchecked: "archive's genesis unchecked", "P14", "actors/src/retention/archiver/repair.rs",
         "No check reads the engine's file in the archive.";
-    RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/members/record/worker.rs",
+    RecordWithoutCas: "record without compare-and-set", "P1", "actors/src/consensus/members/record/worker.rs",
         "A write of the vote record replaces whatever another member has written since the read.";
-    RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/members/record/rules.rs",
+    RecordIgnoresLogs: "record ignores logs", "P1, P3", "actors/src/consensus/members/record/rules.rs",
         "The vote record votes for a candidate that lacks its last entry.";
-    LeaderCommitsAlone: "leader commits without the record", "P1, P3", "actors/src/members/record/voter.rs",
+    LeaderCommitsAlone: "leader commits without the record", "P1, P3", "actors/src/consensus/members/record/voter.rs",
         "An append counts as acknowledged although the vote record was not written.";
-    RestoredRecordVotes: "restored record votes", "P1, P3", "actors/src/members/record/rules.rs",
+    RestoredRecordVotes: "restored record votes", "P1, P3", "actors/src/consensus/members/record/rules.rs",
         "A vote record whose counter went back is used as if it were intact.";
 }
 

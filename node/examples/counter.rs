@@ -9,7 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::Router;
 use axum::routing::get;
-use baton::actors::engine::Execution;
+use baton::actors::execution::engine::Execution;
 use baton::app::{App, Opened, Site};
 use baton::exit::ExitError;
 use baton::messages::chain::Block;

@@ -359,7 +359,7 @@ fn block_on(work: impl Future<Output = Result<(), ExitError>>) -> Result<(), Exi
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::signer::guard::Refusal;
+    use baton_actors::signing::signer::guard::Refusal;
     use baton_messages::types::Height;
     use clap::Parser;
 

@@ -22,7 +22,7 @@ pub use {baton_actors as actors, baton_messages as messages, baton_storage as st
 /// ```no_run
 /// use baton::app::{App, Opened, Site};
 /// use baton::exit::ExitError;
-/// # use baton_actors::engine::Execution;
+/// # use baton_actors::execution::engine::Execution;
 /// # fn counter(_: &Site<'_>) -> Result<Opened, ExitError> { unimplemented!() }
 ///
 /// struct Counter;

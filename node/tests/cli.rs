@@ -488,7 +488,7 @@ fn generated_blocks_have_the_given_txs_and_interval() {
 fn verify(node: &Node) {
     let store = node.open_store();
     let reader = store.reader();
-    let public = baton_actors::signer::key_file::read_public(&node.home().signer()).unwrap();
+    let public = baton_actors::signing::signer::key_file::read_public(&node.home().signer()).unwrap();
     let signer = baton_messages::chain::Signer::ed25519(&public);
     let mut before: Option<baton_messages::chain::SignedHeader> = None;
     for height in (1..=300).map(baton_messages::types::Height) {

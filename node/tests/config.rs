@@ -8,7 +8,7 @@ use std::time::Duration;
 use baton::config::settings::Source;
 use baton::config::table::{KEYS, find};
 use baton::config::{BootstrapMode, Config, ConfigError, Env, Flags, Warning, YamlValueError, config_file};
-use baton_actors::da_submitter::batching::Strategy;
+use baton_actors::availability::da_submitter::batching::Strategy;
 use baton_messages::genesis::Genesis;
 
 const EVNODE: &str = include_str!("data/evnode.yaml");
@@ -577,7 +577,7 @@ fn credentials_in_addresses_are_hidden_in_errors_and_listings() {
 fn a_positive_gas_price_implies_is_gas_price_set() {
     let sent = |said: &str| {
         let options = aggregator().load(&[("da.submit_options", said)], &[]).unwrap().0.da.submit_options;
-        serde_json::from_str::<baton_actors::da::celestia::SubmitOptions>(&options).unwrap()
+        serde_json::from_str::<baton_actors::availability::da::celestia::SubmitOptions>(&options).unwrap()
     };
     assert!(sent(r#"{"gas_price":0.02}"#).is_gas_price_set);
     assert_eq!(sent(r#"{"Gas_Price":0.02}"#).gas_price, 0.02);

@@ -2,7 +2,7 @@
 
 #![allow(deprecated, reason = "the subject of these tests")]
 
-use baton::actors::raft::transport::CallError;
+use baton::actors::consensus::raft::transport::CallError;
 use baton::admin::answer::Peer;
 use baton::messages::control::Principal;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use baton::home::Home;
 use baton::keys::{Import, import};
-use baton_actors::signer::key::FileKey;
-use baton_actors::signer::key_file::{Kdf, Passphrase};
+use baton_actors::signing::signer::key::FileKey;
+use baton_actors::signing::signer::key_file::{Kdf, Passphrase};
 use baton_messages::types::Hash;
 use signer_fixtures::{AwsKms, Fault};
 use tokio::net::TcpSocket;

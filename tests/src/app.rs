@@ -4,8 +4,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{self, Kv};
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::engine::kv::{self, Kv};
 use baton_messages::engine::EngineError;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::types::{Height, Tx};

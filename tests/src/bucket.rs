@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::archive::{Archive, HEAD, Head, NEWEST, Objects};
-use baton_actors::archiver::{Metrics, Retention, Setup};
+use baton_actors::retention::archive::{Archive, HEAD, Head, NEWEST, Objects};
+use baton_actors::retention::archiver::{Metrics, Retention, Setup};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;

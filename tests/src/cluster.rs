@@ -40,8 +40,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::raft::{Bootstrap, Peer};
-use baton_actors::signer::audit::MemoryAudit;
+use baton_actors::consensus::raft::{Bootstrap, Peer};
+use baton_actors::signing::signer::audit::MemoryAudit;
 use baton_messages::cluster::{
     ChangeError, ChangeMembers, ClusterView, GetCluster, MemberChange, TransferError, TransferLeadership,
 };

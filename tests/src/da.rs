@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::da::{DaLayer, Proof};
+use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::chain::{DaHeaderEnvelope, SignedData};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
+use baton_actors::execution::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,

@@ -20,7 +20,7 @@ use std::sync::{Arc, OnceLock};
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, B256, U256};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::rules::{ev_tx, tx};

@@ -12,7 +12,7 @@ mod service;
 
 use std::fmt;
 
-use baton_actors::signer::key::{Key, KeyFailure};
+use baton_actors::signing::signer::key::{Key, KeyFailure};
 use baton_messages::types::Hash;
 use baton_messages::wire::keys::vouch;
 use bytes::Bytes;
@@ -74,7 +74,7 @@ impl Key for SimKey {
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::signer::key::FileKey;
+    use baton_actors::signing::signer::key::FileKey;
 
     use super::*;
 

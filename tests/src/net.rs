@@ -14,9 +14,9 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baton_actors::raft::transport::progress::unless_stalled;
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
-use baton_actors::raft::wire::{self, Request};
+use baton_actors::consensus::raft::transport::progress::unless_stalled;
+use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
+use baton_actors::consensus::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
 use baton_transport::cluster::Limits;
 use baton_transport::cluster::boots::{Boot, BootRecords, judge};

@@ -11,16 +11,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
-use baton_actors::da::DaLayer;
-use baton_actors::engine::Execution;
-use baton_actors::raft::transport::{NoTransport, Transport};
-use baton_actors::signer::audit::{Event, MemoryAudit};
-use baton_actors::signer::guard::{Guard, Progress};
-use baton_actors::signer::key::Key;
-use baton_actors::signer::slot::ChainId;
-use baton_actors::signer::{self, MemoryGuard};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::consensus::raft;
+use baton_actors::consensus::raft::transport::{NoTransport, Transport};
+use baton_actors::execution::engine;
+use baton_actors::execution::engine::Execution;
+use baton_actors::leadership::tip_verifier;
+use baton_actors::retention::archiver;
+use baton_actors::signing::signer::audit::{Event, MemoryAudit};
+use baton_actors::signing::signer::guard::{Guard, Progress};
+use baton_actors::signing::signer::key::Key;
+use baton_actors::signing::signer::slot::ChainId;
+use baton_actors::signing::signer::{self, MemoryGuard};
 use baton_actors::world::{Clock, World};
-use baton_actors::{archiver, engine, lookout, raft};
 use baton_messages::chain::Signer;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::genesis::Genesis;
@@ -76,7 +79,7 @@ pub struct Machine {
     seed: u64,
     key: SimKey,
     /// Shared by all machines of the chain.
-    lookout: Arc<Mutex<Option<lookout::Setup>>>,
+    lookout: Arc<Mutex<Option<tip_verifier::Setup>>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
 }
 
@@ -122,13 +125,13 @@ impl Machine {
     /// Sets `node.confirm_tip` and `node.trust_tip` for the nodes of this chain, from their next start on. The default
     /// is `try`, as in the binary.
     pub fn confirm_tips(&self, waits_for_da: bool, trusted_tip: &str) {
-        let mut setup = lookout::Setup::default();
+        let mut setup = tip_verifier::Setup::default();
         (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
         *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
     }
 
     /// Changes the lookout's set-up for the nodes of this chain, from their next start on.
-    pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut lookout::Setup)) {
+    pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut tip_verifier::Setup)) {
         adjust(self.lookout.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
     }
 

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use baton_actors::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
-use baton_actors::p2p::{self, Parts};
+use baton_actors::following::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
+use baton_actors::following::p2p::{self, Parts};
 use baton_messages::chain::Signer;
 use baton_messages::p2p::{PeerId, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};

@@ -10,11 +10,15 @@
 
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::Batching;
-use baton_actors::sequencer::forward;
-use baton_actors::supervisor::peers::Times;
-use baton_actors::syncer::backfill;
-use baton_actors::{da, da_submitter, engine, executor, inbox, raft, reaper, sequencer, supervisor, syncer};
+use baton_actors::availability::da_submitter::batching::Batching;
+use baton_actors::availability::{da, da_submitter};
+use baton_actors::consensus::raft;
+use baton_actors::execution::syncer::backfill;
+use baton_actors::execution::{engine, syncer};
+use baton_actors::leadership::supervisor;
+use baton_actors::leadership::supervisor::peers::Times;
+use baton_actors::production::sequencer::forward;
+use baton_actors::production::{executor, inbox, reaper, sequencer};
 use baton_wiring::wiring::Settings;
 
 const MILLION: i128 = 1_000_000;
@@ -79,8 +83,10 @@ impl Rate {
             inbox: inbox.map(|inbox| self.inbox(inbox)),
             snapshots: snapshots.map(|snapshots| self.snapshots(snapshots)),
             keep_blocks,
-            reads: reads
-                .map(|reads| baton_actors::barrier::Config { timeout: self.takes(reads.timeout), ..reads }),
+            reads: reads.map(|reads| baton_actors::execution::barrier::Config {
+                timeout: self.takes(reads.timeout),
+                ..reads
+            }),
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use baton_actors::executor::build;
+use baton_actors::production::executor::build;
 use baton_messages::chain::{Block, Signer};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::raft::Committed;

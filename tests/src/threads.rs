@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use baton_actors::executor::build;
+use baton_actors::production::executor::build;
 use baton_messages::chain::Block;
 use baton_messages::command::{BlockEntry, Command, ForcedPosition};
 use baton_messages::types::{StateRoot, Term, Tx};

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signer::MemoryGuard;
-use baton_actors::signer::audit::Event;
-use baton_actors::signer::guard::{Guard, GuardStore};
-use baton_actors::signer::slot::ChainId;
+use baton_actors::signing::signer::MemoryGuard;
+use baton_actors::signing::signer::audit::Event;
+use baton_actors::signing::signer::guard::{Guard, GuardStore};
+use baton_actors::signing::signer::slot::ChainId;
 use baton_actors::world::World;
 use baton_messages::follow::{Candidate, Offer, Origin, Piece};
 use baton_messages::types::{Hash, Height, Member, Term};

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use baton_actors::engine::HUNG_CALL_PREFIX;
-use baton_actors::syncer;
+use baton_actors::execution::engine::HUNG_CALL_PREFIX;
+use baton_actors::execution::syncer;
 use baton_messages::engine::EngineError;
 use baton_messages::sequencer::Level;
 use baton_messages::types::{Hash, Height, StateRoot};

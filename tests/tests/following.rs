@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signer::key::Key;
-use baton_actors::syncer::candidates::Limits;
-use baton_actors::syncer::follow::forks;
+use baton_actors::execution::syncer::candidates::Limits;
+use baton_actors::execution::syncer::follow::forks;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{
     Block, DaHeaderEnvelope, Data, Header, LegacyHeaderFields, Metadata, SignedData, SignedHeader, Signer,
 };

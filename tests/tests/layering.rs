@@ -42,6 +42,9 @@ const CYCLES: &[(&str, &str)] = &[
     ("tests", "app cluster engine following history node"),
 ];
 
+/// The modules of `baton-ports` that the root of `actors` imports.
+const PORTS: &[&str] = &["key", "metrics", "serde_formats", "vote_store", "world"];
+
 /// The production code of one file.
 struct Source {
     /// The file's path below `src/`, without the extension.
@@ -108,23 +111,49 @@ fn branches(tree: &str) -> Vec<&str> {
     paths
 }
 
-/// Lists the paths in a file that refer to another actor's module. A glob import of the crate's root also
-/// counts as a violation.
-fn violations(source: &Source, actors: &BTreeSet<&str>) -> Vec<String> {
-    let Source { module, code } = source;
+/// Returns the first `depth` segments of each path in an import tree, separated by slashes.
+fn prefixes(tree: &str, depth: usize) -> Vec<String> {
     let mut found = vec![];
-    for root in ["crate::".to_owned(), "super::".repeat(module.split('/').count())] {
-        for (at, _) in code.match_indices(root.as_str()) {
-            for path in branches(code[at + root.len()..].trim_start_matches("super::")) {
-                let target = owner(path);
-                if target == "*" || (target != owner(module) && actors.contains(target)) {
-                    let import = path.trim_start().split([';', ',', '(', '\n']).next().unwrap_or_default();
-                    found.push(format!("{module}.rs imports {root}{import}"));
-                }
+    for path in branches(tree) {
+        let first = owner(path);
+        match path.trim_start()[first.len()..].strip_prefix("::") {
+            Some(rest) if depth > 1 => {
+                found.extend(prefixes(rest, depth - 1).iter().map(|rest| format!("{first}/{rest}")));
             }
+            _ if first.is_empty() => {}
+            _ => found.push(first.to_owned()),
         }
     }
     found
+}
+
+/// Returns the group and the module in it that a file of `actors` belongs to, such as `consensus/raft`.
+fn unit(module: &str) -> String {
+    module.split('/').take(2).collect::<Vec<_>>().join("/")
+}
+
+/// Lists the paths in a file that refer to another actor's module, or that could hide such a reference: a glob, a
+/// whole group, or an actor's path from an earlier release.
+fn violations(source: &Source, actors: &BTreeSet<String>) -> Vec<String> {
+    let Source { module, code } = source;
+    let depth = module.split('/').count();
+    let mut targets: Vec<_> = code.split("crate::").skip(1).flat_map(|tree| prefixes(tree, 2)).collect();
+    for (at, _) in code.match_indices("super::").filter(|(at, _)| !code[..*at].ends_with("super::")) {
+        let tree = code[at..].trim_start_matches("super::");
+        let levels = (code.len() - at - tree.len()) / "super::".len();
+        if levels >= depth {
+            targets.extend(prefixes(tree, 2));
+        } else if levels + 1 == depth {
+            targets.extend(prefixes(tree, 1).iter().map(|name| format!("{}/{name}", owner(module))));
+        }
+    }
+    let is_forbidden = |target: &&String| match target.split_once('/') {
+        _ if PORTS.contains(&owner(target)) => false,
+        None | Some((_, "*" | "self")) => true,
+        Some((group, _)) if !actors.iter().any(|actor| owner(actor) == group) => true,
+        Some(_) => **target != unit(module) && actors.contains(*target),
+    };
+    targets.iter().filter(is_forbidden).map(|target| format!("{module}.rs imports {target}")).collect()
 }
 
 /// Returns whether the layers allow `package` to depend on `other`.
@@ -178,7 +207,10 @@ fn modules_form_no_new_import_cycle() {
     let found: Vec<_> = PACKAGES.iter().map(|(package, _)| (*package, in_cycles(package, ""))).collect();
     let found = found.iter().map(|(package, modules)| (*package, modules.as_str()));
     assert_eq!(found.filter(|(_, modules)| !modules.is_empty()).collect::<Vec<_>>(), CYCLES);
-    assert_eq!(in_cycles("actors", "members/"), "");
+    for group in read_modules("actors", "").iter().filter(|source| !source.module.contains('/')) {
+        assert_eq!(in_cycles("actors", &format!("{}/", group.module)), "", "in {}", group.module);
+    }
+    assert_eq!(in_cycles("actors", "consensus/members/"), "");
     for layer in ["rules/", "state/", "execution/", "pool/", "embedded/", "remote/"] {
         assert_eq!(in_cycles("node/evm/engine", layer), "", "in {layer}");
     }
@@ -186,30 +218,37 @@ fn modules_form_no_new_import_cycle() {
 
 #[test]
 fn no_module_imports_another_actor() {
-    let sources = read_modules("actors", "");
+    let mut sources = read_modules("actors", "");
+    sources.retain(|source| source.module != "released_paths");
     let with_actor = sources.iter().filter(|source| source.code.contains("Actor for "));
-    let actors: BTreeSet<_> = with_actor.map(|source| owner(&source.module)).collect();
-    assert!(!actors.contains("members"), "the Raft actor's code belongs in raft/");
-    assert!(actors.contains("raft") && actors.contains("sequencer"), "the scan missed actors: {actors:?}");
+    let actors: BTreeSet<_> = with_actor.map(|source| unit(&source.module)).collect();
+    assert!(!actors.contains("consensus/members"), "the Raft actor's code belongs in raft/");
+    assert!(
+        actors.contains("consensus/raft") && actors.contains("production/sequencer"),
+        "the scan missed actors: {actors:?}"
+    );
     let found: Vec<_> = sources.iter().flat_map(|source| violations(source, &actors)).collect();
     assert!(found.is_empty(), "move the shared code to a module without an actor:\n{}", found.join("\n"));
 }
 
 #[test]
 fn the_scan_finds_imports_outside_comments_and_tests() {
-    let text = [
-        "// crate::da::InComment",
-        "#[cfg(test)]",
-        "mod tests {",
-        "    use crate::da::InTest;",
-        "}",
-        "use crate::{world::{World, da}, da::Grouped, members::Own};",
-        "use super::da::Sibling;",
-        "use super::super::da::Relative;",
-    ];
-    let source = Source { module: "raft/ports".to_owned(), code: production_code(&text.join("\n")) };
-    assert_eq!(
-        violations(&source, &BTreeSet::from(["da", "raft"])),
-        ["raft/ports.rs imports crate::da::Grouped", "raft/ports.rs imports super::super::da::Relative"]
-    );
+    let actors = ["availability/da", "production/executor", "production/reaper"].map(String::from).into();
+    for (text, imported) in [
+        ("// crate::availability::da::InComment", None),
+        ("#[cfg(test)]\nmod tests {\n    use crate::availability::da::InTest;\n}", None),
+        ("use crate::{world::{World, da}, availability::da_pace::Shared, production::executor::Own};", None),
+        ("use super::reaper::OwnSubmodule;", None),
+        ("use crate::{world::World, availability::{da_pace, da::Grouped}};", Some("availability/da")),
+        ("use super::super::reaper::SameGroup;", Some("production/reaper")),
+        ("use super::super::super::availability::da::Relative;", Some("availability/da")),
+        ("use crate::availability;", Some("availability")),
+        ("use crate::availability::*;", Some("availability/*")),
+        ("use crate::*;", Some("*")),
+        ("use crate::da::ReleasedPath;", Some("da/ReleasedPath")),
+    ] {
+        let source = Source { module: "production/executor/phase".to_owned(), code: production_code(text) };
+        let expected = imported.map(|target| format!("production/executor/phase.rs imports {target}"));
+        assert_eq!(violations(&source, &actors), Vec::from_iter(expected), "{text}");
+    }
 }

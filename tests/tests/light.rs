@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::p2p;
-use baton_actors::signer::key::Key;
-use baton_actors::syncer::candidates::Limits;
-use baton_actors::syncer::follow::forks;
+use baton_actors::execution::syncer::candidates::Limits;
+use baton_actors::execution::syncer::follow::forks;
+use baton_actors::following::p2p;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::follow::{Candidate, Offer, Origin, Piece, PieceStatus, Taken};

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::signer::audit::Event;
-use baton_actors::timekeeper;
+use baton_actors::leadership::timekeeper;
+use baton_actors::signing::signer::audit::Event;
 use baton_actors::world::Clock;
 use baton_messages::sequencer::Level;
 use baton_messages::types::Height;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr};
-use baton_actors::p2p::network::AskFailure;
-use baton_actors::p2p::{Config, Links, Metrics, P2p};
+use baton_actors::following::p2p::network::AskFailure;
+use baton_actors::following::p2p::{Config, Links, Metrics, P2p};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::{Block, LegacyHeaderFields, P2pData, P2pSignedHeader, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature};
@@ -839,7 +839,11 @@ fn invalid_exchange_requests_are_refused() {
         net.ask("peer", "server", Service::Data, HeaderRequest::ByHash(Bytes::from_static(b"short")));
         pass(100).await;
         let refused = |service| {
-            server.metrics.refused.get_or_create(&baton_actors::p2p::metrics::ServiceLabel { service }).get()
+            server
+                .metrics
+                .refused
+                .get_or_create(&baton_actors::following::p2p::metrics::ServiceLabel { service })
+                .get()
         };
         assert_eq!((refused("headers"), refused("data")), (3, 1));
     });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{U256, keccak256};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle};

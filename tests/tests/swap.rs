@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Context};
-use baton_actors::signer::audit::Event;
+use baton_actors::signing::signer::audit::Event;
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
 use baton_messages::da::{DaError, DaHead, GetBlobs, GetDaHead, SubmitBlobs};
 use baton_messages::engine::{

@@ -22,10 +22,10 @@ use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
 use axum::Router;
-pub use baton_actors::barrier::Reads;
-pub use baton_actors::da_cost::BlockFees;
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{self, Kv};
+pub use baton_actors::availability::da_cost::BlockFees;
+pub use baton_actors::execution::barrier::Reads;
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::engine::kv::{self, Kv};
 use baton_actors::world::World;
 pub use baton_base::engines::KV;
 use baton_messages::app_calls::AppCalls;

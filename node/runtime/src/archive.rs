@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE};
+use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};

@@ -32,8 +32,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::Batching;
-use baton_actors::engine::kv::Roots;
+use baton_actors::availability::da_submitter::batching::Batching;
+use baton_actors::execution::engine::kv::Roots;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::Hash;
 use zeroize::Zeroizing;

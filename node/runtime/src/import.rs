@@ -2,9 +2,9 @@
 
 pub mod record;
 
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::guard::Guard;
-use baton_actors::signer::slot::ChainId;
+use baton_actors::signing::signer::FileGuard;
+use baton_actors::signing::signer::guard::Guard;
+use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::command::ForcedPosition;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Term};

@@ -33,12 +33,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da::{self, DaLayer};
-use baton_actors::journal::Journal;
-use baton_actors::signer::guard::Progress;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::leadership::tip_verifier;
+use baton_actors::signing::signer;
+use baton_actors::signing::signer::guard::Progress;
+use baton_actors::support::journal::Journal;
 use baton_actors::world::{Clock, World};
-use baton_actors::{lookout, signer};
 use baton_messages::control::Principal;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{Reader, Store};
@@ -317,7 +318,7 @@ async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, H
     Ok(begins.map(|finished| (finished.height, finished.hash)))
 }
 
-fn connect_journal(setup: &mut lookout::Setup, journal: &Addr<Journal>) {
+fn connect_journal(setup: &mut tip_verifier::Setup, journal: &Addr<Journal>) {
     setup.forks = Some(journal.clone().recipient());
     let user = Principal::Local { uid: rustix::process::geteuid().as_raw(), pid: None };
     setup.audit = Some((journal.clone().recipient(), user));

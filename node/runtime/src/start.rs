@@ -6,9 +6,9 @@ pub mod assumed;
 use std::path::Path;
 use std::sync::Arc;
 
-use baton_actors::da::celestia::Celestia;
-use baton_actors::signer::key::Key;
-use baton_actors::signer::key_file::{KeyFileError, Passphrase};
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::signing::signer::key::Key;
+use baton_actors::signing::signer::key_file::{KeyFileError, Passphrase};
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;

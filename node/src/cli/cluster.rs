@@ -279,7 +279,7 @@ pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
 /// Arguments of `log-level`.
 #[derive(Clone, Debug, Args)]
 pub struct LogLevelArgs {
-    /// A level, directives like `info,baton_actors::raft=debug`, or `default` for the configured level [default: show the
+    /// A level, directives like `info,baton_actors::consensus::raft=debug`, or `default` for the configured level [default: show the
     /// current one].
     #[arg(value_name = "LEVEL")]
     pub to: Option<String>,

@@ -1,8 +1,8 @@
 //! `baton da repost` posts blocks to DA again, and `baton da move` moves a chain to other namespaces or another network.
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::{self, Celestia};
-use baton_actors::da_network;
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::{self, Celestia};
+use baton_actors::availability::da_network;
 use baton_core::this_thread;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing};

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::{self, AuthToken, Celestia};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::{self, AuthToken, Celestia};
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::types::{DaHeight, Hash};
 use bytes::Bytes;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_core::app::describe::{Ethereum, describe, is_ethereum};
 use baton_messages::types::Tx;
 use clap::{Args, Subcommand};

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::engine::{Execution, Importer};
-use baton_actors::syncer::rules;
+use baton_actors::execution::engine::{Execution, Importer};
+use baton_actors::execution::syncer::rules;
 use baton_messages::chain::Header;
 use baton_messages::engine::{EnginePosition, InitChain};
 use baton_messages::genesis::Genesis;

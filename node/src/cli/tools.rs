@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use baton_actors::signer::key_file::Kdf;
+use baton_actors::signing::signer::key_file::Kdf;
 use baton_core::{check, metrics_reference, this_thread};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;

@@ -21,7 +21,7 @@ mod verdict;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use baton_actors::signer::access;
+use baton_actors::signing::signer::access;
 use clap::Args;
 use rustix::process::{Resource, getrlimit};
 

@@ -20,7 +20,7 @@ pub mod proposers;
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::genesis::Genesis;
 use baton_runtime::import::forced;
 pub use baton_runtime::import::{begins_at, record};

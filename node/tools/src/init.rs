@@ -17,9 +17,9 @@ mod recommended;
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::Celestia;
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, Timestamp};

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use baton_actors::metrics::Registrar;
-use baton_actors::{journal, signer};
+use baton_actors::signing::signer;
+use baton_actors::support::journal;
 
 use crate::{admin, cluster, disk, following, kv_http, metrics, p2p, rpc, wiring};
 
@@ -56,9 +57,9 @@ fn add_member(registrar: &mut Registrar<'_>) {
     signer::Metrics::default().add_to(registrar);
     cluster::Metrics::default().add_to(registrar);
     wiring::Metrics::default().add_to(registrar);
-    baton_actors::lookout::Metrics::default().add_to(registrar);
-    baton_actors::archiver::Metrics::default().add_to(registrar);
-    baton_actors::da_meter::Metrics::default().add_to(registrar);
+    baton_actors::leadership::tip_verifier::Metrics::default().add_to(registrar);
+    baton_actors::retention::archiver::Metrics::default().add_to(registrar);
+    baton_actors::production::da_meter::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);

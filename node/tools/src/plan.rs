@@ -31,7 +31,7 @@ use std::fmt::Write;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 use clap::Args;
 
 use crate::exit::ExitError;

@@ -12,8 +12,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da_network;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da_network;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};

@@ -12,8 +12,8 @@ mod init;
 
 use std::path::PathBuf;
 
-use baton_actors::signer::audit::Event;
-use baton_actors::signer::files::{self, FileError};
+use baton_actors::signing::signer::audit::Event;
+use baton_actors::signing::signer::files::{self, FileError};
 use baton_messages::types::{Hash, Height};
 use baton_signers::service::guard::{Defect, GuardError, GuardPath, History};
 use baton_signers::service::{Config, GuardedKey, Server, StartError};

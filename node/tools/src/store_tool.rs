@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::engine::Execution;
-use baton_actors::signer::key::Key;
+use baton_actors::execution::engine::Execution;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Block, Data, Header, Metadata, Signer, State};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::engine::InitChain;

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_messages::types::Hash;
 use clap::Subcommand;
 use zeroize::Zeroizing;

@@ -15,9 +15,9 @@ pub mod plan;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::signer::guard::{Guard, GuardStore};
-use baton_actors::signer::slot::ChainId;
-use baton_actors::syncer::rules;
+use baton_actors::execution::syncer::rules;
+use baton_actors::signing::signer::guard::{Guard, GuardStore};
+use baton_actors::signing::signer::slot::ChainId;
 use baton_actors::world::World;
 use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, ProductionWaits, SyncView};

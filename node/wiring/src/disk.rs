@@ -21,7 +21,7 @@ use actix::{
     WrapFuture,
 };
 use actix_rt::Arbiter;
-use baton_actors::log_throttle::LogThrottle;
+use baton_actors::support::log_throttle::LogThrottle;
 use baton_messages::cluster::DiskSpace;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};
 use prometheus_client::metrics::gauge::Gauge;

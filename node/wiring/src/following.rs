@@ -11,13 +11,13 @@
 use std::rc::Rc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
-use baton_actors::archive::Archive;
-use baton_actors::archive_source::Purpose;
-use baton_actors::da::{self, DaLayer};
-use baton_actors::engine::{self, Execution};
-use baton_actors::syncer::{self, follow, forced};
+use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::execution::engine::{self, Execution};
+use baton_actors::execution::syncer::{self, follow, forced};
+use baton_actors::following::archive_source::Purpose;
+use baton_actors::following::{da_retriever, p2p, peer_sync};
+use baton_actors::retention::archive::Archive;
 use baton_actors::world::World;
-use baton_actors::{da_retriever, p2p, peer_sync};
 use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
 use baton_messages::history::GetHistoryView;
@@ -84,7 +84,7 @@ baton_actors::metrics! {
             pub da: da::Metrics;
             pub retriever: da_retriever::Metrics;
             pub syncer: syncer::Metrics;
-            pub history: baton_actors::history::Metrics;
+            pub history: baton_actors::retention::history::Metrics;
             pub follow: follow::Metrics;
             pub gatherer: peer_sync::Metrics;
             pub p2p: p2p::Metrics;

@@ -1,7 +1,7 @@
 //! Starts the journal, which runs before the node's other actors.
 
 use actix::{Actor, Addr, Arbiter};
-use baton_actors::journal::Journal;
+use baton_actors::support::journal::Journal;
 
 /// Capacity of the journal's mailbox. If it overflows, the journal reads the missed blocks from the store.
 const JOURNAL_MAILBOX: usize = 4096;

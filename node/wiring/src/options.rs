@@ -4,13 +4,15 @@
 
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::Batching;
-use baton_actors::signer::slot::ChainId;
-use baton_actors::supervisor::peers::Times;
-use baton_actors::{
-    barrier, da, da_submitter, engine, executor, inbox, lookout, raft, reaper, sequencer, signer, supervisor,
-    syncer,
-};
+use baton_actors::availability::da_submitter::batching::Batching;
+use baton_actors::availability::{da, da_submitter};
+use baton_actors::consensus::raft;
+use baton_actors::execution::{barrier, engine, syncer};
+use baton_actors::leadership::supervisor::peers::Times;
+use baton_actors::leadership::{supervisor, tip_verifier};
+use baton_actors::production::{executor, inbox, reaper, sequencer};
+use baton_actors::signing::signer;
+use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::MemberSettings;
 use baton_messages::codec::MAX_BLOCK_BYTES;
@@ -215,7 +217,7 @@ impl Options {
     /// Returns the further actors that every member runs.
     #[must_use]
     pub fn extras(&self) -> Extras {
-        let mut lookout = lookout::Setup::default();
+        let mut lookout = tip_verifier::Setup::default();
         lookout.waits_for_da = self.waits_for_da;
         lookout.trusted_tip.clone_from(&self.trusted_tip);
         Extras { lookout: Some(lookout), da_start: self.da_start_height, ..Extras::default() }

@@ -20,17 +20,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Addr, Recipient};
-use baton_actors::barrier::{self, Reads};
-use baton_actors::da::{self, DaLayer};
-use baton_actors::engine::{self, Engine, Execution};
-use baton_actors::key_tracker::StoredKeys;
-use baton_actors::raft::transport::Transport;
-use baton_actors::supervisor::{self, Producer};
+use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::availability::da_submitter;
+use baton_actors::consensus::raft;
+use baton_actors::consensus::raft::transport::Transport;
+use baton_actors::execution::barrier::{self, Reads};
+use baton_actors::execution::engine::{self, Engine, Execution};
+use baton_actors::execution::syncer;
+use baton_actors::following::p2p;
+use baton_actors::leadership::supervisor::{self, Producer};
+use baton_actors::leadership::{timekeeper, tip_verifier};
+use baton_actors::production::{executor, inbox, reaper, sequencer};
+use baton_actors::retention::archiver;
+use baton_actors::signing::key_tracker::StoredKeys;
+use baton_actors::signing::signer;
 use baton_actors::world::World;
-use baton_actors::{
-    archiver, da_submitter, executor, inbox, lookout, p2p, raft, reaper, sequencer, signer, syncer,
-    timekeeper,
-};
 use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{
@@ -97,14 +101,14 @@ baton_actors::metrics! {
         prefix "" {
             pub raft: raft::Metrics;
             pub sequencer: sequencer::Metrics;
-            pub relay: baton_actors::relay::Metrics;
+            pub relay: baton_actors::production::relay::Metrics;
             pub engine: engine::Metrics;
             pub executor: executor::Metrics;
             pub reaper: reaper::Metrics;
             pub da: da::Metrics;
             pub da_submitter: da_submitter::Metrics;
             pub syncer: syncer::Metrics;
-            pub history: baton_actors::history::Metrics;
+            pub history: baton_actors::retention::history::Metrics;
             pub timekeeper: timekeeper::Metrics;
             pub supervisor: supervisor::Metrics;
             pub p2p: p2p::Metrics;
@@ -231,13 +235,13 @@ pub struct Wiring {
 #[non_exhaustive]
 pub struct Extras {
     /// With a lookout, the node produces only once its tip is confirmed (P13).
-    pub lookout: Option<lookout::Setup>,
+    pub lookout: Option<tip_verifier::Setup>,
     #[doc(hidden)]
     pub archiver: Option<archiver::Setup>,
     /// Forced transactions below this DA height are given up if the DA node has pruned them.
     pub da_start: DaHeight,
     #[doc(hidden)]
-    pub da_meter: baton_actors::da_meter::Metrics,
+    pub da_meter: baton_actors::production::da_meter::Metrics,
 }
 
 /// The handles that a [`Node`] lacks.

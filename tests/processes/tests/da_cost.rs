@@ -7,8 +7,8 @@ use std::time::Duration;
 use baton::config::recommended::RECOMMENDED;
 use baton::config::{Config, Env, Flags};
 use baton::wiring::Wiring;
-use baton_actors::da_cost::{BlockFees, Meter, Pricing, UTIA_PER_TIA};
-use baton_actors::da_submitter::batching::Batching;
+use baton_actors::availability::da_cost::{BlockFees, Meter, Pricing, UTIA_PER_TIA};
+use baton_actors::availability::da_submitter::batching::Batching;
 use baton_messages::da::Namespace;
 use sim::{Machine, Node, Plan, Power, sim_run};
 

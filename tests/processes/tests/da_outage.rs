@@ -67,7 +67,10 @@ async fn goes_away_and_comes_back(signal: Signal) {
     assert!(scrape.value("evnode_sequencer_da_submitter_pending_blobs").is_some_and(|blobs| blobs >= 20.0));
     assert!(scrape.value("evnode_sequencer_da_submitter_failures_total").is_some_and(|count| count > 0.0));
     let reason = format!("reason={pause}");
-    assert!(is_logged(&site.log(), "WARN", "baton_actors::executor", &[&reason]), "no line in the log");
+    assert!(
+        is_logged(&site.log(), "WARN", "baton_actors::production::executor", &[&reason]),
+        "no line in the log"
+    );
 
     // Transactions are still accepted, but no block commits them.
     let (code, answer) = site.post("while-da-is-away=1", "committed").await;

@@ -9,8 +9,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::audit::{self, Event};
-use baton_actors::signer::guard::Refusal;
+use baton_actors::signing::signer::audit::{self, Event};
+use baton_actors::signing::signer::guard::Refusal;
 use baton_messages::types::Height;
 use sim::process::{PATIENCE, Site, last_line};
 

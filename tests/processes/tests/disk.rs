@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use baton_actors::record_file::{RecordFile, Rotation};
+use baton_actors::support::record_file::{RecordFile, Rotation};
 use baton_messages::supervisor::LOW_DISK_MARKER;
 use sim::process::{Load, Site, verify};
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::blocks::{Blocks, CHAIN_ID, funds};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::remote::token::Secret;

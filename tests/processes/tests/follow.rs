@@ -101,8 +101,9 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     let mut another = Follower::new(&site.home.genesis(), &site.da_url(), &FOLLOW).await;
     another.start();
     another.reach(goal).await;
-    let is_reported =
-        |fields: &[&str]| is_logged(&another.log(), "INFO", "baton_actors::syncer::follow::progress", fields);
+    let is_reported = |fields: &[&str]| {
+        is_logged(&another.log(), "INFO", "baton_actors::execution::syncer::follow::progress", fields)
+    };
     let end = [" blocks=", " spent=", " blocks_per_second="];
     another.until("the end of the catch-up", || async { is_reported(&end) }).await;
     assert!(is_reported(&[" blocks_left=", " da_left="]), "{}", another.tail());

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use baton::cli::place::open_options;
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{Config, Kv};
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::engine::kv::{Config, Kv};
 use baton_messages::engine::InitChain;
 use baton_messages::types::Height;
 use baton_storage::Store;

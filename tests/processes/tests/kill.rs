@@ -218,7 +218,7 @@ async fn sigterm_at_any_moment_exits_with_0() {
         let mut node = site.start(&[]);
         run_for(&site, &mut node, Duration::from_millis(rand::random::<u64>() % 200)).await;
         assert_eq!(node.terminate().await, Some(0), "{}", site.tail());
-        let is_warned = is_logged(&site.log(), "WARN", "baton_actors::p2p", &[]);
+        let is_warned = is_logged(&site.log(), "WARN", "baton_actors::following::p2p", &[]);
         assert!(!is_warned, "leaving the network is no fault:\n{}", site.tail());
         check_guard(&site.home);
     }
@@ -264,9 +264,9 @@ async fn sigint_exits_with_0() {
 
 #[tokio::test]
 async fn a_guard_that_contradicts_the_chain_stops_the_node_with_70() {
-    use baton_actors::signer::FileGuard;
-    use baton_actors::signer::guard::{Guard, GuardStore};
-    use baton_actors::signer::slot::{ChainId, Verdict, judge};
+    use baton_actors::signing::signer::FileGuard;
+    use baton_actors::signing::signer::guard::{Guard, GuardStore};
+    use baton_actors::signing::signer::slot::{ChainId, Verdict, judge};
     use baton_messages::types::Hash;
 
     let site = Site::new(&["--evnode.node.block_time", "50ms"]).await;

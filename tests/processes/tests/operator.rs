@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use baton::admin::protocol::Answer;
 use baton::home::Home;
-use baton_actors::journal::{self, Event};
+use baton_actors::support::journal::{self, Event};
 use baton_messages::command::PAUSE_VERSION;
 use baton_messages::types::{Hash, Height};
 use reqwest::{Client, Method};

@@ -73,7 +73,7 @@ struct One {
     /// Name of a bug to plant.
     #[arg(long)]
     mutation: Option<String>,
-    /// Print the nodes' logs with this filter, such as `info` or `baton_actors::raft=debug`.
+    /// Print the nodes' logs with this filter, such as `info` or `baton_actors::consensus::raft=debug`.
     #[arg(long)]
     log: Option<String>,
     /// Read the history from a JSON file written by `shrink`, instead of generating it from the seed.

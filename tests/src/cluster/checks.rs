@@ -19,10 +19,10 @@ mod rewound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use baton_actors::raft::metrics::Peer;
-use baton_actors::signer::audit::Event as Audit;
-use baton_actors::signer::guard::Guard;
-use baton_actors::signer::slot::{self, ChainId, Verdict};
+use baton_actors::consensus::raft::metrics::Peer;
+use baton_actors::signing::signer::audit::Event as Audit;
+use baton_actors::signing::signer::guard::Guard;
+use baton_actors::signing::signer::slot::{self, ChainId, Verdict};
 use baton_messages::chain::P2pSignedHeader;
 use baton_messages::command::Lane;
 use baton_messages::p2p::PeerId;

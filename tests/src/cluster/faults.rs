@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::MailboxError;
-use baton_actors::raft::Bootstrap;
-use baton_actors::signer::guard::Guard;
-use baton_actors::signer::slot::ChainId;
-use baton_actors::supervisor::ByPart;
+use baton_actors::consensus::raft::Bootstrap;
+use baton_actors::leadership::supervisor::ByPart;
+use baton_actors::signing::signer::guard::Guard;
+use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::cluster::DiskSpace;
 use baton_messages::reason::Kind;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::types::{Hash, Height, Tip};
 use baton_storage::LeftOut;
 use baton_storage::memory::Keep;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::Addr;
-use baton_actors::raft::Bootstrap;
-use baton_actors::signer::slot::Slots;
+use baton_actors::consensus::raft::Bootstrap;
+use baton_actors::signing::signer::slot::Slots;
 use baton_actors::world::World;
 use baton_messages::command::{COMMAND_VERSION, SHARED_VERSION};
 use baton_messages::engine::EngineError;

@@ -13,9 +13,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton_actors::da::Da;
-use baton_actors::signer::Signer;
-use baton_actors::signer::audit::MemoryAudit;
+use baton_actors::availability::da::Da;
+use baton_actors::signing::signer::Signer;
+use baton_actors::signing::signer::audit::MemoryAudit;
 use baton_storage::memory::Disk;
 use baton_wiring::wiring::{Between, DaPorts, RaftPorts, SignerPorts, SupervisorPorts, Wiring};
 

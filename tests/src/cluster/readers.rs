@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::barrier;
+use baton_actors::execution::barrier;
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::{ReadError, Stage};
 use baton_messages::types::{Height, LogIndex};

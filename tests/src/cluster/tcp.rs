@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use baton_actors::raft::transport::Transport;
+use baton_actors::consensus::raft::transport::Transport;
 use baton_actors::world::World;
 use baton_messages::types::Member;
 use baton_storage::Store;

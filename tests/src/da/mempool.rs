@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use baton_actors::da_cost::Pricing;
+use baton_actors::availability::da_cost::Pricing;
 use baton_messages::da::{Blob, DaError};
 use baton_messages::types::DaHeight;
 use uuid::Uuid;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::state::records;

@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::archive::{HEAD, HEAD_COPY, NEWEST, PROFILE, file_name};
-use baton_actors::archiver::{Retention, Setup};
+use baton_actors::retention::archive::{HEAD, HEAD_COPY, NEWEST, PROFILE, file_name};
+use baton_actors::retention::archiver::{Retention, Setup};
 use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use tracing::info;

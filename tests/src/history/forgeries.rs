@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baton_actors::p2p::network::AskFailure;
-use baton_actors::signer::key::{Key, data_key};
+use baton_actors::following::p2p::network::AskFailure;
+use baton_actors::signing::signer::key::{Key, data_key};
 use baton_messages::chain::{
     DaHeaderEnvelope, Header, P2pData, P2pSignedHeader, SignedData, SignedHeader, Signer,
 };

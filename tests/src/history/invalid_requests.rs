@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::executor::build;
-use baton_actors::signer::audit::Event as Audit;
+use baton_actors::production::executor::build;
+use baton_actors::signing::signer::audit::Event as Audit;
 use baton_messages::chain::{Block, Data, Header, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature, Lane, Submitted};
 use baton_messages::da::{DaError, SubmitBlobs};

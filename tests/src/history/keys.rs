@@ -1,6 +1,6 @@
 //! Faults of the external key service in a history, and the checks of the recovery from them.
 
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::types::Height;
 
 use super::deeds::Action;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use baton_actors::raft::metrics::Peer;
-use baton_actors::signer::slot::Slots;
+use baton_actors::consensus::raft::metrics::Peer;
+use baton_actors::signing::signer::slot::Slots;
 use baton_messages::cluster::{ChangeError, ChangeMembers, MemberChange};
 use baton_messages::types::LogIndex;
 use baton_storage::memory::Keep;

@@ -2,7 +2,7 @@
 //!
 //! The checks take the due key from the plan, never from a node.
 
-use baton_actors::signer::key::{Key, data_key};
+use baton_actors::signing::signer::key::{Key, data_key};
 use baton_messages::chain::{SignedData, SignedHeader, Signer};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;

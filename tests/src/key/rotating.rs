@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_actors::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
-use baton_actors::signer::key::Key;
+use baton_actors::execution::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,

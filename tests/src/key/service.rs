@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baton_actors::signer::key::{Key, KeyFailure, Signing, Urgency};
+use baton_actors::signing::signer::key::{Key, KeyFailure, Signing, Urgency};
 use baton_messages::chain::Header;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

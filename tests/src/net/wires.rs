@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use baton_actors::raft::transport::Class;
-use baton_actors::raft::transport::progress::PROGRESS_INTERVAL;
+use baton_actors::consensus::raft::transport::Class;
+use baton_actors::consensus::raft::transport::progress::PROGRESS_INTERVAL;
 use baton_transport::cluster::Limits;
 use tokio::time::{Instant, sleep};
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::Batching;
-use baton_actors::supervisor::peers::Times;
-use baton_actors::{executor, syncer};
+use baton_actors::availability::da_submitter::batching::Batching;
+use baton_actors::execution::syncer;
+use baton_actors::leadership::supervisor::peers::Times;
+use baton_actors::production::executor;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
 use baton_storage::Store;

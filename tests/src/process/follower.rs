@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use baton_actors::key::FileKey;
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::home::Home;
 use baton_base::home::open_options;
 use baton_messages::genesis::Genesis;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::audit::{self, Event};
-use baton_actors::signer::slot::{Verdict, judge};
+use baton_actors::signing::signer::FileGuard;
+use baton_actors::signing::signer::audit::{self, Event};
+use baton_actors::signing::signer::slot::{Verdict, judge};
 use baton_base::home::Home;
 use baton_base::home::open_options;
 use baton_messages::chain::{Block, DaHeaderEnvelope, SignedData};

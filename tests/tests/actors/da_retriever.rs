@@ -2,7 +2,7 @@
 //! hint is the DA height at which, according to a peer, a block can be found.
 
 use actix::{Handler, ResponseFuture};
-use baton_actors::da_retriever::{self, DaRetriever};
+use baton_actors::following::da_retriever::{self, DaRetriever};
 use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::follow::{DaHint, Offer, RetrievalChanged, Taken};
 

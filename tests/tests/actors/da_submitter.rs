@@ -1,8 +1,8 @@
 //! Tests the DA submitter against an in-memory DA layer.
 
 use actix::{Addr, Handler, ResponseFuture};
-use baton_actors::da_submitter::batching::{Batching, Strategy};
-use baton_actors::da_submitter::{self, DaSubmitter};
+use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
+use baton_actors::availability::da_submitter::{self, DaSubmitter};
 use baton_messages::da::{
     Blob, DaError, DaHead, DaStateChanged, GetBlobs, GetDaHead, Namespace, SubmitBlobs,
 };

@@ -1,6 +1,6 @@
 //! Tests that the inbox offers forced transactions in order and never skips a DA height.
 
-use baton_actors::inbox::{self, Inbox};
+use baton_actors::production::inbox::{self, Inbox};
 use baton_messages::command::{BlockEntry, ForcedPosition};
 use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::forced::{AwaitForced, Forced, NextForced};

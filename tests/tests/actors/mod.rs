@@ -23,8 +23,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient, ResponseFuture};
-use baton_actors::child::{self, Child};
-use baton_actors::signer::key::{FileKey, Key};
+use baton_actors::leadership::child::{self, Child};
+use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_actors::world::{Clock, World};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{

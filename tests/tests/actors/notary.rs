@@ -1,6 +1,6 @@
 //! Tests that the notary advances a follower's guard to the signatures in the log.
 
-use baton_actors::notary::{self, Notary};
+use baton_actors::signing::signature_tracker::{self, SignatureTracker};
 
 use super::*;
 
@@ -11,8 +11,9 @@ fn notary(
 ) -> (Probe<NoteSigned>, Probe<IntegrityStop>) {
     let (note_signed, noted) = probe(answer);
     let (integrity_stop, alarms) = probe(|_: &IntegrityStop| ());
-    let links = notary::Links { note_signed, integrity_stop };
-    Notary::new(notary::Config::default(), links, stage.reader(), stage.signer()).start();
+    let links = signature_tracker::Links { note_signed, integrity_stop };
+    SignatureTracker::new(signature_tracker::Config::default(), links, stage.reader(), stage.signer())
+        .start();
     (noted, alarms)
 }
 

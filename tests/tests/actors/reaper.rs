@@ -1,6 +1,6 @@
 //! Tests that the reaper moves transactions from the engine's pool to the sequencer's queue.
 
-use baton_actors::reaper::{self, Reaper};
+use baton_actors::production::reaper::{self, Reaper};
 
 use super::*;
 

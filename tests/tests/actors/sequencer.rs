@@ -1,6 +1,6 @@
 //! Tests the sequencer's queue, replay window, forwarding and shutdown on an in-memory store.
 
-use baton_actors::sequencer::{self, Sequencer};
+use baton_actors::production::sequencer::{self, Sequencer};
 use baton_messages::command::QueueEntry;
 use baton_messages::sequencer::{FindTxs, HoldTxs, PostEach, QueueChanged};
 use baton_messages::supervisor::Shutdown;

@@ -1,6 +1,6 @@
 //! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
 
-use baton_actors::syncer::{self, Syncer};
+use baton_actors::execution::syncer::{self, Syncer};
 
 use super::*;
 

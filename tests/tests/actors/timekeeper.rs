@@ -1,6 +1,6 @@
 //! Tests how the timekeeper compares a follower's clock with the leader's block times.
 
-use baton_actors::timekeeper::{self, Timekeeper};
+use baton_actors::leadership::timekeeper::{self, Timekeeper};
 use sim::{MAX_CLOCK_DRIFT, SimClock};
 
 use super::*;

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::archive::{HEAD, Head, PROFILE};
-use baton_actors::archiver::{Retention, Setup};
+use baton_actors::retention::archive::{HEAD, Head, PROFILE};
+use baton_actors::retention::archiver::{Retention, Setup};
 use baton_messages::types::{Hash, Height};
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton_actors::raft::Bootstrap;
-use baton_actors::raft::admit::Denial;
-use baton_actors::raft::transport::{CallError, Class};
-use baton_actors::raft::wire::{self, Append, Ballot, Call, Content, RaftCall, Record, Request};
+use baton_actors::consensus::raft::Bootstrap;
+use baton_actors::consensus::raft::admit::Denial;
+use baton_actors::consensus::raft::transport::{CallError, Class};
+use baton_actors::consensus::raft::wire::{self, Append, Ballot, Call, Content, RaftCall, Record, Request};
 use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{ChangeMembers, GetCluster, MemberChange};
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER};

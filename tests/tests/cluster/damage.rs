@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::raft::Bootstrap;
+use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::types::{Height, Tx};
 use baton_storage::backend::{Family, StoreError};
 use baton_storage::memory::{Effect, EffectOutcome};

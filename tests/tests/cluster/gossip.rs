@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::p2p;
+use baton_actors::following::p2p;
 use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::p2p::PeerId;
 use baton_messages::types::{Hash, Height};

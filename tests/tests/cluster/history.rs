@@ -6,7 +6,7 @@ mod large;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::history::Metrics;
+use baton_actors::retention::history::Metrics;
 use baton_messages::cluster::{MemberChange, Pause, Resume};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::history::{CompareHistory, HistoryItem};

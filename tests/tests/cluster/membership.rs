@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use baton_actors::raft::Bootstrap;
-use baton_actors::raft::bootstrap::WaitReason;
-use baton_actors::raft::membership::Refusal;
+use baton_actors::consensus::raft::Bootstrap;
+use baton_actors::consensus::raft::bootstrap::WaitReason;
+use baton_actors::consensus::raft::membership::Refusal;
 use baton_messages::cluster::{MemberChange, TransferError};
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use baton_actors::members::transport::{CallError, Caller, Class, Serve, Transport};
-use baton_actors::members::wire::{self, Answer, Call, RaftCall, Request};
+use baton_actors::consensus::members::transport::{CallError, Caller, Class, Serve, Transport};
+use baton_actors::consensus::members::wire::{self, Answer, Call, RaftCall, Request};
 use baton_messages::types::Member;
 use baton_storage::VoteRecord;
 use bytes::Bytes;

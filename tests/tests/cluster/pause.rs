@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_actors::members::pausing::Refusal;
+use baton_actors::consensus::members::pausing::Refusal;
 use baton_messages::cluster::{ChangeError, HandOff, Pause, Resume};
 use baton_messages::command::PAUSE_VERSION;
 use baton_messages::control::{KeyEntry, WriteKey};

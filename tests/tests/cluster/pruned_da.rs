@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::archiver::Retention;
+use baton_actors::retention::archiver::Retention;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::types::{DaHeight, Height, Timestamp, Tx};
 use baton_wiring::following::OnOmission;

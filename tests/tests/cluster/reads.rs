@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use baton_actors::raft::transport::{CallError, Caller, Class, Serve, Transport};
-use baton_actors::raft::wire::{self, Call, RaftCall, Request};
+use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Serve, Transport};
+use baton_actors::consensus::raft::wire::{self, Call, RaftCall, Request};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::{GetReadsView, ReadError, ReadMode, ReadsView, Stage};
 use baton_messages::supervisor::Shutdown;

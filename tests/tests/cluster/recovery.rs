@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::signer::audit::Event;
+use baton_actors::signing::signer::audit::Event;
 use baton_storage::memory::Keep;
 use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, cluster_run};

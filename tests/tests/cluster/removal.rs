@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::raft::membership::Refusal;
+use baton_actors::consensus::raft::membership::Refusal;
 use baton_messages::cluster::{MemberChange, Pause, Resume};
 use baton_messages::command::PAUSE_VERSION;
 use baton_messages::sequencer::{GetQueueView, Receipt, SubmitError, SubmitTxs};

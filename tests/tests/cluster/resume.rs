@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::archive::{HEAD, Head};
-use baton_actors::archiver::Retention;
+use baton_actors::retention::archive::{HEAD, Head};
+use baton_actors::retention::archiver::Retention;
 use baton_messages::chain::P2pSignedHeader;
 use baton_messages::cluster::{ChangeError, CommandAudited, Pause, Resume};
 use baton_messages::control::Principal;

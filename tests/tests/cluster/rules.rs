@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::signer::audit::Event;
+use baton_actors::signing::signer::audit::Event;
 use baton_messages::cluster::{ChangeError, ConditionReceived};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Rules};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::members::liveness::MIN_SILENCE;
+use baton_actors::consensus::members::liveness::MIN_SILENCE;
 use baton_messages::raft::GetRaftView;
 use baton_messages::report::DaReported;
 use sim::{Cluster, HEARTBEAT, cluster_run, probe};

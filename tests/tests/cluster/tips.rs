@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::p2p;
+use baton_actors::following::p2p;
 use baton_messages::chain::{DaHeaderEnvelope, Header, P2pSignedHeader, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::p2p::PeerId;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Context};
-use baton_actors::supervisor::plan::{Action, Plan};
+use baton_actors::leadership::supervisor::plan::{Action, Plan};
 use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{HandOff, HandOffError, MemberChange};
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, SupervisorView};

@@ -12,7 +12,7 @@ use alloy_consensus::{Header, TxEip1559};
 use alloy_primitives::{Address, TxKind, U256, keccak256};
 use alloy_trie::Nibbles;
 use alloy_trie::proof::verify_proof;
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::state::proof::{Keys, Proof, Trees, slot_key};

@@ -58,7 +58,7 @@ mod tests {
             warn!(target: "baton_transport::p2p::host", "slow peer");
             error!(target: "libp2p_gossipsub::behaviour", "unknown peer");
             info!(target: "libp2p_gossipsub::behaviour", "detail");
-            warn!(target: "baton_actors::raft", "unrelated");
+            warn!(target: "baton_actors::consensus::raft", "unrelated");
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         let log = std::fs::read_to_string(file.path()).unwrap();

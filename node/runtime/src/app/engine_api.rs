@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use baton_actors::signer::files::read_public;
+use baton_actors::signing::signer::files::read_public;
 use baton_actors::world::Clock;
 use baton_eth_rpc::gateway::Gateway;
 use baton_eth_rpc::{self as rpc, Server};

@@ -2,7 +2,7 @@
 //!
 //! These commands must work on a node that refuses to start, so they skip every check that a repair can cure.
 
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_messages::settings::Rules;
 use baton_messages::types::Height;
 

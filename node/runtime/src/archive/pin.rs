@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_actors::archive::{Archive, Objects};
+use baton_actors::retention::archive::{Archive, Objects};
 use baton_messages::codec;
 use baton_messages::snapshot::Manifest;
 use baton_messages::types::Hash;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::archive::Objects;
+use baton_actors::retention::archive::Objects;
 use baton_ports::http::{Proxy, builder, is_local};
 use bytes::Bytes;
 use futures::stream::BoxStream;

@@ -1,6 +1,6 @@
 //! Builds the Celestia client's configuration from the node's settings.
 
-use baton_actors::da::celestia::{self, AuthToken};
+use baton_actors::availability::da::celestia::{self, AuthToken};
 
 use crate::config::Config;
 use crate::exit::ExitError;

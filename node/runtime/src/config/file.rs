@@ -4,7 +4,7 @@
 use std::fmt;
 use std::path::Path;
 
-use baton_actors::signer::files;
+use baton_actors::signing::signer::files;
 use serde_yaml_ng::Value as Yaml;
 use zeroize::Zeroizing;
 

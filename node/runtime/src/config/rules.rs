@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::{Batching, Strategy};
-use baton_actors::engine::kv::Roots;
+use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
+use baton_actors::execution::engine::kv::Roots;
 use baton_messages::relay::Acknowledge;
 use zeroize::Zeroizing;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::da::credentials;
+use baton_actors::availability::da::credentials;
 
 use crate::config::key::{Key, TypedKey};
 use crate::config::table::{self, KEYS, find, is_section};

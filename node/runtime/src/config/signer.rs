@@ -230,7 +230,7 @@ pub fn data_key_from(settings: &Settings) -> Option<Height> {
 pub(crate) fn max_unsigned(settings: &Settings, has_external_key: bool) -> usize {
     match settings.size(table::SIGNER_MAX_UNSIGNED_BLOCKS) {
         0 if has_external_key => MAX_UNSIGNED_EXTERNAL,
-        0 => baton_actors::executor::MAX_UNSIGNED,
+        0 => baton_actors::production::executor::MAX_UNSIGNED,
         blocks => blocks,
     }
 }

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_messages::types::{Hash, Height};
 use serde::{Deserialize, Serialize};
 

@@ -12,9 +12,9 @@ use std::fmt::Write;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use baton_actors::key_tracker::StoredKeys;
-use baton_actors::signer::files::{self, FileError, Overwrite};
-use baton_actors::signer::key_file;
+use baton_actors::signing::key_tracker::StoredKeys;
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::key_file;
 use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
 

@@ -6,8 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton_actors::signer::key::{Key, PROBE, chain_probe};
-use baton_actors::signer::key_file::{self, Passphrase};
+use baton_actors::signing::signer::key::{Key, PROBE, chain_probe};
+use baton_actors::signing::signer::key_file::{self, Passphrase};
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::da::DaLayer;
-use baton_actors::log_throttle::LogThrottle;
-use baton_actors::signer::files::{Overwrite, read_public, write_private};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::signing::signer::files::{Overwrite, read_public, write_private};
+use baton_actors::support::log_throttle::LogThrottle;
 use baton_messages::chain::DaHeaderEnvelope;
 use baton_messages::command::Lane;
 use baton_messages::da::{Blob, Namespace};

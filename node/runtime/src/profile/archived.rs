@@ -1,6 +1,6 @@
 //! Reads a profile from an archive, in the form in which a running node sends it.
 
-use baton_actors::archive::{self, Archive, MAX_TEXT_BYTES, PROFILE, file_name};
+use baton_actors::retention::archive::{self, Archive, MAX_TEXT_BYTES, PROFILE, file_name};
 use baton_transport::inquiry::InquiryError;
 use bytes::Bytes;
 

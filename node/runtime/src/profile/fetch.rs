@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use baton_actors::archive::Archive;
+use baton_actors::retention::archive::Archive;
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baton_actors::signer::files::read_public;
+use baton_actors::signing::signer::files::read_public;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::Rules;
 use baton_storage::{Snapshots, Store};

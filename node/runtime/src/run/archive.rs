@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::archive_source::Purpose;
-use baton_actors::archiver::{Metrics, Retention, Setup};
+use baton_actors::following::archive_source::Purpose;
+use baton_actors::retention::archiver::{Metrics, Retention, Setup};
 use baton_storage::Store;
 use tokio::time::timeout;
 

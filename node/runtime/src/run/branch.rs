@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::da::{DaLayer, Proof};
-use baton_actors::da_reader::DaReader;
+use baton_actors::availability::da::{DaLayer, Proof};
+use baton_actors::availability::da_reader::DaReader;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Height};

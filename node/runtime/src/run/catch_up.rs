@@ -5,8 +5,8 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::Strategy;
-use baton_actors::signer::FileGuard;
+use baton_actors::availability::da_submitter::batching::Strategy;
+use baton_actors::signing::signer::FileGuard;
 use baton_actors::world::World;
 use baton_messages::command::ForcedPosition;
 use baton_messages::follow::ProductionWaits;

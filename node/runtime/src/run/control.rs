@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actix::Recipient;
-use baton_actors::journal::Now;
+use baton_actors::support::journal::Now;
 use baton_messages::cluster::HandshakeRefused;
 use baton_transport::control::ServerTls;
 use baton_web::control::{self, Metrics};

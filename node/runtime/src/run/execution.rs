@@ -1,7 +1,7 @@
 //! Opens a node's engine: the key-value app or a registered app.
 
-use baton_actors::engine::Execution;
-use baton_actors::engine::kv::{self, Kv, View};
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::engine::kv::{self, Kv, View};
 use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Actor;
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da::{self, DaLayer};
-use baton_actors::syncer::{self, follow, forced};
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::execution::engine;
+use baton_actors::execution::syncer::{self, follow, forced};
+use baton_actors::following::{da_retriever, peer_sync};
 use baton_actors::world::{Clock, World};
-use baton_actors::{da_retriever, engine, peer_sync};
 use baton_messages::chain::Signer;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
 use bytes::Bytes;

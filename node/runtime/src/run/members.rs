@@ -5,8 +5,10 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, NoTransport, Serve, Transport};
-use baton_actors::raft::{self, Bootstrap};
+use baton_actors::consensus::raft::transport::{
+    CallError, Caller, Class, Gone, Names, NoTransport, Serve, Transport,
+};
+use baton_actors::consensus::raft::{self, Bootstrap};
 use baton_actors::world::World;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::genesis::Genesis;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signer::files::read_public;
+use baton_actors::signing::signer::files::read_public;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_storage::{Reader, Store};

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Addr, Recipient};
-use baton_actors::engine::kv::View;
-use baton_actors::engine::{self, Execution, SnapshotPlan};
-use baton_actors::journal::{self, Journal};
-use baton_actors::record_file::Rotation;
+use baton_actors::execution::engine::kv::View;
+use baton_actors::execution::engine::{self, Execution, SnapshotPlan};
+use baton_actors::support::journal::{self, Journal};
+use baton_actors::support::record_file::Rotation;
 use baton_actors::world::World;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::GetCluster;
@@ -71,8 +71,8 @@ pub(super) struct Resources {
 /// The opened resources that are handed to the actors.
 pub(super) struct ForActors {
     pub(super) execution: Option<Make<Box<dyn Execution>>>,
-    pub(super) network: Option<baton_actors::p2p::Parts>,
-    pub(super) network_config: Option<baton_actors::p2p::Config>,
+    pub(super) network: Option<baton_actors::following::p2p::Parts>,
+    pub(super) network_config: Option<baton_actors::following::p2p::Config>,
     pub(super) snapshots: Option<SnapshotPlan>,
 }
 
@@ -274,7 +274,10 @@ async fn open_network(
     signer: &Signer,
     metrics: p2p::Metrics,
     responder: Responder,
-) -> Result<(Option<baton_actors::p2p::Parts>, Option<baton_actors::p2p::Config>), ExitError> {
+) -> Result<
+    (Option<baton_actors::following::p2p::Parts>, Option<baton_actors::following::p2p::Config>),
+    ExitError,
+> {
     let Some(network) = p2p::Config::of(&config.p2p).map_err(ExitError::config)? else {
         info!("p2p is off: p2p.listen_address is empty");
         return Ok((None, None));

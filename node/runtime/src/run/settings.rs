@@ -1,6 +1,6 @@
 //! Derives the configuration of a member's actors from the node configuration.
 
-use baton_actors::supervisor::peers::Times;
+use baton_actors::leadership::supervisor::peers::Times;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::DaHeight;

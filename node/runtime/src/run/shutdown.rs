@@ -124,7 +124,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stop_of_hanging_actors_ends_before_the_units_limit() {
-        let (address, _unread) = actix::dev::channel::channel::<baton_actors::supervisor::Supervisor>(16);
+        let (address, _unread) =
+            actix::dev::channel::channel::<baton_actors::leadership::supervisor::Supervisor>(16);
         let began = tokio::time::Instant::now();
         stop(&vec![actix::Addr::new(address).recipient(); 9]).await;
         let unit = include_str!("../../../../contrib/baton.service");

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use baton_actors::journal;
-use baton_actors::key_tracker::StoredKeys;
-use baton_actors::signer::audit::{FileAudit, RunAudit};
-use baton_actors::signer::key::Key;
-use baton_actors::signer::{self, FileGuard};
+use baton_actors::signing::key_tracker::StoredKeys;
+use baton_actors::signing::signer::audit::{FileAudit, RunAudit};
+use baton_actors::signing::signer::key::Key;
+use baton_actors::signing::signer::{self, FileGuard};
+use baton_actors::support::journal;
 use baton_messages::chain::Signer;
 use baton_storage::Store;
 use tracing::warn;

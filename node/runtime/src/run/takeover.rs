@@ -3,7 +3,7 @@
 mod archived;
 mod forced;
 
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::command::ForcedPosition;
 use baton_messages::types::Member;
 use baton_storage::{Continuation, Store, TakeOverError, marked_cluster_id};

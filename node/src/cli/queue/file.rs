@@ -11,7 +11,7 @@
 use std::io::Read;
 use std::path::Path;
 
-use baton_actors::signer::files;
+use baton_actors::signing::signer::files;
 
 use crate::admin::queue::{Hex, MAX_TXS_LINE_BYTES, PAGE_BYTES, export};
 use crate::config::text;

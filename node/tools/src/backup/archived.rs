@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::archive::{self, Archive, HEAD, HEAD_COPY, Head, Listed, PROFILE};
-use baton_actors::signer::files;
+use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, Head, Listed, PROFILE};
+use baton_actors::signing::signer::files;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_runtime::backup::{CheckpointLock, sources};
 use baton_storage::{OpenError, Store};
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use baton_actors::signer::files;
+use baton_actors::signing::signer::files;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::backup::{DRILL_MARK, failed};
 use clap::Args;

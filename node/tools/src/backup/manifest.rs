@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 pub(super) use baton_runtime::backup::{CONFIG, GENESIS, GUARD, SETTINGS, SIGNER, STORE};
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The vote record in a restore. One old machine and the record are a majority, so the record must not vote again.
 
-use baton_actors::members::fence::Inspection;
+use baton_actors::consensus::members::fence::Inspection;
 use baton_actors::vote_store::{VoteStoreError, VoteStores};
 use baton_storage::Store;
 

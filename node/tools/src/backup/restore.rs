@@ -6,9 +6,9 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, Overwrite};
-use baton_actors::signer::guard::Guard;
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::guard::Guard;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};

@@ -4,7 +4,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use baton_actors::signer::guard::Guard;
+use baton_actors::signing::signer::guard::Guard;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::import::read_guard;

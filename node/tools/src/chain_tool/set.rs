@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, B256, Bytes};
-use baton_actors::signer::files::utf8;
+use baton_actors::signing::signer::files::utf8;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::fees::units::{parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE, Report, abi};

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
 
-use baton_actors::archive::{Archive, Error, HEAD, MAX_TEXT_BYTES, PROBE, in_time};
+use baton_actors::retention::archive::{Archive, Error, HEAD, MAX_TEXT_BYTES, PROBE, in_time};
 use baton_messages::genesis::Genesis;
 use futures::{TryFutureExt, TryStreamExt};
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::read_private;
+use baton_actors::signing::signer::files::read_private;
 use baton_messages::genesis::Genesis;
 use baton_transport::validity;
 

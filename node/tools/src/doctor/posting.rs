@@ -1,7 +1,7 @@
 //! Checks that a member could post to DA, with requests that cost nothing.
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::{BalanceError, Celestia};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::{BalanceError, Celestia};
 use baton_messages::da::DaError;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};

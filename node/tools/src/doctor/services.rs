@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::Celestia;
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
 use tokio::time::timeout;
 
 use super::finding::Finding;
@@ -66,9 +66,13 @@ fn other_network(config: &Config, client: &Celestia) -> Option<Finding> {
     let (id, (chain, allowed)) =
         client.network().zip(baton_storage::Store::peek_da_network(&config.files.store()))?;
     let found = format!("the DA node is on the network {id:?}, but the chain is on {chain:?}");
-    (id != chain).then(|| match baton_actors::da_network::may_move(Some(&chain), &id, allowed.as_deref()) {
-        true => Finding::warning("da", found, "unless most voters move there too, correct da.address"),
-        false => Finding::failure("da", found, "correct da.address, or run `baton da move` on every node"),
+    (id != chain).then(|| {
+        match baton_actors::availability::da_network::may_move(Some(&chain), &id, allowed.as_deref()) {
+            true => Finding::warning("da", found, "unless most voters move there too, correct da.address"),
+            false => {
+                Finding::failure("da", found, "correct da.address, or run `baton da move` on every node")
+            }
+        }
     })
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::key::Key;
 
 use super::finding::Finding;
 use crate::admin::client;

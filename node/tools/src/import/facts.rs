@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da_reader::DaReader;
-use baton_actors::da_retriever::decode::{Decoder, Found};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da_reader::DaReader;
+use baton_actors::following::da_retriever::decode::{Decoder, Found};
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::follow::Piece;
 use baton_messages::genesis::Genesis;

@@ -12,9 +12,9 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da_network;
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da_network;
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use baton_actors::engine::Execution;
-use baton_actors::signer::key::data_key;
+use baton_actors::execution::engine::Execution;
+use baton_actors::signing::signer::key::data_key;
 use baton_messages::chain::Header;
 use baton_messages::types::{Hash, Height};
 pub use baton_runtime::keys::held;

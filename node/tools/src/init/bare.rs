@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use baton_actors::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::files::{self, Overwrite};
 
 use super::{InitArgs, member, recommended, refuse_complete};
 use crate::config::template::template;

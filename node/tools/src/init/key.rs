@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use baton_actors::signer::key_file::Kdf;
+use baton_actors::signing::signer::key_file::Kdf;
 use baton_messages::types::Height;
 
 use super::adopt::Adopted;

@@ -5,10 +5,10 @@
 
 use std::path::Path;
 
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::files::{self, Overwrite};
-use baton_actors::signer::guard::{Guard, Refusal};
-use baton_actors::signer::slot::ChainId;
+use baton_actors::signing::signer::FileGuard;
+use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::guard::{Guard, Refusal};
+use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 

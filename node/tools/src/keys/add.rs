@@ -3,10 +3,10 @@
 use std::fs::File;
 use std::path::PathBuf;
 
-use baton_actors::signer::audit::Event;
-use baton_actors::signer::files::{self, Overwrite};
-use baton_actors::signer::key::{FileKey, Key};
-use baton_actors::signer::key_file::{self, Kdf};
+use baton_actors::signing::signer::audit::Event;
+use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::key::{FileKey, Key};
+use baton_actors::signing::signer::key_file::{self, Kdf};
 use baton_messages::types::Hash;
 use clap::Args;
 use serde_json::json;

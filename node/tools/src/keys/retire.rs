@@ -2,7 +2,7 @@
 //!
 //! The node starts after a crash at any step, and repeating the command completes it.
 
-use baton_actors::signer::audit::Event;
+use baton_actors::signing::signer::audit::Event;
 use baton_messages::chain::Signer;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Store;

@@ -1,8 +1,8 @@
 //! Signs the last blocks of a restored store. A signature reaches the log after its block, so a checkpoint often
 //! lacks the last ones, and a node that follows the chain needs them all.
 
-use baton_actors::signer::audit::Event;
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::audit::Event;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::command::HeaderSignature;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Reader;

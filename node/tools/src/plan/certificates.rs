@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files;
+use baton_actors::signing::signer::files;
 use baton_messages::types::Hash;
 use baton_runtime::deadlines::OPERATORS_FILE;
 use x509_parser::pem::Pem;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files;
+use baton_actors::signing::signer::files;
 use baton_runtime::backup::failed;
 use zeroize::Zeroizing;
 

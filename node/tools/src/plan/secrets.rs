@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use baton_actors::signer::files::{self, FileError, Overwrite};
-use baton_actors::signer::key_file::{self, Kdf};
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_actors::signing::signer::key_file::{self, Kdf};
 use baton_messages::types::Hash;
 use baton_runtime::backup::failed;
 use rand::RngExt;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baton_actors::members::fence::{Evidence, Inspection};
+use baton_actors::consensus::members::fence::{Evidence, Inspection};
 use baton_actors::vote_store::{VoteStore, VoteStoreError, VoteStores};
 use baton_storage::{LogIdRecord, Store, SurvivorState};
 use uuid::Uuid;

@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
-use baton_actors::signer::FileGuard;
-use baton_actors::signer::files::{self, Overwrite};
-use baton_actors::signer::key::Key;
-use baton_actors::signer::key_file::{self, Kdf};
-use baton_actors::signer::slot::{self, Verdict};
+use baton_actors::signing::signer::FileGuard;
+use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_actors::signing::signer::key::Key;
+use baton_actors::signing::signer::key_file::{self, Kdf};
+use baton_actors::signing::signer::slot::{self, Verdict};
 use baton_messages::types::{Hash, Height};
 use baton_signers::service::guard::{Defect, GuardError, History};
 

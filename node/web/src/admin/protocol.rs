@@ -58,7 +58,7 @@ pub enum Command {
     CanStop,
     /// Return the log filter, or change it until the process exits.
     LogLevel {
-        /// A level, directives like `info,baton_actors::raft=debug`, or `default` for the configured filter.
+        /// A level, directives like `info,baton_actors::consensus::raft=debug`, or `default` for the configured filter.
         /// `None` leaves the filter unchanged.
         #[serde(default)]
         to: Option<String>,

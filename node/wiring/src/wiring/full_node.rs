@@ -3,17 +3,17 @@
 use std::mem;
 
 use actix::{Addr, AsyncContext, Recipient};
-use baton_actors::archive_source::{ArchiveSource, Peers, Purpose};
-use baton_actors::checker::Checker;
-use baton_actors::da::Da;
-use baton_actors::da_network::Gate;
-use baton_actors::da_retriever::{self, DaRetriever};
-use baton_actors::engine;
-use baton_actors::history::{self, History};
-use baton_actors::observer::{self, Observer};
-use baton_actors::p2p::{self, P2p};
-use baton_actors::peer_sync::{self, PeerSync};
-use baton_actors::syncer::{self, Syncer, follow, forced};
+use baton_actors::availability::da::Da;
+use baton_actors::availability::da_network::Gate;
+use baton_actors::execution::engine;
+use baton_actors::execution::syncer::{self, Syncer, follow, forced};
+use baton_actors::following::archive_source::{ArchiveSource, Peers, Purpose};
+use baton_actors::following::da_retriever::{self, DaRetriever};
+use baton_actors::following::follower_health::{self, FollowerHealth};
+use baton_actors::following::header_verifier::HeaderVerifier;
+use baton_actors::following::p2p::{self, P2p};
+use baton_actors::following::peer_sync::{self, PeerSync};
+use baton_actors::retention::history::{self, History};
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::follow::DaHint;
@@ -27,7 +27,7 @@ use crate::following::{Following, FullNode, OnOmission, ReadArchive};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
-    observer: Addr<Observer>,
+    observer: Addr<FollowerHealth>,
     syncer: Addr<Syncer>,
     peer_sync: Addr<PeerSync>,
     p2p: Option<Addr<P2p>>,
@@ -79,7 +79,7 @@ impl Following {
             timed: None,
             forks: None,
         };
-        let observer_ctx = context::<Observer>();
+        let observer_ctx = context::<FollowerHealth>();
         let syncer_ctx = context::<Syncer>();
         let peer_sync_ctx = context::<PeerSync>();
         let (observer, syncer, peer_sync) =
@@ -204,14 +204,18 @@ impl Following {
     ///
     /// `left_out` is set if the store records that the chain omitted a forced transaction. It describes that
     /// violation.
-    fn observer(&self, left_out: Option<String>) -> Observer {
+    fn observer(&self, left_out: Option<String>) -> FollowerHealth {
         let evidence = self.parts.store.reader().evidence();
         // The store may hold evidence of several forks. Report the lowest one, because no block at or above
         // its height becomes final.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork =
             lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));
-        Observer::new(observer::Links { integrity_stop: self.integrity_stop.clone() }, fork, left_out)
+        FollowerHealth::new(
+            follower_health::Links { integrity_stop: self.integrity_stop.clone() },
+            fork,
+            left_out,
+        )
     }
 
     fn syncer(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> Syncer {
@@ -263,7 +267,7 @@ impl Following {
     /// Starts the header checker, and creates the peer sync actor that uses it.
     fn peer_sync(&self, actors: &Actors, peers: &PeerPorts) -> PeerSync {
         let world = self.parts.world.clone();
-        let checker = start_blocking(self.parts.threads, move || Checker::new(world));
+        let checker = start_blocking(self.parts.threads, move || HeaderVerifier::new(world));
         let links = peer_sync::Links {
             head: peers.head.clone(),
             headers: peers.headers.clone(),

@@ -4,28 +4,28 @@ use std::mem;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext, Recipient};
-use baton_actors::archive::Archive;
-use baton_actors::archiver::{self, Archiver};
-use baton_actors::barrier::{Barrier, Reads};
-use baton_actors::da::Da;
-use baton_actors::da_meter::{self, DaMeter};
-use baton_actors::da_network::{self, Gate};
-use baton_actors::engine;
-use baton_actors::executor;
-use baton_actors::history::{self, History};
-use baton_actors::inbox::{self, Inbox};
-use baton_actors::key_tracker::{self, KeyTracker};
-use baton_actors::lookout::{self, Lookout};
-use baton_actors::members::history::ServedHistory;
-use baton_actors::notary::{self, Notary};
-use baton_actors::p2p::{self, P2p};
-use baton_actors::raft::{self, Raft};
-use baton_actors::relay::{self, Relay};
-use baton_actors::sequencer::{self, Sequencer};
-use baton_actors::signer::Signer;
-use baton_actors::supervisor::{self, Supervisor};
-use baton_actors::syncer::{self, Syncer, backfill};
-use baton_actors::timekeeper::{self, Timekeeper};
+use baton_actors::availability::da::Da;
+use baton_actors::availability::da_network::{self, Gate};
+use baton_actors::consensus::members::history::ServedHistory;
+use baton_actors::consensus::raft::{self, Raft};
+use baton_actors::execution::barrier::{Barrier, Reads};
+use baton_actors::execution::engine;
+use baton_actors::execution::syncer::{self, Syncer, backfill};
+use baton_actors::following::p2p::{self, P2p};
+use baton_actors::leadership::supervisor::{self, Supervisor};
+use baton_actors::leadership::timekeeper::{self, Timekeeper};
+use baton_actors::leadership::tip_verifier::{self, TipVerifier};
+use baton_actors::production::da_meter::{self, DaMeter};
+use baton_actors::production::executor;
+use baton_actors::production::inbox::{self, Inbox};
+use baton_actors::production::relay::{self, Relay};
+use baton_actors::production::sequencer::{self, Sequencer};
+use baton_actors::retention::archive::Archive;
+use baton_actors::retention::archiver::{self, Archiver};
+use baton_actors::retention::history::{self, History};
+use baton_actors::signing::key_tracker::{self, KeyTracker};
+use baton_actors::signing::signature_tracker::{self, SignatureTracker};
+use baton_actors::signing::signer::Signer;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
@@ -83,7 +83,7 @@ impl Wiring {
 
     /// Like [`Self::start`]. With a lookout, the node produces only once its tip is confirmed (P13).
     #[must_use]
-    pub fn start_with(self, lookout: Option<lookout::Setup>) -> Node {
+    pub fn start_with(self, lookout: Option<tip_verifier::Setup>) -> Node {
         self.start_with_extras(Extras { lookout, ..Extras::default() }).0
     }
 
@@ -93,7 +93,7 @@ impl Wiring {
         mut self,
         Extras { lookout, archiver, da_start, da_meter }: Extras,
     ) -> (Node, ExtraPorts) {
-        let lookout = lookout.map(|setup| (setup, context::<Lookout>()));
+        let lookout = lookout.map(|setup| (setup, context::<TipVerifier>()));
         let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
         let supervisor_ctx = context::<Supervisor>();
@@ -401,14 +401,14 @@ impl Wiring {
 
     fn lookout(
         &self,
-        setup: lookout::Setup,
+        setup: tip_verifier::Setup,
         actors: &Actors,
         supervisor: &Addr<Supervisor>,
         sequencer: &Addr<Sequencer>,
         reads_da: bool,
         archive: Option<(Archive, Recipient<GetArchiveView>)>,
-    ) -> Lookout {
-        let sources = lookout::Sources {
+    ) -> TipVerifier {
+        let sources = tip_verifier::Sources {
             store: self.parts.store.clone(),
             head: actors.da.head.clone(),
             blobs: actors.da.get.clone(),
@@ -419,7 +419,7 @@ impl Wiring {
             peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p), port(p2p))),
             next_proposer: actors.engine.actor.as_ref().map(port),
         };
-        let links = lookout::Links {
+        let links = tip_verifier::Links {
             survey: port(&actors.raft),
             collect_evidence: port(&actors.raft),
             finish_resume: port(&actors.raft),
@@ -433,7 +433,7 @@ impl Wiring {
             archive,
             expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
         };
-        Lookout::new(setup, links, self.parts.world.clone(), self.parts.store.clone())
+        TipVerifier::new(setup, links, self.parts.world.clone(), self.parts.store.clone())
     }
 
     fn start_archiver(
@@ -484,12 +484,18 @@ impl Wiring {
     }
 
     fn start_notary(&self, actors: &Actors) {
-        let links = notary::Links {
+        let links = signature_tracker::Links {
             note_signed: actors.signer.note_signed.clone(),
             integrity_stop: self.integrity_stop.clone(),
         };
         let identity = self.settings.da_submitter.signer.clone();
-        Notary::new(notary::Config::default(), links, self.parts.store.reader(), identity).start();
+        SignatureTracker::new(
+            signature_tracker::Config::default(),
+            links,
+            self.parts.store.reader(),
+            identity,
+        )
+        .start();
     }
 
     fn producers(&mut self, actors: &Actors) -> Producers {

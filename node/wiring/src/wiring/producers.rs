@@ -1,12 +1,12 @@
 //! Wires the producers: the DA submitter, the executor and the reaper. They are created anew for every grant.
 
 use actix::{Actor, Context, Recipient};
-use baton_actors::child;
-use baton_actors::da_submitter::{self, DaSubmitter};
-use baton_actors::executor::{self, Executor};
-use baton_actors::patience::Patience;
-use baton_actors::reaper::{self, Reaper};
-use baton_actors::supervisor::Producer;
+use baton_actors::availability::da_submitter::{self, DaSubmitter};
+use baton_actors::leadership::child;
+use baton_actors::leadership::supervisor::Producer;
+use baton_actors::production::executor::{self, Executor};
+use baton_actors::production::reaper::{self, Reaper};
+use baton_actors::support::patience::Patience;
 use baton_actors::world::World;
 use baton_messages::chain;
 use baton_messages::clock::CheckClock;

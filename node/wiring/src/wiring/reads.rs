@@ -1,8 +1,8 @@
 //! Starts a member's read barrier.
 
 use actix::{Addr, AsyncContext, Context};
-use baton_actors::barrier::{self, Barrier, Gate, Reads};
-use baton_actors::raft::Raft;
+use baton_actors::consensus::raft::Raft;
+use baton_actors::execution::barrier::{self, Barrier, Gate, Reads};
 
 use super::start::context;
 use super::{EnginePorts, Wiring, port};

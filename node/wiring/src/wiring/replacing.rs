@@ -6,7 +6,9 @@
 use std::fmt;
 
 use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
-use baton_actors::{da_submitter, executor, reaper, sequencer, syncer};
+use baton_actors::availability::da_submitter;
+use baton_actors::execution::syncer;
+use baton_actors::production::{executor, reaper, sequencer};
 use baton_messages::engine::{BlockExecuted, EngineError, EngineHealthChanged, ExecuteBlock, Executed};
 use baton_messages::types::Hash;
 

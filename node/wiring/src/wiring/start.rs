@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::Arbiter;
-use baton_actors::da::{self, Da, DaLayer};
-use baton_actors::engine::{self, Activity, Engine, Execution, SnapshotPlan};
-use baton_actors::history::{self, History};
-use baton_actors::monitor::Monitor;
-use baton_actors::p2p::{self, P2p};
-use baton_actors::patience::Patience;
-use baton_actors::syncer::{self, pruning, snapshots};
+use baton_actors::availability::da::{self, Da, DaLayer};
+use baton_actors::execution::engine::{self, Activity, Engine, Execution, SnapshotPlan};
+use baton_actors::execution::slow_block_monitor::SlowBlockMonitor;
+use baton_actors::execution::syncer::{self, pruning, snapshots};
+use baton_actors::following::p2p::{self, P2p};
+use baton_actors::retention::history::{self, History};
+use baton_actors::support::patience::Patience;
 use baton_actors::world::World;
 use baton_messages::engine::EngineWorked;
 use baton_messages::pace::StepTimed;
@@ -55,7 +55,8 @@ impl Builder {
             return StartedEngine::substitute(EnginePorts::of(&Absent.start()));
         };
         let (plan, activity) = (self.snapshots.clone(), Activity::default());
-        let patience = Patience::new(port(&Monitor::new(activity.clone(), self.worked.clone()).start()));
+        let patience =
+            Patience::new(port(&SlowBlockMonitor::new(activity.clone(), self.worked.clone()).start()));
         let (own_patience, timed) = (patience.clone(), self.timed.clone());
         let engine = start_blocking(self.threads, move || {
             let mut execution = execution();

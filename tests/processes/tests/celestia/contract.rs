@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::{AuthToken, Celestia, Config};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::{AuthToken, Celestia, Config};
 use baton_messages::da::{Blob, DaError, Namespace, blob_commitment};
 use baton_messages::types::DaHeight;
 use serde_json::{Value, json};

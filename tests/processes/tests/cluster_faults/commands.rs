@@ -1,6 +1,6 @@
 //! Tests operator actions: pauses, stops, address changes and settings changes.
 
-use baton_actors::journal::{self, Event};
+use baton_actors::support::journal::{self, Event};
 use baton_messages::cluster::StopRefused;
 use baton_messages::command::PAUSE_VERSION;
 
@@ -107,7 +107,7 @@ async fn a_needed_node_refuses_a_stop_command_but_obeys_a_signal() {
     // The node obeys a signal, and logs that the quorum will be lost.
     members.terminate(other).await;
     let log = members.log(other);
-    let is_said = is_logged(&log, "INFO", "baton_actors::supervisor::handlers", &[&needed]);
+    let is_said = is_logged(&log, "INFO", "baton_actors::leadership::supervisor::handlers", &[&needed]);
     assert!(is_said, "{}", members.tail(other));
     assert!(spare_voters(&members, leader).await.is_none_or(|spare| spare == 0));
     members.start(one, &[]);

@@ -175,7 +175,7 @@ async fn a_rolled_back_member_never_counts_towards_a_quorum() {
     let lacks = format!("member=\"{name}\"");
     let found = || async {
         let is_found = |number: usize| {
-            is_logged(&members.log(number), "ERROR", "baton_actors::raft::metrics", &[&lacks])
+            is_logged(&members.log(number), "ERROR", "baton_actors::consensus::raft::metrics", &[&lacks])
         };
         [leader, other].into_iter().any(is_found)
     };

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use baton::cluster::hello::Cause;
 use baton::rpc::NO_QUORUM;
-use baton_actors::supervisor::plan::Part;
+use baton_actors::leadership::supervisor::plan::Part;
 use rustix::process::Signal;
 use sim::process::{Load, Members, PATIENCE, TIMES, Weather, Wish, is_logged};
 use tokio::time::{Instant, sleep};

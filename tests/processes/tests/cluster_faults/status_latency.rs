@@ -1,6 +1,6 @@
 //! Tests how quickly a member's status reflects a change of leader.
 
-use baton_actors::journal::{self, Event};
+use baton_actors::support::journal::{self, Event};
 use sim::process::Stalls;
 
 use super::*;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Address, B256, U256, address, keccak256};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::Blocks;
 use baton_evm_engine::fixtures::extensions::{

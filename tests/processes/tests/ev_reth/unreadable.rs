@@ -2,7 +2,7 @@
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, U256};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::{Blocks, CHAIN_ID, funds};
 use baton_evm_engine::remote;

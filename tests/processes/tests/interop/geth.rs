@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::blocks::{Blocks, CHAIN_ID, funds};
 use baton_evm_engine::dev::evnode;
 use baton_evm_engine::rules::genesis;

@@ -175,7 +175,7 @@ impl Setup {
 /// Returns the log lines in which the executor has reported a pause or a failed round.
 fn interruptions(members: &Members, number: usize) -> Vec<String> {
     let log = std::fs::read_to_string(members.log(number)).expect("the member has a log");
-    let lines = log.lines().filter(|line| line.contains("baton_actors::executor"));
+    let lines = log.lines().filter(|line| line.contains("baton_actors::production::executor"));
     lines.filter(|line| line.contains("paus") || line.contains("fail")).map(str::to_owned).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use baton_actors::signer::key::Key;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Header, Signer};
 use baton_messages::types::{Hash, Height};
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::da::{DaLayer, Proof};
+use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash};
 use tokio::time::{Instant, sleep};

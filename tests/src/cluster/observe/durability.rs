@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::members::wire::{self, Answer, Appended, Call, RaftCall, Request};
-use baton_actors::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_actors::consensus::members::wire::{self, Answer, Appended, Call, RaftCall, Request};
+use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_messages::codec;
 use baton_messages::raft::RaftHealthChanged;
 use baton_messages::types::Member;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::members::wire::{self, Answer, Append, Content};
+use baton_actors::consensus::members::wire::{self, Answer, Append, Content};
 use baton_messages::chain::Block;
 use baton_messages::cluster::FetchedBlock;
 use baton_messages::command::Command;

@@ -1,6 +1,6 @@
 //! Collects the signatures of any signer in the machine's audit log, where the checks read them.
 
-use baton_actors::signer::audit::{Audit, AuditIo, Event, Line, MemoryAudit};
+use baton_actors::signing::signer::audit::{Audit, AuditIo, Event, Line, MemoryAudit};
 use baton_messages::signer::{SignAgain, SignHeader};
 use baton_messages::types::Timestamp;
 use baton_wiring::wiring::Wiring;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use baton_actors::signer::audit::Event as Audit;
+use baton_actors::signing::signer::audit::Event as Audit;
 use baton_messages::da::Namespace;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::memory::Keep;

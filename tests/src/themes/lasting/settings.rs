@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use baton_actors::da_submitter::batching::{Batching, Strategy};
-use baton_actors::supervisor::peers::Times;
+use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
+use baton_actors::leadership::supervisor::peers::Times;
 use baton_evm_engine::pool::{self, Order};
 use baton_messages::relay::Acknowledge;
 use baton_messages::settings::ClusterSettings;

@@ -61,8 +61,9 @@ fn what_is_logged_about_a_block_names_its_height_and_term() {
         pass(1_000).await;
     });
     let text = String::from_utf8(logged.0.lock().expect("nobody panics with it").clone()).expect("text");
-    let is_made =
-        |line: &&str| line.contains(" TRACE ") && line.contains("baton_actors::executor::proposing: ");
+    let is_made = |line: &&str| {
+        line.contains(" TRACE ") && line.contains("baton_actors::production::executor::proposing: ")
+    };
     let made: Vec<_> = text.lines().filter(|line| is_made(line) && line.contains(" root=")).collect();
     let term = GRANT.term.0;
     for (height, line) in (1..=3).zip(&made) {

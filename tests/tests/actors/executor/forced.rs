@@ -1,6 +1,6 @@
 //! Tests how the executor includes forced transactions.
 
-use baton_actors::patience::Patience;
+use baton_actors::support::patience::Patience;
 use baton_messages::engine::{ExecutionInfo, GetExecutionInfo};
 
 use super::*;

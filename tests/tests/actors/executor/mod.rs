@@ -11,8 +11,8 @@ mod signing;
 mod stopping;
 mod timing;
 
-use baton_actors::executor::{self, Executor};
-use baton_actors::supervisor::plan::Halt;
+use baton_actors::leadership::supervisor::plan::Halt;
+use baton_actors::production::executor::{self, Executor};
 use baton_messages::command::{Command, FORCED_VERSION, ForcedPosition};
 use baton_messages::forced::{Forced, ForcedTx, NextForced};
 use baton_messages::p2p::{PublishBlock, PublishTail};

@@ -1,7 +1,7 @@
 //! A member's gossip validation and serving at a rotation.
 
-use baton_actors::p2p::judge::{Judge, Judgement};
-use baton_actors::p2p::library::ServedBlocks;
+use baton_actors::following::p2p::judge::{Judge, Judgement};
+use baton_actors::following::p2p::library::ServedBlocks;
 use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature};
 use baton_messages::p2p::{Item, Verdict};

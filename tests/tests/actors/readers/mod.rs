@@ -8,10 +8,10 @@ mod skipped;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use baton_actors::engine::Execution;
-use baton_actors::executor::build::next_block;
-use baton_actors::signer::key::Key;
-use baton_actors::syncer::candidates::Limits;
+use baton_actors::execution::engine::Execution;
+use baton_actors::execution::syncer::candidates::Limits;
+use baton_actors::production::executor::build::next_block;
+use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Block, DaHeaderEnvelope, Data, Header, SignedData, SignedHeader, Signer};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::engine::InitChain;

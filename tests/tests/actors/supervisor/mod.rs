@@ -12,10 +12,10 @@ mod producers;
 mod settings;
 mod verdict;
 
-use baton_actors::supervisor::peers::Unfit;
-use baton_actors::supervisor::plan::Halt;
-use baton_actors::supervisor::watchdog::Stuck;
-use baton_actors::supervisor::{self, DIFFERS, Producer, Supervisor, Takeover};
+use baton_actors::leadership::supervisor::peers::Unfit;
+use baton_actors::leadership::supervisor::plan::Halt;
+use baton_actors::leadership::supervisor::watchdog::Stuck;
+use baton_actors::leadership::supervisor::{self, DIFFERS, Producer, Supervisor, Takeover};
 
 use super::*;
 

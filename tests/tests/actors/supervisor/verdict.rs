@@ -1,6 +1,6 @@
 //! Tests how the periodic checks enter the verdict.
 
-use baton_actors::supervisor::Check;
+use baton_actors::leadership::supervisor::Check;
 
 use super::*;
 

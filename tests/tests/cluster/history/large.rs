@@ -2,7 +2,7 @@
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{U256, hex};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::state::records;

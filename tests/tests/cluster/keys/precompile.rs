@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use alloy_primitives::{Address, B256, hex};
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::fixtures::extensions::{REVERTS, batch, call, extended, pay, single, unsigned};
 use baton_evm_engine::pool::{Metrics, Pool, Status, StoreLedger};

@@ -1,6 +1,6 @@
 //! Tests the members during a rotation. The simulation's checks verify the key of each block and blob.
 
-use baton_actors::raft::Bootstrap;
+use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::cluster::MemberChange;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::executor::MAX_UNSIGNED;
+use baton_actors::production::executor::MAX_UNSIGNED;
 use sim::{KeyFault, KeyPlan, cluster_run};
 
 use super::{BLOCK_TIME, external, fill_to, include, published, set_fault_everywhere, start, term, view};

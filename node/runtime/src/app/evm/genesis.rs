@@ -4,7 +4,7 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use baton_actors::signer::files::{Overwrite, write_private};
+use baton_actors::signing::signer::files::{Overwrite, write_private};
 use baton_evm_engine::rules::chain::Reading;
 use baton_evm_engine::rules::fees::DEFAULT_GAS_PER_BYTE;
 use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
@@ -208,7 +208,7 @@ pub(super) fn unused_recipient(settings: &Settings, paid: Address) -> Option<Str
 mod tests {
     use std::sync::Arc;
 
-    use baton_actors::engine::Execution;
+    use baton_actors::execution::engine::Execution;
     use baton_evm_engine::rules::genesis;
     use baton_evm_engine::{Config, Evm, EvmHandle};
     use baton_messages::engine::InitChain;

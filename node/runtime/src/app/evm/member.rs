@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::da::credentials;
+use baton_actors::availability::da::credentials;
 use baton_eth_rpc::forward::{Member, NoAnswer, Posted};
 use baton_eth_rpc::server::FORWARDED;
 use baton_ports::http::{self, Proxy};

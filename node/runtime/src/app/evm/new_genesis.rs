@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use baton_actors::signer::files::{read_public, utf8};
+use baton_actors::signing::signer::files::{read_public, utf8};
 use baton_evm_engine::rules::chain::{Dumps, ImportedAccounts};
 use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};

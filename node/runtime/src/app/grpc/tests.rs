@@ -4,7 +4,7 @@ mod fake;
 
 use std::time::Duration;
 
-use baton_actors::engine::Execution;
+use baton_actors::execution::engine::Execution;
 use baton_messages::chain::{Block, Data, Header};
 use baton_messages::engine::{EngineError, Executed, FilterStatus, FilterTxs, InitChain, PendingTxs};
 use baton_messages::types::{Hash, Height, StateRoot, Timestamp, Tx};

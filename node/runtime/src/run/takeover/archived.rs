@@ -1,9 +1,9 @@
 //! What a takeover learns from the archive's head, because neither blocks nor a pruned DA node show it.
 
-use baton_actors::archive::{Error, Head};
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da_network;
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da_network;
+use baton_actors::retention::archive::{Error, Head};
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;

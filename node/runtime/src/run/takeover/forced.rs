@@ -3,11 +3,11 @@
 //! Leaders include forced transactions in DA order, and omit only invalid ones and an epoch's surplus. The search starts
 //! at the position and block of the backup or the archive, and ends at the first owed transaction that the later blocks lack.
 
-use baton_actors::da::DaLayer;
-use baton_actors::da::celestia::Celestia;
-use baton_actors::da_reader::DaReader;
-use baton_actors::inbox::stream::Stream;
-use baton_actors::{da_network, da_tail};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_actors::availability::da_reader::DaReader;
+use baton_actors::availability::{da_network, da_tail};
+use baton_actors::production::inbox::stream::Stream;
 use baton_messages::command::ForcedPosition;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::engine::{FilterStatus, FilterTxs};

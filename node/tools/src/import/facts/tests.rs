@@ -1,4 +1,4 @@
-use baton_actors::signer::key::{FileKey, Key};
+use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_messages::chain::{DaHeaderEnvelope, Data, Header, Metadata, SignedData, SignedHeader, Signer};
 use baton_messages::types::Tx;
 use bytes::Bytes;

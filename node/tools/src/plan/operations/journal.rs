@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signer::files::{self, FileError};
+use baton_actors::signing::signer::files::{self, FileError};
 use serde::{Deserialize, Serialize};
 
 use super::Operation;

@@ -1,0 +1,107 @@
+//! Reads the balance of the accounts that pay for submissions. Both methods need only the `read` permission.
+
+use std::collections::BTreeSet;
+
+use baton_messages::da::DaError;
+use serde::Deserialize;
+
+use super::{Celestia, Config, Repeat};
+
+/// The suffix that `rpc::classify` gives to JSON-RPC's error for an unknown method.
+const METHOD_NOT_FOUND: &str = "(code -32601)";
+
+/// The reason why a balance is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BalanceError {
+    #[error("the DA node has no balance method")]
+    Unsupported,
+    #[error("da.submit_options has only a key_name: add its signer_address")]
+    NoAddress,
+    #[error("the DA node's reply is not an amount of utia")]
+    Malformed,
+    #[error(transparent)]
+    Failed(DaError),
+}
+
+/// The accounts that celestia-node charges.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Funds {
+    DefaultAccount,
+    Addresses(BTreeSet<String>),
+    /// A key of the DA node. The API does not reveal its address.
+    NamedKey,
+}
+
+impl Funds {
+    pub(super) fn of(config: &Config) -> Self {
+        let options = &config.submit_options;
+        if !options.fee_granter_address.is_empty() {
+            Self::Addresses([options.fee_granter_address.clone()].into())
+        } else if !config.signing_addresses.is_empty() {
+            Self::Addresses(config.signing_addresses.iter().cloned().collect())
+        } else if !options.signer_address.is_empty() {
+            Self::Addresses([options.signer_address.clone()].into())
+        } else if options.key_name.is_empty() {
+            Self::DefaultAccount
+        } else {
+            Self::NamedKey
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Coin {
+    denom: String,
+    amount: String,
+}
+
+impl Celestia {
+    /// Returns the total balance of the paying accounts, in utia.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the balance of any of them is unknown.
+    pub async fn balance(&self) -> Result<u64, BalanceError> {
+        match &self.funds {
+            Funds::DefaultAccount => utia(self.call("state.Balance", &[(); 0], Repeat::Freely).await),
+            Funds::Addresses(addresses) => {
+                let mut total = 0_u64;
+                for address in addresses {
+                    let reply = self.call("state.BalanceForAddress", &(address,), Repeat::Freely).await;
+                    total = total.saturating_add(utia(reply)?);
+                }
+                Ok(total)
+            }
+            Funds::NamedKey => Err(BalanceError::NoAddress),
+        }
+    }
+}
+
+fn utia(reply: Result<Coin, DaError>) -> Result<u64, BalanceError> {
+    match reply {
+        Ok(Coin { denom, amount }) => {
+            amount.parse().ok().filter(|_| denom == "utia").ok_or(BalanceError::Malformed)
+        }
+        Err(DaError::Other(text)) if text.ends_with(METHOD_NOT_FOUND) => Err(BalanceError::Unsupported),
+        Err(error) => Err(BalanceError::Failed(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::availability::da::rpc::response;
+
+    #[test]
+    fn only_an_amount_of_utia_is_a_balance() {
+        let read = |text: &str| utia(response("state.Balance", text.as_bytes()));
+        assert_eq!(read(r#"{"result":{"denom":"utia","amount":"42"}}"#), Ok(42));
+        assert_eq!(read(r#"{"result":{"denom":"utia","amount":"-1"}}"#), Err(BalanceError::Malformed));
+        assert_eq!(read(r#"{"result":{"denom":"wei","amount":"42"}}"#), Err(BalanceError::Malformed));
+        assert_eq!(
+            read(r#"{"error":{"code":-32601,"message":"not found"}}"#),
+            Err(BalanceError::Unsupported)
+        );
+        assert!(matches!(read(r#"{"result":null}"#), Err(BalanceError::Failed(_))));
+    }
+}

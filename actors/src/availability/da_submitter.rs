@@ -1,0 +1,692 @@
+//! The DA submitter posts committed blocks to the DA layer.
+//!
+//! It runs on the leader for the duration of one grant, and posts only blocks that are executed and signed
+//! (P10). `Applied` messages and a timer trigger its work. It reports problems with `DaStateChanged`.
+//!
+//! Headers and data travel in two independent *lanes*. Each lane posts in height order and has at most one
+//! submission in flight. A lane takes the first of these steps that applies:
+//!
+//! - `Search`: a submission has an unknown outcome. Look for its blobs on DA before sending them again
+//!   (hazards D3, D4).
+//! - `Verify`: check periodically that DA still has the accepted blobs. Lost blobs are posted again (D6).
+//! - `Post`: submit the next blobs.
+//!
+//! The start and the result of each submission are recorded in the Raft log. The next leader therefore knows
+//! whether a submission is in flight, and resumes at the right height (P7, hazard E13).
+
+pub mod batching;
+mod blobs;
+mod lane;
+mod last_blob;
+mod outage;
+pub mod posting;
+mod searching;
+mod spans;
+mod unconfirmed;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
+use baton_messages::chain::Signer;
+use baton_messages::command::Lane;
+use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
+use baton_messages::da_limit::{DaLimit, GetDaLimit};
+use baton_messages::engine::GetPosition;
+use baton_messages::raft::{Applied, Record};
+use baton_messages::report::{DaReport, Outcome, Submission};
+use baton_messages::signer::{SignData, SignEnvelope};
+use baton_messages::types::{DaHeight, Grant, Height};
+use baton_storage::Reader;
+use baton_storage::backend::StoreError;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::time::Instant;
+use tracing::{debug, error, info, warn};
+
+use crate::support::patience::Patience;
+use crate::world::World;
+use batching::{Batching, PendingBlocks, Reason, Strategy};
+use lane::{LaneState, Step};
+use outage::Outage;
+use posting::{Error, Failed, Posted, Posting, Sent, Target};
+use unconfirmed::Unconfirmed;
+
+/// Settings of the DA submitter.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The namespace of header envelopes.
+    pub header_namespace: Namespace,
+    /// The namespace of signed data.
+    pub data_namespace: Namespace,
+    /// The node's public key. The store has the keys of other proposers.
+    pub signer: Signer,
+    /// The first height whose data is signed with the [data key](crate::key::data_key).
+    pub data_key_from: Option<Height>,
+    /// The rule for when a lane posts.
+    pub batching: Batching,
+    /// Maximum total size of the blobs in one submission, in bytes.
+    pub max_bytes: usize,
+    /// Maximum number of blobs in one submission.
+    pub max_blobs: usize,
+    /// Interval at which the lanes check for work.
+    pub interval: Duration,
+    /// The DA layer's block time. Also the maximum retry backoff.
+    pub da_block_time: Duration,
+    /// Timeout of requests to the DA layer.
+    pub submit_within: Duration,
+    /// Timeout of requests to the other actors.
+    pub reply_within: Duration,
+    /// Number of DA blocks for which the DA mempool keeps a submission. During that period, DA may still
+    /// include a submission whose outcome is unknown.
+    pub pool_blocks: u64,
+    /// The configured gas price, used only in reports. Empty if the DA node chooses the price.
+    pub gas_price: String,
+}
+
+/// The DA submitter's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Submits blobs to DA.
+    pub submit: Recipient<SubmitBlobs>,
+    /// Reads blobs from DA.
+    pub get: Recipient<GetBlobs>,
+    /// Returns the DA head.
+    pub head: Recipient<GetDaHead>,
+    /// Signs header envelopes.
+    pub sign_envelope: Recipient<SignEnvelope>,
+    pub sign_data: Recipient<SignData>,
+    /// Returns the engine's executed height.
+    pub position: Recipient<GetPosition>,
+    /// Records DA progress in the Raft log.
+    pub record: Recipient<Record>,
+    /// Notified when the DA status changes.
+    pub state: Recipient<DaStateChanged>,
+    /// Sends a report of each submission and status change to every member's journal. `None` if reports are
+    /// not kept.
+    pub report: Option<Recipient<DaReport>>,
+}
+
+/// The label of the failure metrics.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct FailureLabel {
+    /// The cause of the failure. Uses ev-node's label value if there is one.
+    pub reason: &'static str,
+}
+
+/// The label of the batch metric.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct BatchLabel {
+    /// The reason why the batch became due, from [`Reason::name`].
+    pub reason: &'static str,
+}
+
+crate::metrics! {
+    /// Metrics of the DA submitter. The names match ev-node's.
+    pub struct Metrics {
+        prefix "sequencer" {
+            pub pending: Gauge => "da_submitter_pending_blobs", "Headers and data not yet on DA";
+            pub resends: Counter => "da_submitter_resends", "Repeated submissions";
+            pub failures: Family<FailureLabel, Counter> => "da_submitter_failures", "Failed submissions";
+            pub last_failure: Family<FailureLabel, Gauge>
+                => "da_submitter_last_failure_timestamp", "Unix time of the last failure";
+            pub blobs: Counter => "da_submitter_blobs", "Blobs accepted by the DA layer";
+            pub bytes: Counter => "da_submitter_bytes", "Bytes accepted by the DA layer";
+            pub found: Counter => "da_submitter_found", "Unconfirmed blobs found on DA";
+            pub batches: Family<BatchLabel, Counter>
+                => "da_submitter_batches", "Submitted batches, by trigger";
+        }
+    }
+}
+
+/// Maximum number of blocks that one call of `waiting` reads to add up the sizes of pending blobs. The total
+/// decides whether a batch is due. The limit keeps a long backlog from blocking the thread.
+const MAX_BLOCKS_PER_PASS: usize = 256;
+/// Number of bytes after which one call of `waiting` stops reading blocks, unless `max_bytes` is larger. The
+/// other actors on this thread cannot run during these disk reads.
+const MAX_BYTES_PER_PASS: usize = 4 << 20;
+
+/// Maximum number of submissions that a lane makes in one DA block time. Does not apply while the lane has a
+/// backlog.
+const SUBMISSIONS_PER_DA_BLOCK: u32 = 20;
+
+/// Upper bound on the bytes that a blob needs in addition to its transactions.
+const BLOB_OVERHEAD: usize = 64 << 10;
+/// Lower bound on the size limit of new blocks, in bytes. The submitter reduces that limit when DA refuses a
+/// blob as too large.
+const MIN_BLOCK_LIMIT: usize = 16 << 10;
+/// Retry interval for a blob that DA refused as too large, in DA block times. A retry can succeed if DA's
+/// size limit has been raised.
+const TOO_BIG_RETRY_BLOCKS: u32 = 10;
+
+#[derive(Debug)]
+pub struct DaSubmitter {
+    config: Config,
+    links: Links,
+    metrics: Metrics,
+    world: World,
+    reader: Reader,
+    grant: Grant,
+    lanes: BTreeMap<Lane, LaneState>,
+    trouble: Option<String>,
+    outage: Outage,
+    /// Limit on the transaction bytes of new blocks. Set while DA refuses a block as too large.
+    max_block: Option<usize>,
+    /// The last observed DA height, and the time of the observation.
+    head: Option<(DaHeight, Instant)>,
+    last_blob: last_blob::LastBlob,
+    signatures: blobs::SignatureCache,
+    patience: Patience,
+    mempool: Option<Recipient<HasMempool>>,
+    has_mempool: bool,
+    da_limit: Option<Recipient<GetDaLimit>>,
+    /// The limit while DA does not keep up. Data then waits for no batch, which would leave DA's rate unused.
+    limit: Option<DaLimit>,
+}
+
+impl DaSubmitter {
+    /// Creates a submitter for this grant.
+    #[must_use]
+    pub fn new(
+        config: Config,
+        links: Links,
+        metrics: Metrics,
+        world: World,
+        reader: Reader,
+        grant: Grant,
+    ) -> Self {
+        let progress = |lane| LaneState::new(&config, &reader, lane);
+        let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, progress(lane)));
+        let lanes = BTreeMap::from(lanes);
+        let (trouble, max_block, head) = (None, None, None);
+        let (outage, last_blob, signatures) = Default::default();
+        Self {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            grant,
+            lanes,
+            trouble,
+            outage,
+            max_block,
+            head,
+            last_blob,
+            signatures,
+            patience: Patience::default(),
+            mempool: None,
+            has_mempool: false,
+            da_limit: None,
+            limit: None,
+        }
+    }
+
+    /// Lets posting continue while the engine works on a slow block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, patience: Patience) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Lets the submitter tell a halted network from a server that makes blocks only for submissions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_mempool(self, mempool: Option<Recipient<HasMempool>>) -> Self {
+        Self { mempool, ..self }
+    }
+
+    /// Suspends the batching of data, and shortens its submissions, while DA's rate limits blocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_limit(self, da_limit: Option<Recipient<GetDaLimit>>) -> Self {
+        Self { da_limit, ..self }
+    }
+
+    fn begin_limit_check(&self, ctx: &mut Context<Self>) {
+        let Some(meter) = &self.da_limit else { return };
+        let limit = meter.send(GetDaLimit).timeout(self.config.interval).into_actor(self);
+        ctx.spawn(limit.map(|limit, this, _| this.limit = limit.ok().flatten()));
+    }
+
+    fn look_for_work(&mut self, ctx: &mut Context<Self>) {
+        let tip = self.reader.tip().height.0;
+        let progress = self.reader.da_progress();
+        let pending = tip.saturating_sub(progress.headers.0) + tip.saturating_sub(progress.data.0);
+        self.metrics.pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
+        for lane in [Lane::Header, Lane::Data] {
+            self.begin_posting(lane, ctx);
+        }
+    }
+
+    fn lane(&mut self, lane: Lane) -> &mut LaneState {
+        self.lanes.get_mut(&lane).expect("both lanes are there from the beginning")
+    }
+
+    /// Returns the lane's highest block on DA.
+    fn done(&self, lane: Lane) -> Height {
+        let progress = self.reader.da_progress();
+        if lane == Lane::Header { progress.headers } else { progress.data }
+    }
+
+    /// Returns whether the lane should post now. The batching strategy decides; a batch that became due stays
+    /// due until all of it is posted.
+    fn is_due(&mut self, lane: Lane) -> Result<bool, StoreError> {
+        if self.lane(lane).due {
+            return Ok(true);
+        }
+        let waiting = self.waiting(lane)?;
+        let limited =
+            (self.limit.is_some() && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
+        let Some(reason) = self.config.batching.verdict(&waiting).or(limited) else { return Ok(false) };
+        debug!(%lane, reason = reason.name(), ?waiting, "a batch is due");
+        if reason != Reason::Immediate {
+            self.metrics.batches.get_or_create(&BatchLabel { reason: reason.name() }).inc();
+        }
+        self.lane(lane).due = true;
+        Ok(true)
+    }
+
+    /// Returns the number and total size of the lane's pending blobs. Sizes are cached, and each call reads
+    /// only a limited number of new blocks.
+    fn waiting(&mut self, lane: Lane) -> Result<PendingBlocks, StoreError> {
+        let before_first = self.reader.initial_height().previous();
+        let progress = self.reader.da_progress();
+        let (done, other) = match lane {
+            Lane::Header => (progress.headers, progress.data),
+            Lane::Data => (progress.data, progress.headers),
+        };
+        let (done, tip) = (done.max(before_first), self.reader.tip().height);
+        let mut pile = std::mem::take(&mut self.lane(lane).pile);
+        let mut height = pile.settle(done);
+        // With `Immediate`, only the number of blobs matters. Every block has a header blob, so the header
+        // lane knows that number without reading the blocks.
+        if self.config.batching.strategy != Strategy::Immediate || lane == Lane::Data {
+            let mut room = self.config.max_bytes.max(MAX_BYTES_PER_PASS);
+            for _ in 0..MAX_BLOCKS_PER_PASS {
+                // An unsigned block cannot be posted yet.
+                if room == 0 || height > tip || self.reader.signature(height)?.is_none() {
+                    break;
+                }
+                let size = match lane {
+                    Lane::Header => self.reader.header(height)?.map(|header| header.encode().len()),
+                    Lane::Data => self
+                        .reader
+                        .block(height)?
+                        .and_then(|block| (!block.txs().is_empty()).then(|| block.tx_bytes())),
+                };
+                room = room.saturating_sub(size.unwrap_or(0));
+                pile.count(height, size);
+                height = height.next();
+            }
+        }
+        let (blobs, bytes) = match (self.config.batching.strategy, lane) {
+            (Strategy::Immediate, Lane::Header) => {
+                (usize::try_from(tip.0.saturating_sub(done.0)).unwrap_or(usize::MAX), 0)
+            }
+            _ => pile.waiting(),
+        };
+        self.lane(lane).pile = pile;
+        let since_last = self.lane(lane).last.map(|last| last.elapsed());
+        let heights = tip.0.saturating_sub(done.0);
+        let paused = self.reader.pause().is_some();
+        Ok(PendingBlocks { heights, blobs, bytes, since_last, behind: other > done, paused })
+    }
+
+    fn begin_posting(&mut self, lane: Lane, ctx: &mut Context<Self>) {
+        if self.lane(lane).busy {
+            return;
+        }
+        let gone = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
+        let lost = self.reader.da_notes(lane).lost.into_iter().find(|(_, to)| *to > gone);
+        let done = self.done(lane);
+        let progress = self.lane(lane);
+        let (what, step) = (progress.what(lost), progress.step(done));
+        if (what, step) == (Target::Next, Step::Post) {
+            match self.is_due(lane) {
+                Ok(true) => {}
+                Ok(false) => {
+                    // Nothing is due, for example because a search found the blobs on DA. Earlier failures
+                    // therefore no longer matter.
+                    self.lane(lane).failures = 0;
+                    return self.clear_trouble();
+                }
+                Err(error) => return self.end_in_failure(lane, what, &error.into(), ctx),
+            }
+        }
+        let LaneState { max_blobs, max_bytes, searched, failures, .. } = *self.lane(lane);
+        let max_bytes = match self.limit {
+            Some(limit) if (lane, step) == (Lane::Data, Step::Post) => max_bytes.min(limit.submission_bytes),
+            Some(_) | None => max_bytes,
+        };
+        self.lane(lane).busy = true;
+        // Reuse a recent DA head, so that back-to-back submissions need no extra request.
+        let head = self.head.filter(|(_, at)| at.elapsed() < self.config.da_block_time);
+        let posting = Posting {
+            config: self.config.clone(),
+            links: self.links.clone(),
+            reader: self.reader.clone(),
+            grant: self.grant,
+            lane,
+            what,
+            max_blobs,
+            max_bytes,
+            head: head.map(|(height, _)| height),
+            last_blob: self.last_blob.clone(),
+            signatures: self.signatures.clone(),
+            has_failed: failures > 0,
+            patience: self.patience.clone(),
+        };
+        self.lane(lane).began = Instant::now();
+        let (mempool, within) = (self.mempool.clone(), self.config.reply_within);
+        let posted = async move {
+            let posted = match step {
+                Step::Search(began) => posting.search(began, searched).await,
+                Step::Verify(check) => posting.verify(check).await,
+                Step::Post => posting.post().await,
+            };
+            match mempool.filter(|_| matches!(posted, Ok(Posted::Searched { missing: true, .. }))) {
+                Some(mempool) => (posted, mempool.send(HasMempool).timeout(within).await.ok()),
+                None => (posted, None),
+            }
+        };
+        ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
+            this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
+            this.end_posting(lane, what, posted, ctx);
+        }));
+    }
+
+    fn end_posting(
+        &mut self,
+        lane: Lane,
+        what: Target,
+        posted: Result<Posted, Failed>,
+        ctx: &mut Context<Self>,
+    ) {
+        match posted {
+            Ok(Posted::Nothing) => {
+                let progress = self.lane(lane);
+                progress.busy = false;
+                if what != Target::Next {
+                    progress.repost_suspended = true;
+                    warn!(%lane, ?what, "cannot post blocks again that DA has lost: their signatures are missing here");
+                    return self.begin_posting(lane, ctx);
+                }
+                progress.due = false;
+                // Nothing is left to post, for example because a search found the blobs on DA. Earlier
+                // failures therefore no longer matter.
+                progress.failures = 0;
+                self.clear_trouble();
+            }
+            Ok(Posted::Searched { found, to, head, missing }) => {
+                if found > 0 {
+                    info!(%lane, found, "found unconfirmed blobs on DA");
+                    self.metrics.found.inc_by(found);
+                }
+                self.head = Some((head, Instant::now()));
+                let (block_time, has_mempool) = (self.config.da_block_time, self.has_mempool);
+                let progress = self.lane(lane);
+                let has_advanced = to > std::mem::replace(&mut progress.searched, to);
+                if let Some(open) = progress.open.as_mut().filter(|_| missing) {
+                    let longest = progress.copies.longest(head, block_time);
+                    let is_new = open.is_new();
+                    if has_mempool {
+                        open.in_mempool(head);
+                    }
+                    if !open.is_over(head, to, longest, block_time) {
+                        if is_new {
+                            info!(%lane, da_height = head.0,
+                                "a submission may still be in DA's mempool: waiting up to da.mempool_ttl DA blocks before repeating it");
+                        }
+                        // Search again at once only if this search advanced and has not reached the DA head.
+                        // A search can stall below the head: the DA address may serve several DA nodes, and
+                        // some of them may lag.
+                        let pause = if to < head && has_advanced { Duration::ZERO } else { block_time / 4 };
+                        return self.resume_after(pause, lane, ctx);
+                    }
+                    progress.copies.count += 1;
+                }
+                (progress.busy, progress.open) = (false, None);
+                self.begin_posting(lane, ctx);
+            }
+            Ok(Posted::Verified { lost }) => {
+                if let Some((from, to)) = lost {
+                    warn!(%lane, from = from.0, to = to.0,
+                        "DA has lost blocks that it had accepted: posting them again");
+                }
+                let block_time = self.config.da_block_time;
+                let progress = self.lane(lane);
+                progress.busy = false;
+                progress.loss_monitor.check_completed(block_time);
+                self.begin_posting(lane, ctx);
+            }
+            Ok(Posted::Unverified(error)) => {
+                // A failed check must not prevent new blocks from being posted.
+                debug!(%lane, %error, "cannot check whether DA still has the accepted blocks");
+                let block_time = self.config.da_block_time;
+                let progress = self.lane(lane);
+                progress.busy = false;
+                progress.loss_monitor.check_failed(block_time);
+                self.begin_posting(lane, ctx);
+            }
+            Ok(Posted::Range { range, blobs, bytes, commitments, full, went_back }) => {
+                debug!(%lane, from = range.from.0, to = range.to.0, blobs, bytes, da_height = range.da_height.0,
+                    "on DA");
+                self.metrics.blobs.inc_by(blobs as u64);
+                self.metrics.bytes.inc_by(bytes as u64);
+                if blobs > 0 {
+                    self.head = Some((range.da_height, Instant::now()));
+                }
+                let most = self.config.max_blobs;
+                let progress = self.lane(lane);
+                progress.busy = false;
+                progress.failures = 0;
+                progress.due = full;
+                progress.last = Some(Instant::now());
+                progress.max_blobs = (progress.max_blobs * 2).min(most);
+                let was = went_back.filter(|_| what == Target::Next);
+                if was.is_some_and(|was| progress.loss_monitor.went_back(range.from.previous(), was)) {
+                    let da_height = range.da_height.0;
+                    warn!(%lane, da_height, "the DA height went back: checking which blocks DA still has");
+                }
+                self.clear_trouble();
+                // A data range of empty blocks needs no submission, so there is nothing to report.
+                if blobs > 0 {
+                    let outcome = Outcome::Included { da_height: range.da_height, commitments };
+                    self.report_submission(lane, (range.from, range.to), (blobs, bytes), outcome);
+                }
+                // If DA replies long before its next block, throttle the lane so that it sends fewer, larger
+                // submissions.
+                let pause = (self.config.da_block_time / SUBMISSIONS_PER_DA_BLOCK)
+                    .saturating_sub(self.lane(lane).began.elapsed());
+                if blobs == 0 || full || pause.is_zero() {
+                    return self.begin_posting(lane, ctx);
+                }
+                self.lane(lane).busy = true;
+                self.resume_after(pause, lane, ctx);
+            }
+            Err(failed) => self.end_in_failure(lane, what, &failed, ctx),
+        }
+    }
+
+    fn end_in_failure(&mut self, lane: Lane, what: Target, failed: &Failed, ctx: &mut Context<Self>) {
+        let Failed { error, sent } = failed;
+        let label = FailureLabel { reason: error.reason() };
+        self.metrics.failures.get_or_create(&label).inc();
+        let seconds = i64::try_from(self.world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
+        self.metrics.last_failure.get_or_create(&label).set(seconds);
+        self.metrics.resends.inc();
+        let is_of_da = matches!(error, Error::Da(_) | Error::NoReply { callee: Error::DA_LAYER, .. });
+        let (shortest, longest) = (Duration::from_millis(100), self.config.da_block_time);
+        if is_of_da {
+            self.report_failure(lane, error, *sent);
+            let done = self.done(lane);
+            self.lane(lane).loss_monitor.went_away(done, longest);
+        }
+        let pool_blocks = self.config.pool_blocks;
+        let progress = self.lane(lane);
+        progress.busy = true;
+        progress.failures += 1;
+        let mut pause = (shortest * 2u32.pow(progress.failures.min(16) - 1)).min(longest.max(shortest));
+        let opened = match (error, sent) {
+            (Error::Da(error @ DaError::TooBig(_)), Some(sent)) if sent.blobs > 1 => {
+                progress.max_blobs = (sent.blobs / 2).max(1);
+                if let Some(limit) = error.limit().filter(|limit| *limit < sent.bytes) {
+                    progress.max_bytes = limit - limit / 16;
+                }
+                pause = Duration::ZERO;
+                None
+            }
+            (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
+                return self.end_too_big(lane, what, *sent, error.limit(), ctx);
+            }
+            // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for the
+            // blobs once, without waiting for the submission to expire from DA's mempool.
+            (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
+                Some(Unconfirmed::new(what, sent.since, 0))
+            }
+            (Error::Da(DaError::StaleGrant(_) | DaError::NotSent(_)), _) | (_, None) => None,
+            (error, Some(sent)) => {
+                if let Error::Da(DaError::AlreadyInMempool(_) | DaError::NotIncluded(_)) = error {
+                    pause = longest;
+                }
+                Some(Unconfirmed::new(what, sent.since, pool_blocks))
+            }
+        };
+        if let Some(opened) = opened {
+            (progress.open, progress.searched) = (Some(opened), DaHeight(0));
+        }
+        let waiting = self.reader.tip().height.0.saturating_sub(self.reader.da_progress().included.0);
+        self.outage.failed(error, waiting, pause);
+        // Report only failures of the DA layer. Other components report their own.
+        if is_of_da {
+            self.set_trouble(Some(outage::reason(error)));
+        }
+        self.resume_after(pause, lane, ctx);
+    }
+
+    /// Handles a single blob that DA refuses as too large.
+    ///
+    /// The blob cannot be split, because readers expect a block's data in one blob. So neither this block nor
+    /// any later block can be posted until DA accepts the blob. The submitter lowers the size limit of new
+    /// blocks and names the stuck block in its status.
+    fn end_too_big(
+        &mut self,
+        lane: Lane,
+        what: Target,
+        sent: Sent,
+        limit: Option<usize>,
+        ctx: &mut Context<Self>,
+    ) {
+        if what != Target::Next {
+            warn!(%lane, block = sent.first.0, bytes = sent.bytes,
+                "DA has lost a block and now rejects it as too large: trying again later");
+            self.lane(lane).repost_suspended = true;
+            return self.resume_after(Duration::ZERO, lane, ctx);
+        }
+        // DA's limit applies to the whole DA transaction that wraps the blob. DA may therefore refuse a blob
+        // that is slightly smaller than the limit.
+        let limit = limit.filter(|limit| *limit < sent.bytes + BLOB_OVERHEAD);
+        let room = limit.map_or(sent.bytes / 2, |limit| limit - limit / 16);
+        let max_block = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);
+        self.max_block = Some(self.max_block.map_or(max_block, |before| before.min(max_block)));
+        let takes = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
+        let trouble = format!(
+            "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{takes}: it and all later blocks cannot \
+             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block} bytes; set \
+             block.max_bytes to that",
+            sent.first, sent.bytes
+        );
+        if self.trouble.as_ref() != Some(&trouble) {
+            error!("{trouble}");
+        }
+        self.set_trouble(Some(trouble));
+        self.resume_after(self.config.da_block_time * TOO_BIG_RETRY_BLOCKS, lane, ctx);
+    }
+
+    /// Resumes the lane after `pause`. The lane stays busy until then.
+    fn resume_after(&mut self, pause: Duration, lane: Lane, ctx: &mut Context<Self>) {
+        ctx.run_later(pause, move |this, ctx| {
+            this.lane(lane).busy = false;
+            this.begin_posting(lane, ctx);
+        });
+    }
+
+    fn clear_trouble(&mut self) {
+        if self.lanes.values().all(|progress| progress.failures == 0) {
+            self.outage.ended();
+            // Lanes post in order, so DA has accepted any block that it had refused as too large.
+            self.max_block = None;
+            self.set_trouble(None);
+        }
+    }
+
+    fn set_trouble(&mut self, trouble: Option<String>) {
+        if self.trouble != trouble {
+            debug!(?trouble, "DA status changed");
+            self.trouble = trouble;
+            self.publish_state();
+        }
+    }
+
+    fn publish_state(&self) {
+        let (trouble, included) = (self.trouble.clone(), self.reader.da_progress().included);
+        self.links.state.do_send(DaStateChanged { trouble, included, max_block_bytes: self.max_block });
+        self.report(None);
+    }
+
+    fn report_failure(&self, lane: Lane, error: &Error, sent: Option<Sent>) {
+        let done = self.done(lane);
+        let next = done.next();
+        let heights = sent.map_or((next, next), |sent| (sent.first, sent.last));
+        let size = sent.map_or((0, 0), |sent| (sent.blobs, sent.bytes));
+        let outcome = Outcome::Failed { reason: error.reason().to_owned(), message: error.to_string() };
+        self.report_submission(lane, heights, size, outcome);
+    }
+
+    fn report_submission(
+        &self,
+        lane: Lane,
+        (from, to): (Height, Height),
+        (blobs, bytes): (usize, usize),
+        outcome: Outcome,
+    ) {
+        let (time, gas_price) = (self.world.now(), self.config.gas_price.clone());
+        let (blobs, bytes) = (blobs as u64, bytes as u64);
+        self.report(Some(Submission { time, lane, from, to, blobs, bytes, gas_price, outcome }));
+    }
+
+    fn report(&self, submission: Option<Submission>) {
+        if let Some(link) = &self.links.report {
+            let mut report = DaReport { trouble: self.trouble.clone(), submission };
+            report.shorten();
+            link.do_send(report);
+        }
+    }
+}
+
+impl Actor for DaSubmitter {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        // Clear any DA problem that an earlier submitter reported.
+        self.publish_state();
+        self.begin_limit_check(ctx);
+        self.look_for_work(ctx);
+        ctx.run_interval(self.config.interval, |this, ctx| {
+            this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
+            this.begin_limit_check(ctx);
+            this.look_for_work(ctx);
+        });
+    }
+}
+
+impl Handler<Applied> for DaSubmitter {
+    type Result = ();
+
+    fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
+        self.look_for_work(ctx);
+    }
+}

@@ -1,0 +1,345 @@
+//! One attempt to post in a lane (headers or data): select the blocks, build and sign their blobs, submit
+//! them, and record the result in the Raft log.
+
+use actix::MailboxError;
+use baton_messages::command::{Command, DaNote, Lane, Submitted};
+use baton_messages::da::{Blob, DaError, DaHead, GetDaHead, Namespace, SubmitBlobs};
+use baton_messages::engine::{EngineError, GetPosition};
+use baton_messages::mutation::{Mutation, planted};
+use baton_messages::raft::{ProposeError, Record};
+use baton_messages::report::MAX_COMMITMENTS;
+use baton_messages::signer::SignError;
+use baton_messages::types::{DaHeight, Grant, Hash, Height};
+use baton_storage::Reader;
+use baton_storage::backend::StoreError;
+use bytes::Bytes;
+
+use super::blobs::SignatureCache;
+use super::last_blob::LastBlob;
+use super::{Config, Links};
+use crate::support::patience::Patience;
+
+/// The reason why an attempt failed or has an unknown outcome.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An actor did not reply in time or has stopped.
+    #[error("no reply from the {callee}: {source}")]
+    NoReply {
+        /// The actor's name.
+        callee: &'static str,
+        /// The mailbox error.
+        source: MailboxError,
+    },
+    /// An error from the DA layer.
+    #[error(transparent)]
+    Da(#[from] DaError),
+    /// An error from the signer.
+    #[error(transparent)]
+    Sign(#[from] SignError),
+    /// Raft did not commit the record.
+    #[error("cannot record the DA height in the log: {0}")]
+    Record(#[from] ProposeError),
+    /// An error from the engine.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// An error from the store.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl Error {
+    /// The `callee` whose silence counts as a DA outage.
+    pub(super) const DA_LAYER: &str = "DA layer";
+
+    /// Returns the `reason` label for the failure metrics.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::NoReply { .. } => "timeout",
+            Self::Da(error) => error.reason(),
+            Self::Sign(_) => "signer",
+            Self::Record(_) => "not_recorded",
+            Self::Engine(_) => "engine",
+            Self::Store(_) => "store",
+        }
+    }
+}
+
+/// A submission that was passed to the DA actor.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    /// The DA height before the submission, if known.
+    pub since: Option<DaHeight>,
+    /// The block height of the first blob.
+    pub first: Height,
+    pub last: Height,
+    /// Number of blobs.
+    pub blobs: usize,
+    /// Total size of the blobs.
+    pub bytes: usize,
+}
+
+/// A failed attempt.
+#[derive(Debug)]
+pub struct Failed {
+    pub error: Error,
+    /// The submission, if one was sent. It may reach DA despite the error.
+    pub sent: Option<Sent>,
+}
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Self {
+        Self { error, sent: None }
+    }
+}
+
+impl From<StoreError> for Failed {
+    fn from(error: StoreError) -> Self {
+        Error::Store(error).into()
+    }
+}
+
+/// The outcome of a lane's step.
+#[derive(Debug)]
+pub enum Posted {
+    /// There is nothing to post.
+    Nothing,
+    /// DA was searched for the blobs of an unconfirmed submission.
+    Searched {
+        /// Number of blocks found and recorded.
+        found: u64,
+        /// The last DA height searched.
+        to: DaHeight,
+        /// The DA head.
+        head: DaHeight,
+        /// Whether the first blob was not found. The submission may then still be in flight.
+        missing: bool,
+    },
+    /// DA was checked for lost blobs. Any loss has been recorded in the log.
+    Verified {
+        /// The range of lost blocks, if any.
+        lost: Option<(Height, Height)>,
+    },
+    /// The check for lost blobs failed.
+    Unverified(Error),
+    /// A range of blocks is on DA and recorded in the log.
+    Range {
+        range: Submitted,
+        /// Number of blobs. Zero for a data range of empty blocks.
+        blobs: usize,
+        /// Total size of the blobs.
+        bytes: usize,
+        /// The commitments of the first few blobs, for the submission's report in the journal.
+        commitments: Vec<Hash>,
+        /// Whether the range ended at one of the size limits of a submission. More blocks may then be ready.
+        full: bool,
+        /// The DA height of the previous range. Set only if this range has a lower DA height, which means
+        /// that DA was reset or rolled back.
+        went_back: Option<DaHeight>,
+    },
+}
+
+/// The blocks that an attempt covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// The blocks that follow the last block recorded as posted.
+    Next,
+    /// A range that DA has lost.
+    Lost(Height, Height),
+}
+
+#[doc(hidden)]
+pub use self::Target as What;
+
+/// A block height and its blob. An empty block has no blob in the data lane.
+pub(super) type Item = (Height, Option<Bytes>);
+
+/// The inputs of one step of a lane.
+#[derive(Clone, Debug)]
+pub struct Posting {
+    pub(super) config: Config,
+    pub(super) links: Links,
+    pub(super) reader: Reader,
+    pub(super) grant: Grant,
+    pub(super) lane: Lane,
+    pub(super) what: Target,
+    pub(super) max_blobs: usize,
+    pub(super) max_bytes: usize,
+    /// The DA head, if it was observed recently.
+    pub(super) head: Option<DaHeight>,
+    pub(super) last_blob: LastBlob,
+    pub(super) signatures: SignatureCache,
+    /// Whether the previous attempt failed.
+    pub(super) has_failed: bool,
+    pub(super) patience: Patience,
+}
+
+impl Posting {
+    /// Posts the next range and records it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if DA, the signer, the engine, the store or Raft fails. If `Failed::sent` is set, the
+    /// range may be on DA anyway.
+    pub async fn post(mut self) -> Result<Posted, Failed> {
+        // After a failure, probe DA first, so that no blobs are read and signed while it is unreachable.
+        if self.has_failed {
+            self.head = Some(self.head().await?.height);
+        }
+        let (items, full) = self.next_items().await?;
+        let (Some(first), Some(last)) = (items.first(), items.last()) else {
+            self.include().await?;
+            return Ok(Posted::Nothing);
+        };
+        let (from, to) = (first.0, last.0);
+        let first = items.iter().find(|(_, blob)| blob.is_some()).map_or(from, |(height, _)| *height);
+        let blobs: Vec<Blob> = items
+            .into_iter()
+            .filter_map(|(_, data)| Some(Blob { namespace: self.namespace(), data: data? }))
+            .collect();
+        let count = blobs.len();
+        let bytes = blobs.iter().map(|blob| blob.data.len()).sum();
+        let commitments = if self.links.report.is_some() { commitments(&blobs) } else { vec![] };
+        let before = self.reader.da_height(self.lane, self.done())?;
+        let began = tokio::time::Instant::now();
+        let mut sent = None;
+        let da_height = match blobs.is_empty() {
+            true => self.reader.da_progress().da_height,
+            false => {
+                let since = self.announce(self.head).await?;
+                sent = Some(Sent { since, first, last: to, blobs: count, bytes });
+                let failed = |error| Failed { error, sent };
+                let submit = SubmitBlobs { grant: self.grant, blobs };
+                fail::fail_point!("da.before_submit");
+                let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
+                let taken =
+                    taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
+                if let (Err(DaError::Rejected(_)), Some(since)) = (&taken, since) {
+                    // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
+                    let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
+                    self.announce(Some(DaHeight(expired))).await.map_err(failed)?;
+                }
+                taken.map_err(|error| failed(Error::Da(error)))?
+            }
+        };
+        fail::fail_point!("da.after_submit");
+        let range = Submitted { lane: self.lane, from, to, da_height };
+        super::spans::submitted(range, count, began);
+        if planted(Mutation::NoDaReceipt) {
+            return Ok(Posted::Nothing);
+        }
+        // Both entries share a quorum round. The second is refused unless the first is applied, and is repeated below.
+        let progress = self.reader.da_progress();
+        let other = if self.lane == Lane::Header { progress.data } else { progress.headers };
+        let (recorded, _) =
+            futures::join!(self.record(Command::Submitted(range)), self.include_up_to(to.min(other)));
+        recorded.map_err(|error| Failed { error, sent })?;
+        fail::fail_point!("da.after_record");
+        self.include().await?;
+        fail::fail_point!("da.after_include");
+        let went_back = before.filter(|before| sent.is_some() && da_height < *before);
+        Ok(Posted::Range { range, blobs: count, bytes, commitments, full, went_back })
+    }
+
+    /// Records the start of a submission and the current DA height in the log, so that the next leader waits
+    /// for the submission's outcome. Returns that DA height.
+    ///
+    /// The start of a lane's first submission cannot be recorded. The log entry must refer to a block that is
+    /// already recorded as posted, and no such block exists yet. To be safe, a new leader assumes that a
+    /// submission is in flight if the log has no entry for the lane.
+    async fn announce(&self, head: Option<DaHeight>) -> Result<Option<DaHeight>, Error> {
+        let done = self.done();
+        if self.what == Target::Next && done < self.reader.initial_height() {
+            return Ok(head);
+        }
+        let since = match head {
+            Some(head) => head,
+            None => self.head().await?.height,
+        };
+        let (heights, note) = match self.what {
+            Target::Next => ((done, done), DaNote::Submitting(since)),
+            Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
+        };
+        self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await?;
+        Ok(Some(since))
+    }
+
+    pub(super) async fn head(&self) -> Result<DaHead, Error> {
+        let head = self.links.head.send(GetDaHead).timeout(self.config.submit_within).await;
+        Ok(head.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })??)
+    }
+
+    pub(super) fn namespace(&self) -> Namespace {
+        match self.lane {
+            Lane::Header => self.config.header_namespace,
+            Lane::Data => self.config.data_namespace,
+        }
+    }
+
+    pub(super) fn done(&self) -> Height {
+        let progress = self.reader.da_progress();
+        match self.lane {
+            Lane::Header => progress.headers,
+            Lane::Data => progress.data,
+        }
+    }
+
+    /// Builds the blobs of the next executed and signed blocks, up to the limits of one submission. Also
+    /// returns whether a limit was reached.
+    pub(super) async fn next_items(&self) -> Result<(Vec<Item>, bool), Error> {
+        // Blocks that waited behind a slow one could miss the deadline of its forced transactions.
+        let executed = tokio::select! {
+            biased;
+            position = self.links.position.send(GetPosition).timeout(self.config.reply_within) => {
+                position.map_err(|source| Error::NoReply { callee: "engine", source })??.height
+            }
+            work = self.patience.slow_block() => work.height.previous(),
+        };
+        let executed =
+            if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
+        let (height, last) = match self.what {
+            Target::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
+            // The data of pruned blocks cannot be posted again.
+            Target::Lost(from, to) if self.lane == Lane::Data => {
+                (from.max(self.reader.pruned().next()), to.min(executed))
+            }
+            Target::Lost(from, to) => (from, to.min(executed)),
+        };
+        self.blobs(height, last).await
+    }
+
+    pub(super) async fn record(&self, command: Command) -> Result<(), Error> {
+        let record = Record { grant: self.grant, command };
+        let recorded = self.links.record.send(record).timeout(self.config.reply_within).await;
+        Ok(recorded.map_err(|source| Error::NoReply { callee: "raft", source })??)
+    }
+
+    /// Records in the log that blocks are included, up to the highest block that both lanes have posted.
+    pub(super) async fn include(&self) -> Result<(), Error> {
+        let progress = self.reader.da_progress();
+        self.include_up_to(progress.headers.min(progress.data)).await
+    }
+
+    async fn include_up_to(&self, both: Height) -> Result<(), Error> {
+        let progress = self.reader.da_progress();
+        if both > progress.included {
+            self.record(Command::Included(both)).await?;
+            super::spans::included(progress.included.next(), both);
+        }
+        Ok(())
+    }
+}
+
+/// Maximum number of bytes hashed for a report. The limit is low because the DA client also hashes every
+/// blob, so the hashing here is duplicate work.
+const MAX_HASHED_BYTES: usize = 256 << 10;
+
+/// Computes the commitments of the first few blobs, for the report.
+fn commitments(blobs: &[Blob]) -> Vec<Hash> {
+    let mut hashed = 0;
+    let affordable = blobs.iter().take(MAX_COMMITMENTS).take_while(|blob| {
+        hashed += blob.data.len();
+        hashed <= MAX_HASHED_BYTES
+    });
+    affordable.map(Blob::commitment).collect()
+}

@@ -1,0 +1,18 @@
+//! Reads the other members' clocks. A member of an earlier version denies the request, and is omitted.
+
+use baton_messages::clock::{ClockReading, READING_TIMEOUT};
+
+use super::Services;
+use crate::consensus::members::denial::Denial;
+use crate::consensus::members::question;
+use crate::consensus::members::shared::ClusterState;
+
+pub(crate) async fn collect(shared: &ClusterState) -> Vec<ClockReading> {
+    let replies = shared.ask_all(shared.others(), &question::clock().within(READING_TIMEOUT)).await;
+    replies.filter_map(|(_, reading)| reading).collect()
+}
+
+pub(crate) fn answer(services: &Services) -> Result<ClockReading, Denial> {
+    let world = services.registered.clock.get().ok_or(Denial::Stopped)?;
+    Ok(ClockReading::new(world.wall(), world.is_steady()))
+}

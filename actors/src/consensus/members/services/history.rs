@@ -1,0 +1,64 @@
+//! Transfers an engine's history between members, and compares its extent.
+//!
+//! Members whose version does not have these requests receive none.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use baton_messages::command::SHARED_VERSION;
+use baton_messages::history::{
+    FetchHistory, FetchedHistory, GetHistoryView, HistoryItem, HistorySource, HistoryView, ReadHistory,
+};
+use baton_messages::snapshot::MAX_SNAPSHOT_ANSWER;
+use baton_messages::types::{Member, MemberId};
+use tracing::debug;
+
+use super::Services;
+use crate::consensus::members::question;
+use crate::consensus::members::shared::ClusterState;
+use crate::consensus::members::transport::transfer_time;
+use crate::support::history_pieces;
+
+/// Timeout for a member's view, kept short because an operator is waiting.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the other members that have an engine and support the requests.
+fn servers(shared: &ClusterState) -> Vec<Member> {
+    let supports = |it: &Member| shared.reported_version(MemberId::of(it.storage)) >= Some(SHARED_VERSION);
+    shared.others().into_iter().filter(|member| !member.witness && supports(member)).collect()
+}
+
+pub(crate) async fn fetch(shared: &ClusterState, message: FetchHistory) -> Option<FetchedHistory> {
+    let within = shared.times.request_timeout + transfer_time(MAX_SNAPSHOT_ANSWER);
+    for member in &shared.ranked(servers(shared), message.attempt, |_| true) {
+        let ask = |wanted| async move {
+            let reply = shared.ask(member, &question::history(wanted).within(within)).await;
+            reply.inspect_err(|error| debug!(name = member.name, %error, "a member sent no history")).ok()
+        };
+        if let Some(items) = history_pieces::fetch(message.wanted, ask).await {
+            return Some(FetchedHistory { source: HistorySource::Member(member.name.clone()), items });
+        }
+    }
+    None
+}
+
+pub(crate) async fn compare(services: &Services) -> BTreeMap<String, HistoryView> {
+    let (shared, own) = (&services.cluster, view(services).await);
+    // All members with an engine have the same kind, so the others keep no history either.
+    if own.is_none() && !shared.own.witness {
+        return BTreeMap::new();
+    }
+    let views = shared.ask_all(servers(shared), &question::history_view().within(VIEW_TIMEOUT)).await;
+    views.chain([(shared.own.clone(), own)]).filter_map(|(member, view)| Some((member.name, view?))).collect()
+}
+
+/// Returns the extent of this node's history.
+pub(crate) async fn view(services: &Services) -> Option<HistoryView> {
+    services.registered.history.get()?.view.send(GetHistoryView).timeout(VIEW_TIMEOUT).await.ok()?
+}
+
+/// Serves a request for history.
+pub(crate) async fn read(services: &Services, wanted: ReadHistory) -> Vec<HistoryItem> {
+    let Some(history) = services.registered.history.get() else { return vec![] };
+    history.read.send(wanted).timeout(services.cluster.times.request_timeout).await.unwrap_or_default()
+}

@@ -1,0 +1,181 @@
+//! The messages that are addressed to the Raft actor, but need none of its state. Each goes to one function.
+
+use actix::{Context, Handler, Message, MessageResult, Recipient, ResponseFuture};
+use baton_messages::app_calls::{CallApp, ServeApp};
+use baton_messages::clock::ReadClocks;
+use baton_messages::cluster::{
+    ChangeMembers, CollectDaHeads, CompareSettings, FetchBlocks, ForwardTxs, Pause, PlanChange, Repost,
+    Resume, SurveyKeys,
+};
+use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
+use baton_messages::da::{CollectDaReadings, GetBlobs, Namespace};
+use baton_messages::da_network::DaNetworkSeen;
+use baton_messages::forced::NextForced;
+use baton_messages::hint::ShareHint;
+use baton_messages::history::{CompareHistory, FetchHistory};
+use baton_messages::p2p::ExchangePeerAddresses;
+use baton_messages::pace::{GetStepTimes, StepTimed, SurveyStepTimes};
+use baton_messages::relay::SendToLeader;
+use baton_messages::repair::RepairMembers;
+use baton_messages::report::DaReport;
+use baton_messages::signer::GetSignerView;
+use baton_messages::snapshot::{FetchChunk, FindSnapshots};
+use baton_messages::timing::MeasureTiming;
+use baton_messages::tips::{
+    CheckResume, CollectFreshEvidence, FinishResume, GetDaEvidence, GetFreshEvidence, MemberTip,
+    SupportWitnesses, SurveyTips,
+};
+
+use super::requests::{control, da_network, pausing, relaying, reposting};
+use super::{Raft, change};
+use crate::consensus::members::history::ServedHistory;
+use crate::consensus::members::services::{
+    app_calls, blocks, clocks, compare_settings, da_heads, da_reads, forwarding, fresh_evidence, hints,
+    history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
+};
+use crate::world::World;
+
+/// Implements one handler per row: `Message => |field of Raft, message| call;`.
+macro_rules! delegate {
+    (async: $($type:ty => |$field:ident, $message:pat_param| $call:expr;)*) => {$(
+        impl Handler<$type> for Raft {
+            type Result = ResponseFuture<<$type as Message>::Result>;
+
+            fn handle(&mut self, $message: $type, _: &mut Context<Self>) -> Self::Result {
+                let $field = self.$field.clone();
+                Box::pin(async move { $call.await })
+            }
+        }
+    )*};
+    ($result:ty: $($type:ty => |$field:ident, $message:pat_param| $call:expr;)*) => {$(
+        impl Handler<$type> for Raft {
+            type Result = $result;
+
+            fn handle(&mut self, $message: $type, _: &mut Context<Self>) -> Self::Result {
+                let $field = &self.$field;
+                $call
+            }
+        }
+    )*};
+}
+
+delegate! { async:
+    // Requests that end in a log entry.
+    ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
+    DaNetworkSeen => |services, it| da_network::review(&services, it);
+    PlanChange => |shared, it| change::plan(&shared, &it.0);
+    RepairMembers => |shared, it| change::repair(&shared, it);
+    Pause => |shared, it| pausing::send(&shared, Some(it.reason));
+    PauseInTerm => |shared, it| pausing::record(&shared, Some(it.term), it.reason);
+    Resume => |shared, _| pausing::send(&shared, None);
+    FinishResume => |shared, _| pausing::finish_resume(&shared);
+    Repost => |shared, it| reposting::note(&shared, it);
+    SendToLeader => |services, it| relaying::send(&services, it.0);
+    WriteKey => |shared, it| control::write_key(&shared, it.0);
+
+    // Other parts' traffic.
+    CallApp => |shared, it| app_calls::call_app(&shared, it);
+    CallControl => |shared, it| app_calls::call_control(&shared, it);
+    CollectDaHeads => |services, _| da_heads::collect(&services);
+    CollectFreshEvidence => |shared, it| fresh_evidence::collect(&shared, it);
+    CollectDaReadings => |services, _| da_reads::collect(&services);
+    CompareHistory => |services, _| history::compare(&services);
+    CompareSettings => |services, _| compare_settings::collect(&services);
+    FetchBlocks => |services, it| blocks::fetch(&services, it);
+    FetchChunk => |shared, it| snapshots::fetch(&shared, it);
+    FetchHistory => |shared, it| history::fetch(&shared, it);
+    FindSnapshots => |shared, it| snapshots::find(&shared, it.from);
+    ForwardTxs => |shared, it| forwarding::send(&shared, it);
+    MeasureTiming => |services, it| timing::run(services, it.duration);
+    ReadClocks => |shared, _| clocks::collect(&shared);
+    SurveyKeys => |services, _| keys::survey(&services);
+    SurveyStepTimes => |shared, _| step_times::survey(&shared);
+    SurveyTips => |shared, it| tips::survey(&shared, it.own);
+}
+
+delegate! { ():
+    DaReport => |services, it| reporting::broadcast(services, it);
+    ServeApp => |services, it| drop(services.registered.app.set(it.0));
+    ServeControl => |services, it| drop(services.registered.control.set(it.0));
+    ShareHint => |services, it| hints::share(services, it.0);
+    SupportWitnesses => |shared, it| shared.stale_logs.support(it);
+}
+
+delegate! { MessageResult<ExchangePeerAddresses>:
+    ExchangePeerAddresses => |shared, it| MessageResult(peer_addresses::exchange(shared, &it.own));
+}
+
+impl Raft {
+    /// Enables serving this node's history to other members.
+    #[must_use]
+    pub fn serving_history(self, history: ServedHistory) -> Self {
+        self.services.registered.history.get_or_init(|| history);
+        self
+    }
+
+    /// Enables the test of whether this node can read DA. `namespace` is that of headers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_reads(
+        self,
+        get: Recipient<GetBlobs>,
+        namespace: Namespace,
+        inbox: Option<Recipient<NextForced>>,
+    ) -> Self {
+        self.services.registered.da_reads.get_or_init(|| da_reads::Probe { get, namespace, inbox });
+        self
+    }
+
+    /// Enables reporting this node's clock to other members.
+    #[must_use]
+    pub fn serving_clock(self, world: World) -> Self {
+        self.services.registered.clock.get_or_init(|| world);
+        self
+    }
+
+    /// Enables comparing this node's chain with those of other members.
+    #[must_use]
+    pub fn serving_tips(self, lookout: Option<Recipient<MemberTip>>) -> Self {
+        if let Some(lookout) = lookout {
+            self.services.registered.tips.get_or_init(|| lookout);
+        }
+        self
+    }
+
+    /// Enables sharing what this node's DA node has shown, and checking the tip before a resume.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lookout(self, lookout: Option<(Recipient<GetDaEvidence>, Recipient<CheckResume>)>) -> Self {
+        if let Some((evidence, check_resume)) = lookout {
+            self.services.registered.evidence.get_or_init(|| evidence);
+            self.shared.check_resume.get_or_init(|| check_resume);
+            self.shared.stale_logs.support(SupportWitnesses::Only(vec![]));
+        }
+        self
+    }
+
+    /// Enables reading DA anew for the leader's check of a resume.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_fresh_evidence(self, lookout: Option<Recipient<GetFreshEvidence>>) -> Self {
+        if let Some(lookout) = lookout {
+            self.services.registered.fresh_evidence.get_or_init(|| lookout);
+        }
+        self
+    }
+
+    /// Enables reporting this node's times to other members, and its round trips to `timed`.
+    #[must_use]
+    pub fn serving_times(self, times: Recipient<GetStepTimes>, timed: Recipient<StepTimed>) -> Self {
+        self.services.registered.step_times.get_or_init(|| times);
+        self.services.registered.timed.get_or_init(|| timed);
+        self
+    }
+
+    /// Enables reporting this node's keys to other members.
+    #[must_use]
+    pub fn serving_keys(self, view: Recipient<GetSignerView>) -> Self {
+        self.services.registered.keys.get_or_init(|| view);
+        self
+    }
+}

@@ -1,0 +1,165 @@
+//! Carries clients' posts to the leader, and writes the leader's changes of the shared queue to the log.
+
+use std::rc::Rc;
+
+use actix::{Context, Handler, ResponseFuture};
+use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verdict};
+use baton_messages::raft::ProposeError;
+use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError};
+use baton_messages::types::Term;
+use hashbrown::HashSet;
+use openraft::ServerState;
+use tokio::time::{Instant, timeout};
+
+use super::pausing::supported_version;
+use crate::consensus::members::ask::LeaderError;
+use crate::consensus::members::question;
+use crate::consensus::members::services::Services;
+use crate::consensus::members::shared::ClusterState;
+use crate::consensus::members::transport::CallError;
+use crate::consensus::raft::Raft;
+use crate::consensus::raft::proposing::write;
+
+impl Handler<ProposeQueue> for Raft {
+    type Result = ResponseFuture<Result<(), ProposeError>>;
+
+    fn handle(&mut self, message: ProposeQueue, ctx: &mut Context<Self>) -> Self::Result {
+        self.held_records.on_queue_entry(ctx);
+        let undecided = Rc::new(());
+        let written = self.check_queue_entry(message).map(|(term, entry)| {
+            if !entry.added.is_empty() {
+                self.adding = Some((term, Rc::downgrade(&undecided)));
+            }
+            self.write(term, Command::Queue(entry))
+        });
+        Box::pin(async move {
+            let _undecided = undecided;
+            match written?.await? {
+                (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),
+                (_, Verdict::Committed(_) | Verdict::Recorded | Verdict::Internal) => Ok(()),
+            }
+        })
+    }
+}
+
+impl Raft {
+    /// Checks an entry against a proposed block that the sequencer has not seen, because that block will precede the
+    /// entry in the log. Returns the entry with the term in which to append it.
+    fn check_queue_entry(&self, message: ProposeQueue) -> Result<(Term, QueueEntry), ProposeError> {
+        let ProposeQueue { checked, mut entry } = message;
+        let term = self.notified_leadership.as_ref().map(|leadership| leadership.term).unwrap_or_default();
+        if entry.added.is_empty() {
+            return Ok((term, entry));
+        }
+        if let Some(names) = &self.full {
+            return Err(ProposeError::NoRoom(names.clone()));
+        }
+        // The sequencer proposes again after a timeout. On a slow link, its entries would pile up ahead of the blocks.
+        if self
+            .adding
+            .as_ref()
+            .is_some_and(|(earlier, undecided)| *earlier == term && undecided.strong_count() > 0)
+        {
+            return Err(ProposeError::NoQuorum);
+        }
+        if let Some(block) = self.proposed.borrow().as_ref().filter(|block| block.height() == checked.next())
+        {
+            let added: HashSet<_> = entry.added.iter().collect();
+            if block.txs().iter().any(|tx| added.contains(tx)) {
+                return Err(ProposeError::Refused {
+                    refusal: Refusal::OutOfOrder,
+                    tip: self.shared.reader().tip(),
+                });
+            }
+            drop(added);
+            entry.after = block.hash();
+        }
+        Ok((term, entry))
+    }
+}
+
+fn no_leader(reason: impl ToString) -> RelayError {
+    RelayError::NoLeader(reason.to_string())
+}
+
+pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    let shared = &*services.cluster;
+    let is_supported = shared.reader().voters_support_sharing();
+    if !is_supported && has_old_voter(shared) {
+        return Err(RelayError::Unsupported);
+    }
+    let leader = shared.hint().ok_or_else(|| no_leader(LeaderError::Unknown))?.id;
+    if leader == shared.id() {
+        return admit(services, posts).await;
+    }
+    if !is_supported && shared.reported_version(leader) < Some(SHARED_VERSION) {
+        return Err(no_leader(ACTIVATING));
+    }
+    // Progress does not extend this call. Its clients stop waiting, and abandoned batches would fill a slow link.
+    let (question, within) = (question::admit(posts), shared.times.request_timeout);
+    let reply = timeout(within, shared.ask_leader(Some(leader), &question)).await;
+    reply.map_err(|_| no_leader(CallError::TimedOut(within)))?.map_err(|error| match error {
+        LeaderError::Call(_, CallError::TooLarge { bytes, limit }) => RelayError::TooLarge { bytes, limit },
+        error => no_leader(error),
+    })?
+}
+
+const ACTIVATING: &str = "the shared queue is not active on this member yet";
+
+/// Time for which posts wait for a voter's first status report, in heartbeat intervals.
+const FIRST_REPORT_BEATS: u32 = 4;
+
+/// Returns whether a voter runs an earlier release, or has not reported its release in time. A node that is still
+/// replaying the log from before its own admission cannot tell, because its voters may be long gone.
+fn has_old_voter(shared: &ClusterState) -> bool {
+    let (membership, conditions, own) = (shared.reader().membership(), shared.conditions(), shared.id());
+    let has_waited = || {
+        shared.awaits_reports_since.get_or_init(Instant::now).elapsed()
+            >= shared.times.heartbeat * FIRST_REPORT_BEATS
+    };
+    let is_old = |id| match conditions.get(&id) {
+        _ if id == own => shared.store.known_command_version() < SHARED_VERSION,
+        Some((condition, _)) => condition.command_version < SHARED_VERSION,
+        None => membership.membership().get_node(&own).is_some() && has_waited(),
+    };
+    membership.membership().voter_ids().any(is_old)
+}
+
+/// Admits posts on the leader. Transactions that the reply reports as accepted are in committed entries.
+pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+    let shared = &*services.cluster;
+    let led_term = || {
+        let view = shared.view().filter(|view| view.state == ServerState::Leader);
+        view.map(|view| Term(view.current_term))
+            .ok_or_else(|| no_leader(format!("{} is not the leader", shared.own.name)))
+    };
+    let (term, reader, within) = (led_term()?, shared.reader(), shared.times.request_timeout);
+    let append = |command| async move {
+        let written = timeout(within, write(shared.raft().map_err(no_leader)?, term, command)).await;
+        written.map_err(|_| no_leader("the leader has no quorum"))?.map_err(no_leader)
+    };
+    // A new cluster would otherwise activate its version only at the leader's next heartbeat.
+    if reader.command_version() < SHARED_VERSION {
+        let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
+        let supported = match reader.voters_support_sharing() {
+            true => Ok(SHARED_VERSION),
+            false => supported_version(shared, &view).await,
+        };
+        match supported {
+            Ok(version) if version >= SHARED_VERSION => append(Command::Activate(version)).await?,
+            Ok(_) | Err(_) => return Err(no_leader(ACTIVATING)),
+        };
+    }
+    // An entry in this term makes the sequencer share its queue, even if its own setting is `local`.
+    if reader.shared_queue_term() != term {
+        append(Command::Queue(QueueEntry::default())).await?;
+    }
+    let results = services.admit.send(posts).timeout(within).await;
+    let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;
+    // Such a sequencer writes to its local queue again once it has lost the lead.
+    if led_term()? != term {
+        return Err(no_leader("the leader has changed"));
+    }
+    let index = reader.applied().map(|(index, _)| index).unwrap_or_default();
+    Ok(Admitted { results, index, tip: reader.tip().height })
+}

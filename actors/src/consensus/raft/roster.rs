@@ -1,0 +1,109 @@
+//! Checks a new roster against the members, and requests of other nodes against the roster.
+
+use std::collections::BTreeSet;
+
+use baton_messages::cluster::ChangeError;
+use baton_messages::command::ROSTER_VERSION;
+use baton_messages::roster::Roster;
+use baton_messages::types::MemberId;
+
+use super::change::reachable;
+use crate::consensus::members::admit::MemberStatus;
+use crate::consensus::members::shared::{ClusterState, View};
+use crate::consensus::members::transport::Caller;
+use crate::consensus::members::wire::Request;
+
+/// Refuses the first roster while a member would not enforce it.
+pub(super) fn check_versions(shared: &ClusterState, view: &View) -> Result<(), ChangeError> {
+    let nodes = || view.membership_config.membership().nodes();
+    let version = |id: MemberId| {
+        let own = (id == shared.id()).then(|| shared.store.known_command_version());
+        own.or_else(|| shared.reported_version(id))
+    };
+    // A stolen voter must not prevent its own revocation. With an earlier release, it stops at this entry.
+    let ready = nodes().filter(|(id, it)| it.is_record() || version(**id) >= Some(ROSTER_VERSION));
+    let has_quorum = is_quorum(view, &ready.map(|(id, _)| *id).collect());
+    for (id, member) in nodes().filter(|(_, it)| !it.is_record()) {
+        let remedy = match version(*id) {
+            Some(ROSTER_VERSION..) => continue,
+            None if has_quorum => continue,
+            Some(_) => "upgrade",
+            None => "start or replace",
+        };
+        return Err(ChangeError::Refused(format!(
+            "a roster requires log entries of version {ROSTER_VERSION}: {remedy} {}",
+            member.name
+        )));
+    }
+    Ok(())
+}
+
+/// Refuses revocations that would cut off the leader or the quorum, because no later entry could undo them.
+pub(super) fn check_revocations(shared: &ClusterState, view: &View, value: &[u8]) -> Result<(), ChangeError> {
+    let refuse = |reason: &str| Err(ChangeError::Refused(reason.to_owned()));
+    let Some(roster) = Roster::decode(value) else { return refuse("the roster is malformed") };
+    if roster.revoked.is_subset(&shared.reader().idempotency_keys().roster().unwrap_or_default().revoked) {
+        return Ok(());
+    }
+    let names = view.membership_config.membership().nodes().map(|(_, it)| (it.storage, it.name.clone()));
+    let revoked = names.chain(shared.transport.certificates()).filter(|(_, label)| roster.revokes(label));
+    let revoked: BTreeSet<_> = revoked.map(|(storage, _)| MemberId::of(storage)).collect();
+    if revoked.contains(&shared.id()) {
+        return refuse("the leader uses this certificate: give it a new one, or run `baton handoff` first");
+    }
+    if !revoked.is_empty() && !is_quorum(view, &(&reachable(shared, view) - &revoked)) {
+        return refuse(
+            "no majority would be left without the voters that use this certificate: give them new ones, and restart \
+             them one at a time",
+        );
+    }
+    Ok(())
+}
+
+fn is_quorum(view: &View, members: &BTreeSet<MemberId>) -> bool {
+    let configs = view.membership_config.membership().get_joint_config();
+    configs.iter().all(|voters| voters.intersection(members).count() > voters.len() / 2)
+}
+
+/// Returns the reason if a request needs a name in the roster, and the caller has none.
+pub(super) fn refusal(
+    shared: &ClusterState,
+    view: Option<&View>,
+    caller: &Caller,
+    request: &Request,
+) -> Option<String> {
+    let name = &caller.name;
+    let is_allowed = match (request, ClusterState::member_status(view, caller.id)) {
+        // Only the leader's roster is certain to be current.
+        (Request::Join { .. }, MemberStatus::Stranger) => {
+            view?.current_leader != Some(shared.id()) || shared.reader().roster()?.admits(name)
+        }
+        (Request::Control(_) | Request::Pause { .. }, MemberStatus::Learner) => {
+            let roster = shared.reader().roster()?;
+            if roster.is_auto() { roster.admits(name) } else { roster.names(name) }
+        }
+        // A member without a leader may have missed the entries that named and added the caller.
+        (Request::Raft(_), MemberStatus::Stranger) => {
+            shared.reader().roster()?.admits(name) || !has_other_leader(shared, view?, caller.id)
+        }
+        _ => true,
+    };
+    (!is_allowed).then(|| format!("{name} is not in the roster: run `baton cluster roster admit {name}`"))
+}
+
+fn has_other_leader(shared: &ClusterState, view: &View, caller: MemberId) -> bool {
+    view.current_leader.is_some_and(|leader| match leader == shared.id() {
+        true => is_quorum(view, &reachable(shared, view)),
+        false => leader != caller && shared.is_active_leader(leader),
+    })
+}
+
+/// Returns whether the caller is the new disk of a member, which a repair adds instead of a join.
+pub(super) fn awaits_repair(shared: &ClusterState, caller: &Caller) -> bool {
+    let (Some(view), Some(roster)) = (shared.view(), shared.reader().roster()) else { return false };
+    let membership = view.membership_config.membership();
+    roster.repair_after.is_some()
+        && roster.names(&caller.name)
+        && membership.get_node(&caller.id).is_none()
+        && membership.nodes().any(|(_, member)| member.name == caller.name)
+}

@@ -1,0 +1,18 @@
+//! Executes committed blocks, on every node that has an engine.
+//!
+//! - [`syncer`]: keeps the engine in step with the stored chain. On a full node it also verifies and stores blocks.
+//! - [`engine`]: calls the execution engine, one call at a time, on its own thread.
+//! - `slow_block_monitor`: distinguishes a slow block from an engine that hangs.
+//! - [`barrier`]: delays a read until this node has caught up with the cluster.
+//!
+//! **Receives** `Applied` and `TermApplied` from Raft, and `BuildBlock` and `ExecuteBlock` from the executor.
+//! **Sends** `BlockExecuted` to the sequencer and the supervisor, and `ExecutionFollowed` to the supervisor.
+//!
+//! **Promises.** No result of an uncommitted block is stored, and a different state root is detected before the node
+//! signs or leads (P5). No stale state is presented as current (P12).
+
+pub mod barrier;
+pub mod engine;
+#[doc(hidden)]
+pub mod slow_block_monitor;
+pub mod syncer;

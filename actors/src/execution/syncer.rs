@@ -1,0 +1,767 @@
+//! The syncer keeps the engine in step with the stored chain.
+//!
+//! At startup it replays the blocks that the engine is missing, or rolls back an engine that is ahead. It
+//! then executes every applied block, and finalizes the blocks that are included on DA. Before it executes a
+//! block, it compares the engine's state root with the root in that block's header (P5). On a leader, both
+//! the executor and the syncer request the execution of each block, and the engine replies to both.
+//!
+//! The inputs are `Applied` and `TermApplied`. The outputs are engine calls, `ExecutionFollowed` and
+//! `ExecutionTrouble`. The syncer works in steps, one at a time. Each step does one of the following:
+//!
+//! - Locate the engine, that is, find its position on the stored chain.
+//! - Recheck that position.
+//! - Execute a block.
+//! - Finalize blocks.
+//! - Import part of a snapshot.
+//!
+//! A member that resumes from a snapshot lacks earlier block bodies. The syncer fetches them from other
+//! members (`backfill`). A witness has no engine, so backfill is its only task.
+//!
+//! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
+//! received from peers (`follow`). A light node has no engine and stores only headers.
+
+pub mod backfill;
+pub mod candidates;
+pub mod catch_up;
+pub mod follow;
+pub mod forced;
+mod gossip;
+pub mod inclusion;
+mod proofs;
+pub mod pruning;
+pub mod signatures;
+pub mod snapshots;
+mod standby;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, ResponseFuture,
+    WrapFuture,
+};
+use baton_messages::chain::Block;
+use baton_messages::engine::{
+    EngineError, EnginePosition, ExecuteBlock, Executed, GetNextProposer, GetPosition, InitChain, Rollback,
+    SetFinal,
+};
+use baton_messages::raft::{Applied, TermApplied};
+use baton_messages::settings::{Conflict, Difference, Rules};
+use baton_messages::supervisor::Shutdown;
+use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
+use baton_messages::types::{Hash, Height, StateRoot};
+use baton_storage::backend::StoreError;
+use baton_storage::{Reader, Writer};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::oneshot;
+use tracing::{debug, error, info, trace, warn};
+
+use crate::support::log_throttle::LogThrottle;
+use crate::support::patience::Patience;
+pub use crate::support::rules;
+use crate::support::timer::Timer;
+
+/// Syncer settings.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Timeout for engine calls.
+    pub reply_within: Duration,
+    /// Delay before a retry after a transient failure.
+    pub retry_after: Duration,
+    /// Interval between progress logs during a replay, in blocks.
+    pub log_every: u64,
+    /// Settings for fetching missing block bodies.
+    pub backfill: backfill::Config,
+    /// Whether the node has an engine. Witnesses and light nodes have none: a witness only fetches block
+    /// bodies, and a light node only stores headers.
+    pub executes: bool,
+}
+
+/// Recipients of the syncer's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Initializes the engine's state before the first block.
+    pub init_chain: Recipient<InitChain>,
+    /// Returns the engine's position.
+    pub position: Recipient<GetPosition>,
+    /// Executes a committed block.
+    pub execute: Recipient<ExecuteBlock>,
+    /// Rolls the engine back.
+    pub rollback: Recipient<Rollback>,
+    /// Finalizes an included block.
+    pub set_final: Recipient<SetFinal>,
+    /// Subscribers to execution progress.
+    pub followed: Vec<Recipient<ExecutionFollowed>>,
+    /// Receives the errors that pause or stop execution.
+    pub trouble: Recipient<ExecutionTrouble>,
+    /// Source of missing block bodies. `None` if there are no other members to fetch from.
+    pub source: Option<backfill::Source>,
+    /// Source of engine state snapshots. `None` if this node does not import snapshots.
+    pub snapshots: Option<snapshots::Source>,
+    /// Pruning of old blocks. `None` if all blocks are kept.
+    pub pruning: Option<pruning::Links>,
+}
+
+crate::metrics! {
+    /// Syncer metrics.
+    pub struct Metrics {
+        prefix "sequencer" {
+            pub height: Gauge => "height", "Last executed height";
+            pub final_height: Gauge => "da_inclusion_height", "Last height made final";
+        }
+        prefix "execution" {
+            /// On a leader, this includes blocks whose execution the executor had already requested.
+            pub executed: Counter => "blocks", "Blocks executed by the syncer";
+            pub failures: Counter => "failures", "Failed attempts to execute a block";
+        }
+        prefix "" {
+            /// Metrics for fetching missing block bodies.
+            pub backfill: backfill::Metrics;
+            /// Metrics for snapshot imports.
+            pub snapshot: snapshots::Metrics;
+        }
+    }
+}
+
+/// The reason why execution paused or stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The engine actor did not reply.
+    #[error("no reply from the engine: {0}")]
+    NoReply(#[from] MailboxError),
+    /// The engine failed or rejected the call.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The engine's state root differs from the root in the chain.
+    #[error(
+        "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
+         if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node"
+    )]
+    OtherRoot {
+        /// The executed height.
+        height: Height,
+        /// The engine's root.
+        own: StateRoot,
+        /// The root in the next header.
+        chain: StateRoot,
+    },
+    /// The engine's state root changed although no block was executed.
+    #[error(
+        "the engine's state root after height {height} changed from {before} to {now}: \
+         restore the engine, then restart the node"
+    )]
+    ChangedRoot {
+        /// The executed height.
+        height: Height,
+        before: StateRoot,
+        now: StateRoot,
+    },
+    /// The engine reported a successful rollback but is still above the requested height.
+    #[error(
+        "the engine reported a rollback to height {asked}, but is at height {now}: \
+         restore the engine to a state from before height {asked}, then restart the node"
+    )]
+    NotRolledBack {
+        /// The requested height.
+        asked: Height,
+        /// The engine's height after the rollback.
+        now: Height,
+    },
+    /// The engine is ahead of the tip. The missing blocks may still be waiting in the Raft log.
+    #[error("the engine is at height {engine}, ahead of the tip at {tip}: waiting for committed blocks")]
+    Ahead {
+        /// The engine's height.
+        engine: Height,
+        /// The last applied height.
+        tip: Height,
+    },
+    /// The next block's body is missing.
+    #[error("fetching old blocks: {left} left")]
+    NoBody {
+        /// Number of missing bodies.
+        left: u64,
+    },
+    /// This node's rules differ from the cluster's at the next block. Executing it could store false results.
+    #[error("block {height} has other rules: on this node, {difference}")]
+    OtherRules {
+        /// The height of the next block.
+        height: Height,
+        difference: Difference,
+    },
+    /// The parent of the next header is not the tip.
+    #[error(
+        "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store and node.trusted_block"
+    )]
+    OtherParent {
+        /// The height of the next header.
+        height: Height,
+        /// A description of the expected and the actual parent.
+        reason: String,
+    },
+}
+
+impl Error {
+    /// Returns whether the error requires manual intervention. A restart does not fix such an error.
+    const fn is_integrity(&self) -> bool {
+        match self {
+            Self::OtherRoot { .. }
+            | Self::ChangedRoot { .. }
+            | Self::OtherParent { .. }
+            | Self::NotRolledBack { .. } => true,
+            Self::Engine(error) => {
+                matches!(error, EngineError::Corrupt(_) | EngineError::CannotRollBack { .. })
+            }
+            Self::Store(error) => matches!(error, StoreError::Corrupt(_)),
+            Self::NoReply(_) | Self::Ahead { .. } | Self::NoBody { .. } | Self::OtherRules { .. } => false,
+        }
+    }
+}
+
+/// Interval of the idle check, in multiples of `retry_after`.
+///
+/// The check rereads the engine's position if the engine was not called since the previous check. The reread
+/// therefore happens one to two intervals after the last engine call.
+const IDLE_CHECK_FACTOR: u32 = 4;
+/// Interval at which a full or light node reports and stores its sync progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The outcome of one step.
+enum Step {
+    /// The engine was located at this position, which is on the stored chain.
+    At(EnginePosition),
+    /// A block was executed.
+    Executed(Executed),
+    /// All blocks up to this height are final.
+    Final(Height),
+    /// The engine is at or beyond its last known position.
+    Rechecked,
+    /// A step of a snapshot import finished.
+    Snapshot(snapshots::StepOutcome),
+}
+
+#[derive(Debug)]
+pub struct Syncer {
+    config: Config,
+    links: Links,
+    metrics: Metrics,
+    reader: Reader,
+    /// The engine's rules. Blocks that the cluster executes under other rules are not executed.
+    rules: Rules,
+    patience: Patience,
+    /// The engine's height and state root. `None` until they have been checked against the store.
+    position: Option<(Height, StateRoot)>,
+    /// The last executed height sent to subscribers.
+    notified_height: Height,
+    final_height: Height,
+    /// Whether the tip covers every block that was committed before this process started.
+    tip_is_known: bool,
+    /// Whether no step has started since the last idle check.
+    idle: bool,
+    /// Whether the engine's position must be rechecked before the next block.
+    recheck: bool,
+    busy: bool,
+    in_trouble: bool,
+    /// Suppresses repeated log lines for the same error.
+    throttle: LogThrottle,
+    /// State of the backfill of missing block bodies.
+    fill: backfill::State,
+    /// State of the search for header signatures that this member missed when it resumed from a snapshot.
+    signature_repair: signatures::SignatureRepair,
+    /// State of the snapshot import.
+    snapshot: snapshots::State,
+    /// `None` on a member, and on a node without peers.
+    proofs: Option<proofs::Proofs>,
+    /// Whether a pruning task is running.
+    pruning: bool,
+    /// The highest block that the archive lets pruning remove.
+    prune_limit: Option<Height>,
+    /// Timer for the next retry after a failure.
+    retry: Option<Timer>,
+    /// Sync state of a full or light node. `None` on a cluster member.
+    follow: Option<follow::Following>,
+    /// Set on shutdown, after which no new step starts. Holds the callers that wait for the current step to
+    /// end.
+    closing: Option<Vec<oneshot::Sender<()>>>,
+}
+
+impl Syncer {
+    /// Creates a syncer. It does no work until the actor is started.
+    #[must_use]
+    pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
+        Self {
+            config,
+            links,
+            metrics,
+            reader,
+            rules: Rules::default(),
+            patience: Patience::default(),
+            position: None,
+            notified_height: Height(0),
+            final_height: Height(0),
+            tip_is_known: false,
+            idle: false,
+            recheck: false,
+            busy: false,
+            in_trouble: false,
+            throttle: LogThrottle::default(),
+            fill: backfill::State::default(),
+            signature_repair: signatures::SignatureRepair::default(),
+            snapshot: snapshots::State::default(),
+            proofs: None,
+            pruning: false,
+            prune_limit: None,
+            retry: None,
+            follow: None,
+            closing: None,
+        }
+    }
+
+    /// Sets the rules that are compared with the record of the cluster's settings.
+    #[must_use]
+    pub fn with_rules(self, rules: Rules) -> Self {
+        Self { rules, ..self }
+    }
+
+    /// Extends the timeouts of engine calls while the engine works.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, patience: Patience) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Starts the next step, unless one is already running.
+    fn begin_step(&mut self, ctx: &mut Context<Self>) {
+        if self.busy || self.closing.is_some() {
+            return;
+        }
+        if !self.config.executes {
+            return self.enter_headers(ctx);
+        }
+        // No new block enters the store during a snapshot import.
+        let may_continue = match self.snapshot.is_on() {
+            true => self.follow.as_ref().is_none_or(|follow| !follow.is_reopening()),
+            false => self.enter_next(ctx),
+        };
+        if !may_continue {
+            return;
+        }
+        let tip = self.reader.tip().height;
+        let included = self.reader.da_progress().included;
+        // Read the record after the tip, so that it is at least as recent as every block up to the tip.
+        let record = self.reader.settings();
+        let cluster = record.as_ref().map(|record| &record.settings.rules);
+        let differs =
+            cluster.and_then(|it| self.rules.difference_at(it, tip, self.reader.tip().time)).is_some();
+        let conflict = cluster.and_then(|it| self.rules.conflict(it));
+        let conflict = conflict.filter(|conflict| conflict.affects(self.reader.tip().time));
+        let engine = Engine {
+            links: self.links.clone(),
+            reader: self.reader.clone(),
+            reply_within: self.config.reply_within,
+            patience: self.patience.clone(),
+            tip_is_known: self.tip_is_known,
+            writer: self.follow.as_ref().map(follow::Following::writer),
+        };
+        let snapshot = match &self.position {
+            // The engine accepts no other calls while its state is being replaced.
+            _ if self.snapshot.is_on() => self.snapshot_step(Height(0), tip),
+            Some((at, _)) if !self.recheck && !differs => self.snapshot_step(*at, tip),
+            Some(_) | None => None,
+        };
+        let position = self.position.clone();
+        let step: futures::future::LocalBoxFuture<'static, Result<Step, Error>> = match (snapshot, position) {
+            (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.run().await)) }),
+            (None, None) => Box::pin(engine.locate()),
+            (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
+            (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root, conflict)),
+            (None, Some((at, _))) if self.final_height < included.min(at) => {
+                Box::pin(engine.make_final(included.min(at)))
+            }
+            (None, Some(_)) => return,
+        };
+        self.busy = true;
+        self.idle = false;
+        self.recheck = false;
+        let link = self.follow.as_ref().and_then(follow::Following::next_proposer_link);
+        let step = with_next_proposer(step, link, self.reader.initial_height(), self.config.reply_within);
+        ctx.spawn(step.into_actor(self).map(|outcome, this, ctx| {
+            if let (Some(follow), Ok((Step::At(_) | Step::Executed(_), named))) = (&mut this.follow, &outcome)
+            {
+                follow.set_named(*named);
+            }
+            this.end_step(outcome.map(|(step, _)| step), ctx);
+        }));
+        self.begin_preparing(ctx);
+    }
+
+    fn end_step(&mut self, step: Result<Step, Error>, ctx: &mut Context<Self>) {
+        self.busy = false;
+        if let Some(closing) = &mut self.closing {
+            for waiting in closing.drain(..) {
+                // The caller may have stopped waiting.
+                let _ = waiting.send(());
+            }
+            return;
+        }
+        match step {
+            Ok(Step::At(position)) => {
+                info!(height = position.height.0, root = %position.root, "the engine's state matches the chain");
+                self.final_height = position.final_height;
+                self.followed(position.height, position.root);
+            }
+            Ok(Step::Executed(executed)) => {
+                trace!(height = executed.height.0, root = %executed.root, "block executed");
+                self.metrics.executed.inc();
+                self.log_replay(executed.height);
+                self.followed(executed.height, executed.root);
+            }
+            Ok(Step::Final(height)) => {
+                debug!(height = height.0, "final");
+                self.final_height = height;
+                self.metrics.final_height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
+                self.begin_pruning(ctx);
+            }
+            Ok(Step::Rechecked) => {}
+            Ok(Step::Snapshot(taken)) => {
+                let Some(position) = self.end_snapshot_step(taken, ctx) else {
+                    // The import is not complete yet. Any reported execution error stays in effect, because
+                    // its cause is removed only when the import completes.
+                    return if self.retry.is_none() {
+                        self.begin_step(ctx)
+                    };
+                };
+                self.final_height = position.final_height;
+                self.followed(position.height, position.root);
+                if self.follow.is_some() {
+                    // Locate the engine again, which also reads the next proposer from its new state.
+                    self.position = None;
+                }
+            }
+            Err(error) => {
+                self.end_in_trouble(&error);
+                return self.retry_later(ctx);
+            }
+        }
+        self.end_of_trouble();
+        self.begin_step(ctx);
+        self.make_room();
+    }
+
+    fn retry_later(&mut self, ctx: &mut Context<Self>) {
+        let retry = Timer::start(ctx, self.config.retry_after, |this: &mut Self, ctx| {
+            this.retry = None;
+            this.begin_step(ctx);
+        });
+        if let Some(before) = self.retry.replace(retry) {
+            before.cancel(ctx);
+        }
+    }
+
+    /// Rechecks the position of an idle engine.
+    ///
+    /// The engine may have restarted and lost its last executions, or it may have recovered from a failure.
+    /// An idle node makes no other engine call that can detect these events.
+    fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
+        // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
+        // notifying the syncer.
+        self.begin_fill(ctx);
+        if std::mem::replace(&mut self.idle, true) && !self.in_trouble {
+            self.begin_recheck(ctx);
+        }
+    }
+
+    /// Resumes execution without waiting for the retry timer, because all block bodies are now stored.
+    fn on_backfill_complete(&mut self, ctx: &mut Context<Self>) {
+        if let Some(retry) = self.retry.take() {
+            retry.cancel(ctx);
+            self.begin_step(ctx);
+        }
+    }
+
+    /// Reports that backfilled blocks contradict the stored chain.
+    fn end_in_damage(&mut self, error: &backfill::Error) {
+        error!(%error, "the store is damaged: cannot add old blocks; manual intervention required");
+        let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
+        let trouble = Some(error.to_string());
+        self.in_trouble = true;
+        self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity: true });
+    }
+
+    fn begin_recheck(&mut self, ctx: &mut Context<Self>) {
+        self.recheck = true;
+        self.begin_step(ctx);
+    }
+
+    fn followed(&mut self, height: Height, root: StateRoot) {
+        self.metrics.height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
+        self.position = Some((height, root.clone()));
+        if !self.follow.as_ref().is_none_or(|follow| follow.should_notify(height)) {
+            return;
+        }
+        self.notify(height, &root);
+    }
+
+    fn notify(&mut self, height: Height, root: &StateRoot) {
+        self.notified_height = height;
+        for link in &self.links.followed {
+            link.do_send(ExecutionFollowed { height, root: root.clone() });
+        }
+    }
+
+    /// Notifies subscribers of the latest executed height, unless they already have it. During a catch-up,
+    /// full nodes skip the notification for most heights.
+    fn flush_notifications(&mut self) {
+        if let Some((height, root)) = self.position.clone()
+            && height != self.notified_height
+        {
+            self.notify(height, &root);
+        }
+    }
+
+    fn log_replay(&self, height: Height) {
+        let left = self.reader.tip().height.0.saturating_sub(height.0);
+        if left > 0 && height.0.is_multiple_of(self.config.log_every) {
+            info!(height = height.0, left, "replaying blocks");
+        }
+    }
+
+    fn end_in_trouble(&mut self, error: &Error) {
+        self.metrics.failures.inc();
+        let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
+        let integrity = error.is_integrity();
+        let is_news = self.throttle.should_log(&error.to_string());
+        match error {
+            _ if integrity => error!(%error, "execution stopped: manual intervention required"),
+            // The engine actor already logs this error.
+            Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {error}"),
+            Error::NoBody { .. } | Error::Ahead { .. } if is_news && !self.in_trouble => {
+                info!("execution paused: {error}");
+            }
+            Error::NoBody { .. } | Error::Ahead { .. } => debug!("execution paused: {error}"),
+            _ if is_news => warn!("execution paused: {error}"),
+            _ => debug!("execution paused: {error}"),
+        }
+        // The engine may have lost its most recently executed blocks, so discard its position and locate it
+        // again. `NoBody` and `OtherRules` are not engine failures, so the position is still valid.
+        if !integrity && !matches!(error, Error::NoBody { .. } | Error::OtherRules { .. }) {
+            self.position = None;
+        }
+        self.in_trouble = true;
+        let trouble = Some(error.to_string());
+        self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity });
+    }
+
+    fn end_of_trouble(&mut self) {
+        if std::mem::take(&mut self.in_trouble) {
+            self.throttle.is_over();
+            let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
+            self.links.trouble.do_send(ExecutionTrouble { height, trouble: None, integrity: false });
+        }
+    }
+}
+
+impl Actor for Syncer {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.begin_fill(ctx);
+        self.begin_step(ctx);
+        ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
+        ctx.run_interval(self.config.backfill.longest_pause, Self::begin_signature_repair);
+        if self.follow.is_some() {
+            ctx.run_interval(PROGRESS_INTERVAL, Self::on_progress_tick);
+        }
+    }
+}
+
+impl Handler<Applied> for Syncer {
+    type Result = ();
+
+    fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
+        self.begin_fill(ctx);
+        if !self.in_trouble {
+            self.begin_step(ctx);
+        }
+    }
+}
+
+impl Handler<Shutdown> for Syncer {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: Shutdown, _: &mut Context<Self>) -> Self::Result {
+        let closing = self.closing.get_or_insert_default();
+        if !self.busy {
+            return Box::pin(std::future::ready(()));
+        }
+        let (ended, end) = oneshot::channel();
+        closing.push(ended);
+        Box::pin(async move {
+            // A dropped sender means that the syncer has already stopped.
+            let _ = end.await;
+        })
+    }
+}
+
+impl Handler<TermApplied> for Syncer {
+    type Result = ();
+
+    fn handle(&mut self, _: TermApplied, ctx: &mut Context<Self>) {
+        self.tip_is_known = true;
+        if !self.in_trouble {
+            // The store may have been reopened before this term. An engine that keeps its state in the store
+            // may then have lost executed blocks, so recheck its position.
+            self.begin_recheck(ctx);
+        }
+    }
+}
+
+/// Runs a step. If it leaves the engine at a new block, also reads the proposer that the engine names there. `link` is
+/// set on full nodes only, and `first` is the chain's first height.
+async fn with_next_proposer(
+    step: impl Future<Output = Result<Step, Error>>,
+    link: Option<Recipient<GetNextProposer>>,
+    first: Height,
+    reply_within: Duration,
+) -> Result<(Step, Option<Hash>), Error> {
+    let step = step.await?;
+    let after = match &step {
+        Step::At(position) => Some(position.height).filter(|height| *height >= first),
+        Step::Executed(executed) => Some(executed.height),
+        Step::Final(_) | Step::Rechecked | Step::Snapshot(_) => None,
+    };
+    let Some((link, after)) = link.zip(after) else { return Ok((step, None)) };
+    Ok((step, link.send(GetNextProposer { after }).timeout(reply_within).await??))
+}
+
+/// The engine calls of one step. Owns copies of its inputs so that the future does not borrow the actor.
+struct Engine {
+    links: Links,
+    reader: Reader,
+    reply_within: Duration,
+    patience: Patience,
+    tip_is_known: bool,
+    /// The store's writer. Only set on a node outside a cluster.
+    writer: Option<Writer>,
+}
+
+impl Engine {
+    async fn reply<T>(
+        &self,
+        request: impl Future<Output = Result<Result<T, EngineError>, MailboxError>>,
+    ) -> Result<T, Error> {
+        Ok(self.patience.wait(request, self.reply_within).await??)
+    }
+
+    /// Reads the engine's position, and rolls the engine back if it is not on the stored chain.
+    async fn locate(self) -> Result<Step, Error> {
+        let genesis = self.reader.genesis();
+        let init = InitChain {
+            time: genesis.start_time,
+            initial_height: genesis.initial_height,
+            chain_id: genesis.chain_id.clone(),
+        };
+        self.reply(self.links.init_chain.send(init)).await?;
+        let mut position = self.reply(self.links.position.send(GetPosition)).await?;
+        if let Some(writer) = &self.writer {
+            // A snapshot import first records the snapshot's block in the store, and then replaces the
+            // engine's state. If the import was interrupted between these two steps, clear that record.
+            writer.settle_base(position.height).await?;
+        }
+        let base = self.reader.expected_base();
+        if base.is_some_and(|base| position.hash.is_none_or(|hash| hash == base.hash)) {
+            // The engine holds a snapshot's state, and the store will continue from that snapshot's block.
+            return Ok(Step::At(position));
+        }
+        loop {
+            // An engine that has executed nothing reports the height just below the initial height, which can
+            // be far above zero. Raise the tip to that height, so that such an engine does not count as
+            // ahead.
+            let tip = self.reader.tip().height.max(genesis.initial_height.previous());
+            if position.height > tip {
+                if !self.tip_is_known {
+                    return Err(Error::Ahead { engine: position.height, tip });
+                }
+                warn!(
+                    engine = position.height.0,
+                    tip = tip.0,
+                    "the engine is ahead of the chain: rolling it back"
+                );
+                position = self.roll_back(tip).await?;
+                continue;
+            }
+            if position.height < genesis.initial_height {
+                break;
+            }
+            let ours = self.reader.hash(position.height)?;
+            if position.hash.is_none() || position.hash == ours {
+                break;
+            }
+            if ours.is_none() {
+                // The header is not stored yet. Backfill fetches it together with the body.
+                return Err(Error::NoBody { left: self.reader.bodies_missing() });
+            }
+            warn!(
+                height = position.height.0,
+                "the engine executed a block that is not in the chain: rolling it back"
+            );
+            position = self.roll_back(position.height.previous()).await?;
+        }
+        Ok(Step::At(position))
+    }
+
+    /// Compares the engine's position with the last known one. If the engine has lost blocks, locates it
+    /// again.
+    async fn recheck(self, at: Height, root: StateRoot) -> Result<Step, Error> {
+        let position = self.reply(self.links.position.send(GetPosition)).await?;
+        // The executor may have advanced the engine in the meantime.
+        if position.height > at || (position.height == at && position.root == root) {
+            return Ok(Step::Rechecked);
+        }
+        let ours = self.reader.header(at)?.map(|header| header.hash());
+        let same_block = position.height == at && (position.hash.is_none() || position.hash == ours);
+        if same_block && at >= self.reader.initial_height() {
+            return Err(Error::ChangedRoot { height: at, before: root, now: position.root });
+        }
+        // The engine lost executed blocks, and possibly its `InitChain` state too.
+        warn!(was = at.0, now = position.height.0, "the engine lost executed blocks: executing them again");
+        self.locate().await
+    }
+
+    /// Rolls the engine back and verifies the height that it reports afterwards (hazard C6).
+    async fn roll_back(&self, height: Height) -> Result<EnginePosition, Error> {
+        let back = self.reply(self.links.rollback.send(Rollback { height })).await?;
+        if back.height > height {
+            return Err(Error::NotRolledBack { asked: height, now: back.height });
+        }
+        Ok(back)
+    }
+
+    async fn execute_after(
+        self,
+        at: Height,
+        root: StateRoot,
+        conflict: Option<Conflict>,
+    ) -> Result<Step, Error> {
+        let at = at.max(self.reader.initial_height().previous());
+        let next = at.next();
+        let missing = || Error::NoBody { left: self.reader.bodies_missing() };
+        let block: Arc<Block> = self.reader.block(next)?.ok_or_else(missing)?;
+        if let Some(Conflict { difference, .. }) = conflict.filter(|it| it.affects(block.header().time)) {
+            return Err(Error::OtherRules { height: next, difference });
+        }
+        let chain = StateRoot(block.header().app_hash.clone());
+        if chain != root {
+            return Err(Error::OtherRoot { height: at, own: root, chain });
+        }
+        Ok(Step::Executed(self.reply(self.links.execute.send(ExecuteBlock { block })).await?))
+    }
+
+    async fn make_final(self, height: Height) -> Result<Step, Error> {
+        self.reply(self.links.set_final.send(SetFinal { height })).await?;
+        Ok(Step::Final(height))
+    }
+}

@@ -1,0 +1,155 @@
+//! Reports sync progress through `Applied` notifications, logs, metrics and `GetSyncView`.
+
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, WrapFuture};
+use baton_messages::follow::{DaRead, GetSyncView, SyncView};
+use baton_messages::raft::Applied;
+use baton_messages::types::{Height, Tip};
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::super::Syncer;
+use super::super::catch_up::{Change, Trigger};
+use super::Following;
+
+/// Number of blocks per notification during a catch-up. Notifications are batched because each one wakes
+/// another thread.
+const NOTIFY_BATCH: u64 = 32;
+
+impl Following {
+    /// Returns whether subscribers are notified of this height. During a catch-up, they are notified only
+    /// once per `NOTIFY_BATCH` blocks and at the highest known block.
+    pub(in crate::execution::syncer) const fn should_notify(&self, height: Height) -> bool {
+        !self.catch_up.is_on() || height.0.is_multiple_of(NOTIFY_BATCH) || height.0 >= self.highest.0
+    }
+
+    /// Updates the catch-up state after a block or header was stored, and optionally notifies subscribers.
+    pub(super) fn entered(&mut self, tip: Tip, notify: bool) {
+        if self.catch_up.is_on() && tip.height >= self.highest {
+            self.update_catch_up(Trigger::Meanwhile);
+        }
+        if notify {
+            self.notify(tip);
+        }
+    }
+
+    fn notify(&mut self, tip: Tip) {
+        self.notified_height = tip.height;
+        for link in &self.links.applied {
+            link.do_send(Applied { tip });
+        }
+    }
+
+    /// Returns whether the node has caught up. If it has, also notifies subscribers of the tip, unless they
+    /// already know it.
+    fn flush_notifications(&mut self) -> bool {
+        let caught_up = !self.catch_up.is_on();
+        let tip = self.tip();
+        if caught_up && tip.height > self.notified_height {
+            self.notify(tip);
+        }
+        caught_up
+    }
+
+    const fn pending_bytes(&self) -> usize {
+        self.candidates.bytes() + self.standby.bytes()
+    }
+
+    fn update_metrics(&self) {
+        let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+        self.metrics.pending.set(whole(self.candidates.len() as u64));
+        self.metrics.pending_bytes.set(whole(self.pending_bytes() as u64));
+        // An undecided conflict raises the alert too, because the peers may withhold the headers that decide it.
+        self.metrics
+            .forks
+            .set(whole((self.store.reader().evidence().len() + self.skipped_conflicts()) as u64));
+        self.metrics.highest.set(whole(self.highest.0));
+        let view = self.catch_up.view();
+        self.metrics.blocks_left.set(whole(view.map_or(0, |view| view.blocks_left)));
+        self.metrics.da_left.set(whole(view.map_or(0, |view| view.da_left)));
+        let seconds = view.map_or(Some(0), |view| view.seconds_left);
+        self.metrics.seconds_left.set(seconds.map_or(-1, whole));
+    }
+
+    /// Updates the catch-up state, and reports it in the log and the metrics.
+    pub(super) fn update_catch_up(&mut self, trigger: Trigger) {
+        let now = Instant::now();
+        let tip = self.tip().height;
+        let since = now.duration_since(self.began);
+        match self.catch_up.look(trigger, since, (tip, self.highest), self.read) {
+            Change::None => {}
+            Change::Began => {
+                self.logged = now;
+                let view = self.catch_up.view().unwrap_or_default();
+                info!(tip = tip.0, blocks_left = view.blocks_left, da_left = view.da_left, "catching up");
+            }
+            Change::Done(blocks, spent) => {
+                let blocks_per_second = Change::rate(blocks, spent);
+                info!(tip = tip.0, blocks, ?spent, blocks_per_second, "caught up");
+            }
+        }
+        if let Some(view) = self.catch_up.view()
+            && now.duration_since(self.logged) >= self.config.log_every
+        {
+            self.logged = now;
+            info!(
+                tip = tip.0,
+                blocks_left = view.blocks_left,
+                da_left = view.da_left,
+                blocks_per_second = view.milliblocks_per_second / 1000,
+                seconds_left = view.seconds_left,
+                "catching up"
+            );
+        }
+        self.update_metrics();
+    }
+}
+
+impl Syncer {
+    /// Reports progress, and stores any progress that was not written together with a block. Runs once per
+    /// second.
+    pub(in crate::execution::syncer) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
+        let Some(follow) = &mut self.follow else { return };
+        follow.update_catch_up(Trigger::Now);
+        // A failing store is reported by the write below.
+        let _ = follow.review_gap();
+        if let Some(check) = &mut follow.check {
+            check.search_late(&self.reader);
+        }
+        let proven = std::mem::take(&mut follow.links_proven).then(|| follow.writer());
+        if follow.flush_notifications() {
+            self.flush_notifications();
+        }
+        if let Some(writer) = proven {
+            let recorded = async move { writer.prove_links().await };
+            ctx.spawn(recorded.into_actor(self).map(|recorded, _, _| {
+                if let Err(error) = recorded {
+                    // No retry is needed. The next signed data found on DA confirms the stored blocks again,
+                    // and this write is then repeated.
+                    warn!(%error, "failed to record that the blocks since the last snapshot are verified");
+                }
+            }));
+        }
+        self.begin_tracing_skipped(ctx);
+        self.write_progress(ctx);
+        self.resume(ctx);
+    }
+}
+
+impl Handler<GetSyncView> for Syncer {
+    type Result = MessageResult<GetSyncView>;
+
+    fn handle(&mut self, _: GetSyncView, _: &mut Context<Self>) -> Self::Result {
+        let Some(follow) = &self.follow else { return MessageResult(SyncView::default()) };
+        MessageResult(SyncView {
+            highest: follow.highest.max(follow.future).max(self.reader.tip().height),
+            proposer: follow.is_confirmed(follow.next_height()).then(|| follow.proposer.expected.clone()),
+            pending: follow.candidates.len(),
+            pending_bytes: follow.pending_bytes(),
+            read: follow
+                .read
+                .map(|read| DaRead { next: read.next.min(follow.rewind.unwrap_or(read.next)), ..read }),
+            catch_up: follow.catch_up.view(),
+            evidence: self.reader.evidence().len(),
+        })
+    }
+}

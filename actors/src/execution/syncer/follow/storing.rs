@@ -1,0 +1,328 @@
+//! Stores the next block once its header and its data are buffered.
+//!
+//! The block must extend the tip and carry the state root computed by this node's engine, so it is stored
+//! only after the engine has executed its parent. The checks that need no state root run while the engine is
+//! busy.
+
+use std::sync::Arc;
+
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use baton_messages::chain::{Block, Data, SignedHeader, Signer};
+use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Lane, Verdict};
+use baton_messages::follow::Origin;
+use baton_messages::p2p::{Offence, PeerId, ReportPeer};
+use baton_messages::types::{Height, StateRoot, Term, Tip};
+use baton_messages::wire::validate::{Invalid, NotNext};
+use baton_storage::{Base, StoreError};
+use bytes::Bytes;
+use tracing::{info, trace, warn};
+
+use super::super::candidates::Ready;
+use super::super::{Error, Syncer, forced};
+use super::{Following, Source, UNLINKED};
+use crate::support::rules;
+
+/// While more blocks wait for execution, included blocks are finalized in batches of this size.
+const FINALITY_BATCH: u64 = 64;
+
+/// A block whose data matches its header. It has not been checked against the tip yet.
+pub(super) struct Prepared {
+    signed: Arc<SignedHeader>,
+    data: Arc<Data>,
+    block: Arc<Block>,
+    last_data: Bytes,
+}
+
+impl Prepared {
+    fn of(ready: &Ready) -> Result<Self, Invalid> {
+        let (signed, data) = (ready.signed.clone(), ready.data.clone());
+        signed.header.validate_data(&data)?;
+        let block = Block::shared(signed.header.clone(), Data::clone(&data));
+        let last_data = data.hash().to_bytes();
+        Ok(Self { signed, data, block, last_data })
+    }
+
+    fn is_of(&self, ready: &Ready) -> bool {
+        // Compare the data by value, because an empty block's data is rebuilt on every call.
+        Arc::ptr_eq(&self.signed, &ready.signed) && self.data == ready.data
+    }
+}
+
+/// The reason why no further block can be stored.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// The parent of the next header is not the tip.
+    Parent { second: Arc<SignedHeader>, from: Origin, tip: Tip, reason: String },
+    /// The state root in the next header differs from the engine's root.
+    Root { height: Height, own: StateRoot, chain: StateRoot },
+    /// The store failed.
+    Store(StoreError),
+}
+
+impl From<StoreError> for Stop {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl Following {
+    /// Returns the hash of the tip's data. The next block's data must reference this hash.
+    pub(super) fn last_data_hash(&mut self) -> Result<Bytes, StoreError> {
+        let tip = self.tip().height;
+        if let Some((height, hash)) = &self.last_data
+            && *height == tip
+        {
+            return Ok(hash.clone());
+        }
+        let block = self.store.reader().block(tip)?;
+        let hash = block.map(|block| block.data().hash().to_bytes()).unwrap_or_default();
+        self.last_data = Some((tip, hash.clone()));
+        Ok(hash)
+    }
+
+    /// Returns the block after the tip if both its header and its data are buffered.
+    fn next(&mut self) -> Result<Option<Ready>, StoreError> {
+        let next = self.next_height();
+        if !self.candidates.settle(next) {
+            return Ok(None);
+        }
+        let last = self.last_data_hash()?;
+        let ready = self.candidates.ready(next, &last);
+        if self.knows_links() {
+            return Ok(ready.or_else(|| self.candidates.ready_relinked(next, &last)));
+        }
+        // After a snapshot, the hash of the previous data is unknown or unconfirmed. So also accept
+        // *unlinked* data, which does not reference that hash.
+        //
+        // For the snapshot's own block (the base), prefer unlinked data even if the block is empty. This node
+        // can derive an empty block's data from the header. But the derived data of the base lacks the
+        // correct hash of the previous data.
+        let (unlinked, is_base) =
+            (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
+        // An archive has that hash, and a sequencer that is restored from it must continue the right one.
+        Ok(if is_base { unlinked.or(ready.filter(|_| !self.has_archive)) } else { ready.or(unlinked) })
+    }
+
+    /// Returns whether the data hash that the next block must reference is known. After a snapshot, the hash
+    /// is unconfirmed until data signed by the proposer is found on DA.
+    pub(super) fn knows_links(&self) -> bool {
+        let reader = self.store.reader();
+        reader.expected_base().is_none() && !reader.has_unproven_links()
+    }
+
+    /// Stores the next block if it is complete and valid. `root` is the engine's state root after the tip.
+    fn enter(&mut self, root: &StateRoot) -> Result<Option<Tip>, Stop> {
+        let Some(ready) = self.next()? else { return Ok(None) };
+        let header = &ready.signed.header;
+        let height = header.height;
+        let tip = self.tip();
+        if let Some(base) = self.store.reader().expected_base() {
+            return self.enter_base(ready, base);
+        }
+        match rules::next_by(self.store.reader().genesis(), &self.proposer.expected, &tip, root, header) {
+            Ok(()) => {}
+            Err(not_next @ NotNext::Parent { .. }) => {
+                let (second, from) = (ready.signed, ready.from);
+                return Err(Stop::Parent { second, from, tip, reason: not_next.to_string() });
+            }
+            Err(NotNext::StateRoot { .. }) => {
+                let chain = StateRoot(header.app_hash.clone());
+                return Err(Stop::Root { height: tip.height, own: root.clone(), chain });
+            }
+            Err(not_next) => {
+                warn!(%not_next, height = height.0, from = %ready.from, "discarding a header: it does not extend the chain");
+                self.metrics.refuse("invalid");
+                self.candidates.reject(height);
+                return Ok(None);
+            }
+        }
+        let prepared = self.prepared.take().filter(|prepared| prepared.is_of(&ready));
+        let prepared = prepared.map_or_else(|| Prepared::of(&ready), Ok);
+        let Prepared { block, last_data, .. } = match prepared {
+            Ok(prepared) => prepared,
+            Err(wrong) => {
+                self.reject(&ready, &wrong);
+                return Ok(None);
+            }
+        };
+        let signature =
+            HeaderSignature { height, hash: ready.hash, signature: ready.signed.signature.clone() };
+        let entry =
+            BlockEntry { term: Term(0), block, tail: Some(signature), forced: ForcedPosition::default() };
+        self.note_signer(&ready.signed.signer)?;
+        self.saw_on_da(&ready);
+        self.candidates.passed(height);
+        let mut commands = vec![Command::Block(entry)];
+        commands.extend(self.inclusions(height));
+        let record = self.update_record();
+        let verdicts = self.writer.follow(&commands, &record)?;
+        match verdicts.first() {
+            Some(Verdict::Committed(tip)) => {
+                self.drop_unlinked(height.next(), &last_data);
+                self.last_data = Some((height, last_data));
+                let source = if ready.from.da().is_some() { "da" } else { "p2p" };
+                self.metrics.blocks.get_or_create(&Source { source }).inc();
+                // Use trace level, because the engine already logs every block.
+                trace!(height = height.0, hash = %ready.hash, txs = ready.data.txs.len(), from = %ready.from, "followed");
+                Ok(Some(*tip))
+            }
+            Some(verdict) => Err(Stop::Store(StoreError::Corrupt(format!("block {height} was {verdict}")))),
+            None => Err(Stop::Store(StoreError::Corrupt("no result for a block".to_owned()))),
+        }
+    }
+
+    /// Stores the base block, which is the last block covered by an imported snapshot. The chain continues
+    /// from there.
+    fn enter_base(&mut self, ready: Ready, base: Base) -> Result<Option<Tip>, Stop> {
+        let height = base.height;
+        if ready.hash != base.hash {
+            warn!(height = height.0, hash = %ready.hash, from = %ready.from, "discarding a block: it is not the block of the snapshot");
+            self.metrics.refuse("foreign");
+            self.candidates.reject(height);
+            return Ok(None);
+        }
+        let Prepared { block, last_data, .. } = match Prepared::of(&ready) {
+            Ok(prepared) => prepared,
+            Err(wrong) => {
+                self.reject(&ready, &wrong);
+                return Ok(None);
+            }
+        };
+        self.note_signer(&ready.signed.signer)?;
+        self.saw_on_da(&ready);
+        self.candidates.passed(height);
+        self.skip_conflicts(block.header());
+        let record = self.update_record();
+        let tip = self.writer.follow_base(&block, ready.signed.signature.clone(), &record)?;
+        self.last_data = Some((height, last_data));
+        info!(height = height.0, "the chain continues from the snapshot: older blocks count as pruned");
+        Ok(Some(tip))
+    }
+
+    /// Records the public key of a block that is being stored.
+    fn note_signer(&mut self, signer: &Signer) -> Result<(), StoreError> {
+        if self.record.signer.pub_key.is_empty() {
+            self.record.signer = signer.clone();
+        }
+        match self.record.signer == *signer {
+            true => Ok(()),
+            false => self.writer.note_signer(signer),
+        }
+    }
+
+    /// Records the DA heights of the header and data of a block that is being stored.
+    fn saw_on_da(&mut self, ready: &Ready) {
+        let (height, empty) = (ready.signed.header.height, ready.data.txs.is_empty());
+        for (lane, at) in [(Lane::Header, ready.header_da), (Lane::Data, ready.data_da)] {
+            if let Some(at) = at.filter(|_| lane == Lane::Header || !empty) {
+                self.inclusion.saw(lane, height, at, empty);
+            }
+        }
+    }
+
+    /// Discards data that does not match its header.
+    fn reject(&mut self, ready: &Ready, wrong: &Invalid) {
+        let height = ready.signed.header.height;
+        warn!(%wrong, height = height.0, from = %ready.data_from, "discarding data: it does not match its header");
+        self.metrics.refuse("foreign");
+        match ready.data.txs.is_empty() {
+            // Empty data is derived from the header, so the header is the invalid piece.
+            true => self.candidates.reject(height),
+            false => self.candidates.reject_data(height, &ready.data_from),
+        }
+    }
+
+    /// Checks the next block while the engine executes its parent.
+    fn prepare(&mut self) {
+        if let Ok(Some(ready)) = self.next() {
+            // An invalid block is reported later, by the attempt to store it.
+            self.prepared = Prepared::of(&ready).ok();
+        }
+    }
+
+    /// Drops the data that peers sent for `height` if it does not reference `last_data`, the hash of the new
+    /// tip's data. Reports the senders.
+    fn drop_unlinked(&mut self, height: Height, last_data: &Bytes) {
+        if !self.knows_links() {
+            return;
+        }
+        for origin in self.candidates.drop_unlinked(height, last_data) {
+            self.metrics.refuse("foreign");
+            if let (Origin::Peer(peer), Some(report)) = (origin, &self.links.report) {
+                // This is only a minor offence, because an honest peer may have accepted the data from
+                // another node.
+                let (peer, offence, reason) = (PeerId(peer), Offence::Useless, UNLINKED.to_owned());
+                report.do_send(ReportPeer { peer, offence, reason });
+            }
+        }
+    }
+}
+
+impl Syncer {
+    /// Stores the next block if the engine has executed the tip. Returns `false` after a failure. The caller
+    /// must then not start the syncer's next step, such as an engine call.
+    pub(in crate::execution::syncer) fn enter_next(&mut self, ctx: &mut Context<Self>) -> bool {
+        let Some((at, root)) = self.position.clone().filter(|_| self.follow.is_some()) else { return true };
+        let included = self.reader.da_progress().included.min(at);
+        let (tip, final_height) = (self.reader.tip().height, self.final_height);
+        let finality_is_due = included.0.saturating_sub(final_height.0) >= FINALITY_BATCH;
+        loop {
+            let Some(follow) = &mut self.follow else { return true };
+            if at < tip || follow.reopening {
+                return !follow.reopening;
+            }
+            if let Err(error) = follow.confirm_proposer() {
+                self.end_entering(Stop::Store(error), ctx);
+                return false;
+            }
+            self.keep_confirmed_forks(ctx);
+            let Some(follow) = &mut self.follow else { return true };
+            if finality_is_due || self.recheck || follow.check.as_ref().is_some_and(forced::Check::is_halted)
+            {
+                return true;
+            }
+            match follow.enter(&root) {
+                Ok(Some(tip)) => {
+                    follow.entered(tip, follow.should_notify(tip.height));
+                    // A block above the engine's height must be executed before the next block can be stored,
+                    // so return. The block of an imported snapshot needs no execution, because the engine's
+                    // state already covers it. In that case the loop continues.
+                    if tip.height > at {
+                        return true;
+                    }
+                }
+                Ok(None) => return true,
+                Err(stop) => {
+                    self.end_entering(stop, ctx);
+                    return false;
+                }
+            }
+        }
+    }
+
+    /// Handles a failure that blocks the sync until its cause is fixed.
+    pub(super) fn end_entering(&mut self, stop: Stop, ctx: &mut Context<Self>) {
+        match stop {
+            Stop::Root { height, own, chain } => {
+                self.end_in_trouble(&Error::OtherRoot { height, own, chain });
+            }
+            Stop::Parent { second, from, tip, reason } => {
+                self.end_at_fork(&second, &from, tip, reason, ctx);
+            }
+            Stop::Store(error) => {
+                self.end_in_trouble(&Error::Store(error));
+                self.begin_reopen(ctx);
+            }
+        }
+    }
+
+    /// Checks the next block while the engine is busy.
+    pub(in crate::execution::syncer) fn begin_preparing(&mut self, ctx: &mut Context<Self>) {
+        if self.follow.is_none() {
+            return;
+        }
+        // Spawn this work so that it runs after the engine call has been sent.
+        let deferred = std::future::ready(()).into_actor(self);
+        ctx.spawn(deferred.map(|(), this, _| this.follow.as_mut().map_or((), Following::prepare)));
+    }
+}

@@ -1,0 +1,120 @@
+//! Fetches the blocks around a peer's snapshot that a full node needs to verify it, outside the order of the sync.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, Addr, Context, Handler, Recipient};
+use baton_messages::chain::{Block, Data, Header};
+use baton_messages::history::GetEngineHistory;
+use baton_messages::p2p::{FetchData, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
+use baton_messages::snapshot::RequireTrial;
+use baton_messages::types::{Height, StateRoot};
+
+use super::Syncer;
+use crate::support::rules::is_empty;
+
+/// Timeout for a fetch, which may try several peers.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(65);
+
+/// Number of false replies after which a snapshot is passed over in one search.
+const MAX_FALSE_REPLIES: usize = 4;
+
+/// Links to the peers and the engine of a full node that downloads snapshots.
+#[derive(Clone, Debug)]
+pub(super) struct Proofs {
+    headers: Recipient<FetchHeaders>,
+    data: Recipient<FetchData>,
+    report: Recipient<ReportPeer>,
+    history: Recipient<GetEngineHistory>,
+    pub(super) require_trial: Recipient<RequireTrial>,
+}
+
+impl Syncer {
+    /// Lets a full node verify the parts of a peer's snapshot that the state root does not cover.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_proofs<P, E>(self, actors: Option<(Addr<P>, Addr<E>)>) -> Self
+    where
+        P: Actor<Context = Context<P>> + Handler<FetchHeaders> + Handler<FetchData> + Handler<ReportPeer>,
+        E: Actor<Context = Context<E>> + Handler<GetEngineHistory> + Handler<RequireTrial>,
+    {
+        let proofs = actors.map(|(peers, engine)| Proofs {
+            headers: peers.clone().recipient(),
+            data: peers.clone().recipient(),
+            report: peers.recipient(),
+            history: engine.clone().recipient(),
+            require_trial: engine.recipient(),
+        });
+        Self { proofs, ..self }
+    }
+}
+
+impl Proofs {
+    /// Returns whether the engine's snapshots may hold records of blocks, which are outside the state root.
+    pub(super) async fn needs_trial(&self) -> bool {
+        !matches!(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await, Ok(None))
+    }
+
+    /// Fetches the block of a trusted header, and the state root that the same key has signed after it.
+    pub(super) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
+        let root = self.root_after(header).await?;
+        Some(RequireTrial::new(Block::shared(header.clone(), self.data_of(header).await?), root))
+    }
+
+    async fn root_after(&self, header: &Header) -> Option<StateRoot> {
+        for _ in 0..MAX_FALSE_REPLIES {
+            let request = self.headers.send(FetchHeaders { from: header.height.next(), count: 1 });
+            let FromPeer { peer, item } = request.timeout(REPLY_TIMEOUT).await.ok()?.ok()?.pop()?;
+            let child = &item.signed.header;
+            if child.last_header_hash == header.hash().0[..]
+                && child.proposer_address == header.proposer_address
+                && item.signed.verify_signer().is_ok()
+            {
+                return Some(StateRoot(child.app_hash.clone()));
+            }
+            self.prefer_others(peer);
+        }
+        None
+    }
+
+    async fn data_of(&self, header: &Header) -> Option<Data> {
+        if is_empty(&header.data_hash) {
+            return Some(Data::default());
+        }
+        for _ in 0..MAX_FALSE_REPLIES {
+            let request = self.data.send(FetchData { from: header.height, count: 1 });
+            let FromPeer { peer, item } = request.timeout(REPLY_TIMEOUT).await.ok()?.ok()?.pop()?;
+            if header.validate_data(&item.data).is_ok() {
+                return Some(Arc::unwrap_or_clone(item).data);
+            }
+            self.prefer_others(peer);
+        }
+        None
+    }
+
+    /// Returns the chain's header at height `from`, proved by the parent hashes from a `descendant` downwards.
+    pub(super) async fn ancestor(&self, descendant: Header, from: Height) -> Option<Header> {
+        let count = descendant.height.0 - from.0;
+        let fetched =
+            self.headers.send(FetchHeaders { from, count }).timeout(REPLY_TIMEOUT).await.ok()?.ok()?;
+        if fetched.len() as u64 != count {
+            return None;
+        }
+        fetched.into_iter().try_rfold(descendant, |child, FromPeer { peer, item }| {
+            if child.last_header_hash != item.signed.header.hash().0[..] {
+                self.prefer_others(peer);
+                return None;
+            }
+            Some(item.signed.header.clone())
+        })
+    }
+
+    /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
+    fn prefer_others(&self, peer: PeerId) {
+        let reason = "a block that does not belong to the snapshot".to_owned();
+        let report = ReportPeer { peer, offence: Offence::Useless, reason };
+        // The first report only cancels the credit for the reply.
+        self.report.do_send(report.clone());
+        self.report.do_send(report);
+    }
+}

@@ -1,0 +1,440 @@
+//! The DA retriever reads the chain from the DA layer, on full and light nodes.
+//!
+//! It works in rounds, one at a time:
+//!
+//! - While behind, it reads several DA heights concurrently and sends the headers and data to the syncer in
+//!   order (`Offer`).
+//! - At the DA head, it waits for the next block announcement. If the DA layer has no announcements, it polls
+//!   the head.
+//! - If a peer reports the DA height of a block (`DaHint`), it reads that height out of order.
+//! - If the DA node has pruned the next height, it tells the syncer (`DaPruned`), and continues at the oldest block.
+//! - After a failure, or if the DA head moved backwards, it checks that DA still has the newest header found
+//!   so far. If not, DA was reset or rolled back, and the retriever reads the chain again from the start.
+//!
+//! The retriever persists nothing. The start height comes from the store, and the syncer's reply to an offer
+//! can request a re-read.
+
+pub mod decode;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
+use baton_messages::da::{AwaitDaBlock, Blob, DaError, GetBlobs, GetDaHead, GetDaHeader, Namespace};
+use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
+use baton_messages::types::{DaHeight, Hash};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use tracing::{debug, info, warn};
+
+use decode::{Decoder, Found};
+
+use crate::availability::da_reader::{self, DaReader, Gap, Scan};
+
+/// Settings of the DA retriever.
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub chain_id: String,
+    /// The address of the chain's first proposer. The syncer decides which keys count.
+    pub proposer: bytes::Bytes,
+    /// The namespace of headers.
+    pub header_namespace: Namespace,
+    /// The namespace of block data. May equal `header_namespace`.
+    pub data_namespace: Namespace,
+    /// The first DA height to read.
+    pub from: DaHeight,
+    /// Maximum blob size, in bytes. Larger blobs are ignored.
+    pub max_blob: usize,
+    /// Number of DA heights read concurrently while the node is behind.
+    pub in_flight: usize,
+    /// Maximum number of DA heights read in one round.
+    pub together: u64,
+    /// The DA layer's block time. Used as the polling interval and as the maximum backoff.
+    pub da_block_time: Duration,
+    /// Timeout of a request to the DA layer.
+    pub reply_within: Duration,
+    /// Timeout of an offer. The syncer may delay its reply until it has room for the blocks.
+    pub taken_within: Duration,
+}
+
+/// Maximum number of queued DA height hints. Dropping further hints is harmless, because every height is
+/// eventually read in order.
+const MAX_HINTS: usize = 1024;
+/// Hints more than this many DA blocks above the known head are ignored.
+const MAX_HINT_AHEAD: u64 = 200;
+/// Pause before blocks are offered again to a syncer that had no room.
+const REREAD_PAUSE: Duration = Duration::from_millis(100);
+/// Number of DA block times without an announcement after which the head is polled.
+const ANNOUNCE_TIMEOUT_BLOCKS: u32 = 3;
+
+/// The retriever's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Reads blobs.
+    pub get: Recipient<GetBlobs>,
+    /// Returns the DA head.
+    pub head: Recipient<GetDaHead>,
+    /// Waits for the next DA block.
+    pub announced: Recipient<AwaitDaBlock>,
+    /// Passes the retrieved headers and data to the syncer.
+    pub offer: Recipient<Offer>,
+    /// Notified when DA becomes unreadable and when it recovers.
+    pub state: Recipient<RetrievalChanged>,
+}
+
+/// The label of the blob metric.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct Kind {
+    /// `header`, `data`, or the reason why the blob was ignored.
+    pub kind: &'static str,
+}
+
+crate::metrics! {
+    /// Metrics of the DA retriever.
+    pub struct Metrics {
+        prefix "da_retriever" {
+            pub next: Gauge => "next", "The next DA height to read";
+            pub head: Gauge => "head", "The highest known DA height";
+            pub heights: Counter => "heights", "DA heights read";
+            pub blobs: Family<Kind, Counter> => "blobs", "Blobs read, by kind";
+            pub failures: Counter => "failures", "Failed attempts to read";
+            /// Reading restarts when the syncer has no room, or when DA has lost blocks.
+            pub rereads: Counter => "rereads", "Times that reading restarted from an earlier DA height";
+            pub hints: Counter => "hints", "DA heights read out of order, because a peer named them";
+        }
+    }
+}
+
+/// The reason why a round failed.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("no reply from the syncer: {0}")]
+    Syncer(#[from] MailboxError),
+    #[error(transparent)]
+    Da(#[from] DaError),
+}
+
+/// The DA height at which a header was found, and the header's hash.
+pub type Held = (DaHeight, Hash);
+
+#[derive(Debug)]
+pub struct DaRetriever {
+    /// The state after the last round.
+    reading: Reading,
+    hints: BTreeSet<DaHeight>,
+    /// Whether the last round read a hinted height.
+    hinted: bool,
+}
+
+/// The links for continuing above pruned blocks.
+type Skip = (Recipient<GetDaHeader>, Recipient<DaPruned>);
+
+impl DaRetriever {
+    /// Creates the actor. It begins to read when it is started.
+    #[must_use]
+    pub fn new(config: Config, links: Links, metrics: Metrics) -> Self {
+        let decoder =
+            Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
+        // DA heights start at 1.
+        let first = config.from.max(DaHeight(1));
+        let (skip, held, checked, head, polls, failing) = Default::default();
+        let reading =
+            Reading { config, links, metrics, decoder, skip, first, held, checked, head, polls, failing };
+        Self { reading, hints: BTreeSet::new(), hinted: false }
+    }
+
+    /// Sets the chain's first DA height and the newest header that an earlier run found on DA. The retriever
+    /// first checks that this header is still there.
+    #[must_use]
+    pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
+        // Celestia refuses to read height 0.
+        self.reading.first = if first.0 == 0 { DaHeight(1) } else { first };
+        self.reading.held = held;
+        self
+    }
+
+    /// Sets the DA height of the proposer's first signed envelope, if an earlier run found one. Above that DA
+    /// height, the retriever ignores headers without an envelope.
+    #[must_use]
+    pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
+        self.reading.decoder = self.reading.decoder.remember(height);
+        self
+    }
+
+    /// Continues above the blocks that the DA node has pruned, instead of waiting for them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skipping_pruned(self, header: Recipient<GetDaHeader>, pruned: Recipient<DaPruned>) -> Self {
+        Self { reading: Reading { skip: Some((header, pruned)), ..self.reading }, ..self }
+    }
+
+    fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
+        let (hint, mut reading) = (self.hint(scan.position()), self.reading.clone());
+        let round = async move { (reading.round(&mut scan, hint).await, reading, scan) };
+        ctx.spawn(round.into_actor(self).map(|(pause, reading, scan), this, ctx| {
+            this.reading = reading;
+            this.end_round(pause, scan, ctx);
+        }));
+    }
+
+    fn end_round(&mut self, pause: Result<Duration, Error>, mut scan: Scan, ctx: &mut Context<Self>) {
+        let pause = pause.unwrap_or_else(|error| self.reading.fail(&mut scan, &error));
+        let Reading { metrics, head, .. } = &self.reading;
+        metrics.next.set(i64::try_from(scan.position().0).unwrap_or(i64::MAX));
+        metrics.head.set(i64::try_from(head.unwrap_or_default().0).unwrap_or(i64::MAX));
+        if pause.is_zero() {
+            return self.begin_round(scan, ctx);
+        }
+        ctx.run_later(pause, |this, ctx| this.begin_round(scan, ctx));
+    }
+
+    /// Returns the next hinted height, skipping those that the in-order read will reach soon.
+    ///
+    /// Hinted rounds alternate with in-order rounds, so that a flood of hints cannot starve the in-order
+    /// read.
+    fn hint(&mut self, next: DaHeight) -> Option<DaHeight> {
+        let head = self.reading.head?;
+        if std::mem::take(&mut self.hinted) && next <= head {
+            return None;
+        }
+        let useful = next.0.saturating_add(self.reading.config.together)..=head.0;
+        let hint = std::iter::from_fn(|| self.hints.pop_first()).find(|hint| useful.contains(&hint.0));
+        self.hinted = hint.is_some();
+        hint
+    }
+}
+
+impl Actor for DaRetriever {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        let (config, from) = (&self.reading.config, self.reading.config.from.max(DaHeight(1)));
+        info!(from = from.0, "reading the chain from DA");
+        let namespaces = [config.header_namespace, config.data_namespace];
+        let da = DaReader::new(&self.reading.links.get, &namespaces, config.reply_within).without_retries();
+        self.begin_round(Scan::new(da, from, config.in_flight), ctx);
+    }
+}
+
+impl Handler<DaHint> for DaRetriever {
+    type Result = ();
+
+    /// Queues a hint. A false hint costs at most one request. The hint is dropped if its height is far above
+    /// the DA head, or if the queue is full.
+    fn handle(&mut self, DaHint(height): DaHint, _: &mut Context<Self>) {
+        let Some(head) = self.reading.head else { return };
+        if height.0 <= head.0.saturating_add(MAX_HINT_AHEAD) && self.hints.len() < MAX_HINTS {
+            self.hints.insert(height);
+        }
+    }
+}
+
+/// The state that each round passes to the next.
+#[derive(Clone, Debug)]
+struct Reading {
+    config: Config,
+    links: Links,
+    metrics: Metrics,
+    decoder: Decoder,
+    skip: Option<Skip>,
+    /// The chain's first DA height.
+    first: DaHeight,
+    /// The newest header found on DA, and whether DA is known to have it still.
+    held: Option<Held>,
+    checked: bool,
+    /// The highest known DA height. `None` if the head must be requested first.
+    head: Option<DaHeight>,
+    /// Whether the retriever polls, because the DA layer does not support announcements.
+    polls: bool,
+    failing: bool,
+}
+
+impl Reading {
+    /// Returns the pause before the next round.
+    async fn round(&mut self, scan: &mut Scan, hint: Option<DaHeight>) -> Result<Duration, Error> {
+        let pause = match (self.held.filter(|_| !self.checked), hint, self.head) {
+            (Some(held), ..) => self.check(scan, held).await?,
+            (_, Some(hint), _) => self.read_hinted(scan, hint).await?,
+            (.., Some(head)) if scan.position() <= head => self.read(scan, head).await?,
+            _ => match self.await_head(scan).await? {
+                // A head does not prove that blobs are readable.
+                pause if Some(scan.position()) <= self.head => return Ok(pause),
+                pause => pause,
+            },
+        };
+        if std::mem::take(&mut self.failing) {
+            info!("DA is readable again");
+            self.links.state.do_send(RetrievalChanged { trouble: None });
+        }
+        Ok(pause)
+    }
+
+    /// Reports a failed round, and returns the pause before the next one.
+    fn fail(&mut self, scan: &mut Scan, error: &Error) -> Duration {
+        self.metrics.failures.inc();
+        let next = scan.position().0;
+        // The syncer may just be busy, for example with a snapshot.
+        if matches!(error, Error::Syncer(_)) || std::mem::replace(&mut self.failing, true) {
+            debug!(%error, next, "cannot continue to read DA yet: retrying");
+        } else {
+            warn!(%error, next, "cannot read DA: retrying");
+        }
+        // The cause can change: a DA node that was away may return on another network.
+        if let Error::Da(error) = error {
+            self.links.state.do_send(RetrievalChanged { trouble: Some(error.to_string()) });
+        }
+        (self.checked, self.head, self.polls) = (false, None, false);
+        scan.back_off(self.config.da_block_time)
+    }
+
+    /// Starts over if two reads in a row lack the newest header.
+    async fn check(&mut self, scan: &mut Scan, held: Held) -> Result<Duration, Error> {
+        if self.is_lost(scan, held).await? {
+            tokio::time::sleep(self.config.da_block_time).await;
+            if self.is_lost(scan, held).await? {
+                let (was, from) = (scan.position().0, self.first.0);
+                warn!(was, from, "DA has lost blocks that it had: reading all of DA again");
+                self.metrics.rereads.inc();
+                scan.seek(self.first);
+                (self.head, self.held) = (None, None);
+            }
+        }
+        self.checked = true;
+        Ok(Duration::ZERO)
+    }
+
+    async fn is_lost(&mut self, scan: &Scan, (at, hash): Held) -> Result<bool, DaError> {
+        let is_it = |blob: &Blob| match self.decoder.read(at, blob) {
+            Found::Piece(Piece::Header(signed)) => signed.header.hash() == hash,
+            Found::Piece(_) | Found::Foreign(_) => false,
+        };
+        match scan.da.block(at).await {
+            Err(DaError::FromTheFuture(_)) => Err(DaError::FromTheFuture(format!(
+                "{at}, at which this node has already read a block of the chain"
+            ))),
+            // A pruned or unreadable block is no evidence that the header was lost.
+            Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(false),
+            blobs => Ok(!blobs?.iter().any(is_it)),
+        }
+    }
+
+    /// Waits for the next announcement, or polls the head.
+    async fn await_head(&mut self, scan: &Scan) -> Result<Duration, DaError> {
+        let Config { header_namespace: namespace, da_block_time, reply_within, .. } = self.config;
+        let mut announced = None;
+        if self.head.is_some() && !self.polls {
+            let wait = AwaitDaBlock { namespace, within: da_block_time * ANNOUNCE_TIMEOUT_BLOCKS };
+            announced = self.links.announced.send(wait).timeout(wait.within + reply_within).await.ok();
+        }
+        let (head, idle) = match announced {
+            Some(Ok(head)) => (head.height, Duration::ZERO),
+            Some(Err(DaError::Other(_))) => {
+                debug!("the DA layer announces no blocks: polling its head");
+                self.polls = true;
+                return Ok(da_block_time);
+            }
+            // The subscription may be dead while DA is still running.
+            _ => (da_reader::head(&self.links.head, reply_within).await?.height, da_block_time),
+        };
+        // Either DA was reset, or a lagging node behind the same address has replied.
+        self.checked &= head.0.saturating_add(1) >= scan.position().0;
+        let pause = if Some(head) > self.head { Duration::ZERO } else { idle };
+        self.head = self.head.max(Some(head));
+        Ok(pause)
+    }
+
+    async fn read_hinted(&mut self, scan: &Scan, height: DaHeight) -> Result<Duration, Error> {
+        let blobs = scan.da.block(height).await?;
+        let candidates = self.decode(height, blobs);
+        self.offer(Offer { candidates, read: None }).await?;
+        self.metrics.hints.inc();
+        Ok(Duration::ZERO)
+    }
+
+    /// Offers the next `config.together` DA heights to the syncer, in order.
+    async fn read(&mut self, scan: &mut Scan, head: DaHeight) -> Result<Duration, Error> {
+        let from = scan.position();
+        while let Some(block) = scan.read(from.0.saturating_add(self.config.together), head).await {
+            let (height, blobs) = match block {
+                Ok(block) => block,
+                Err(Gap::Lagging) => {
+                    self.head = Some(DaHeight(scan.position().0.saturating_sub(1)));
+                    return Ok(self.config.da_block_time);
+                }
+                Err(Gap::Pruned(tail)) => {
+                    return self.skip_pruned(scan, tail, head).await.map(|()| Duration::ZERO);
+                }
+                Err(Gap::Unreadable(error)) => return Err(error.into()),
+            };
+            let candidates = self.decode(height, blobs);
+            let newest = candidates.iter().rev().find_map(|candidate| match &candidate.piece {
+                Piece::Header(signed) => Some((height, signed.header.hash())),
+                Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
+            });
+            self.held = newest.or(self.held);
+            self.metrics.heights.inc();
+            let read = DaRead { next: scan.position(), head, strict_from: self.decoder.strict_from() };
+            let offered = self.offer(Offer { candidates, read: Some(read) }).await;
+            let Some(reread) = offered.inspect_err(|_| scan.seek(from))? else { continue };
+            self.metrics.rereads.inc();
+            scan.seek(reread);
+            if reread != from {
+                info!(from = reread.0, was = from.0, "reading DA again from an earlier height");
+                return Ok(REREAD_PAUSE);
+            }
+            debug!(from = from.0, "paused at a DA height: the syncer cannot accept its blocks yet");
+            // DA grows during the pause, so request its head again.
+            self.head = None;
+            return Ok(self.config.da_block_time.max(REREAD_PAUSE));
+        }
+        Ok(Duration::ZERO)
+    }
+
+    /// Continues at the DA node's oldest height, once the syncer knows it.
+    async fn skip_pruned(&self, scan: &mut Scan, mut height: DaHeight, head: DaHeight) -> Result<(), Error> {
+        let pruned = || DaError::Pruned(format!("its oldest is {height}"));
+        let (header, syncer) = self.skip.as_ref().ok_or_else(pruned)?;
+        let tail = loop {
+            let tail = header.send(GetDaHeader(height)).timeout(self.config.reply_within).await;
+            match tail.map_err(|_| da_reader::silent())? {
+                // The tail moves during the search.
+                Err(DaError::Pruned(_)) if height < head => height.0 += 1,
+                tail => break tail?,
+            }
+        };
+        syncer.send(DaPruned(tail)).timeout(self.config.taken_within).await?;
+        scan.seek(height);
+        Ok(())
+    }
+
+    fn decode(&mut self, height: DaHeight, blobs: Vec<Blob>) -> Vec<Candidate> {
+        let (mut candidates, before) = (vec![], self.decoder.strict_from());
+        for blob in blobs {
+            let kind = match self.decoder.read(height, &blob) {
+                Found::Piece(piece) => {
+                    let kind = match &piece {
+                        Piece::Header(_) | Piece::Checked(_) => "header",
+                        Piece::Data(_) | Piece::Posted { .. } => "data",
+                    };
+                    candidates.push(Candidate { piece, origin: Origin::Da(height) });
+                    kind
+                }
+                Found::Foreign(why) => {
+                    debug!(da_height = height.0, bytes = blob.data.len(), why, "ignoring a foreign blob");
+                    why
+                }
+            };
+            self.metrics.blobs.get_or_create(&Kind { kind }).inc();
+        }
+        if let (None, Some(from)) = (before, self.decoder.strict_from()) {
+            info!(from = from.0, "the proposer signs envelopes: headers without one are ignored from now on");
+        }
+        candidates
+    }
+
+    async fn offer(&self, offer: Offer) -> Result<Option<DaHeight>, Error> {
+        Ok(self.links.offer.send(offer).timeout(self.config.taken_within).await?.reread)
+    }
+}

@@ -1,0 +1,203 @@
+//! The observer tracks the health of a full or light node, and stops the node when manual intervention is
+//! required.
+//!
+//! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the syncer and the
+//! DA retriever report failures to it. The health and status endpoints query it with `GetObserverView`.
+
+use std::collections::BTreeMap;
+
+use actix::{Actor, Context, Handler, MessageResult, Recipient};
+use baton_messages::engine::{BlockExecuted, EngineHealthChanged};
+use baton_messages::follow::{
+    DaGapChanged, ForcedIncluded, ForcedLeftOut, ForkFound, GetObserverView, ObserverView, ProductionWaits,
+    RetrievalChanged, RotationSuspected,
+};
+use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
+use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
+use baton_messages::types::Height;
+use tracing::{error, info, warn};
+
+/// Recipients of the observer's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Stops the process when manual intervention is required.
+    pub integrity_stop: Recipient<IntegrityStop>,
+}
+
+/// A component whose health is tracked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Engine,
+    Execution,
+    Disk,
+    Proposer,
+    DaGap,
+}
+
+#[derive(Debug)]
+pub struct FollowerHealth {
+    links: Links,
+    executed: Height,
+    troubles: BTreeMap<Part, String>,
+    da_trouble: Option<String>,
+    fork: Option<String>,
+    left_out: Option<String>,
+    waits: Vec<String>,
+}
+
+impl FollowerHealth {
+    /// Creates an observer with the findings of an earlier run, if any. `fork` describes a fork. `left_out`
+    /// describes forced transactions that the proposer omitted.
+    #[must_use]
+    pub const fn new(links: Links, fork: Option<String>, left_out: Option<String>) -> Self {
+        Self {
+            links,
+            executed: Height(0),
+            troubles: BTreeMap::new(),
+            da_trouble: None,
+            fork,
+            left_out,
+            waits: vec![],
+        }
+    }
+
+    fn health(&mut self, part: Part, trouble: Option<String>) {
+        match trouble {
+            Some(trouble) => {
+                if self.troubles.get(&part) != Some(&trouble) {
+                    warn!(?part, %trouble, "unhealthy");
+                }
+                self.troubles.insert(part, trouble);
+            }
+            None => {
+                if self.troubles.remove(&part).is_some() {
+                    info!(?part, "healthy");
+                }
+            }
+        }
+    }
+}
+
+impl Actor for FollowerHealth {
+    type Context = Context<Self>;
+}
+
+impl Handler<ExecutionFollowed> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
+        self.executed = message.height;
+    }
+}
+
+impl Handler<ExecutionTrouble> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: ExecutionTrouble, _: &mut Context<Self>) {
+        if message.integrity {
+            let reason = message.trouble.clone().unwrap_or_default();
+            error!(height = message.height.0, %reason, "manual intervention required");
+            self.links.integrity_stop.do_send(IntegrityStop { reason });
+        }
+        self.health(Part::Execution, message.trouble);
+    }
+}
+
+impl Handler<EngineHealthChanged> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: EngineHealthChanged, _: &mut Context<Self>) {
+        self.health(Part::Engine, message.trouble);
+    }
+}
+
+impl Handler<BlockExecuted> for FollowerHealth {
+    type Result = ();
+
+    /// Ignores the event. The syncer checks each execution result against the chain, and then reports the
+    /// same progress in `ExecutionFollowed`.
+    fn handle(&mut self, _: BlockExecuted, _: &mut Context<Self>) {}
+}
+
+impl Handler<DiskHealthChanged> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
+        self.health(Part::Disk, message.trouble);
+    }
+}
+
+impl Handler<DaGapChanged> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, DaGapChanged(trouble): DaGapChanged, _: &mut Context<Self>) {
+        self.health(Part::DaGap, trouble);
+    }
+}
+
+impl Handler<RetrievalChanged> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: RetrievalChanged, _: &mut Context<Self>) {
+        self.da_trouble = message.trouble;
+    }
+}
+
+impl Handler<RotationSuspected> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: RotationSuspected, _: &mut Context<Self>) {
+        self.health(Part::Proposer, message.reason);
+    }
+}
+
+impl Handler<ForkFound> for FollowerHealth {
+    type Result = ();
+
+    /// Records the fork, which makes the node unready. Blocks at or above the fork's height never become
+    /// final. The node keeps running, because one of the two branches is correct.
+    fn handle(&mut self, message: ForkFound, _: &mut Context<Self>) {
+        // The syncer reports a further fork only if it is lower.
+        self.fork = Some(message.reason);
+    }
+}
+
+impl Handler<ForcedLeftOut> for FollowerHealth {
+    type Result = ();
+
+    /// Records that the proposer omitted forced transactions. The node keeps serving its stored blocks.
+    fn handle(&mut self, message: ForcedLeftOut, _: &mut Context<Self>) {
+        self.left_out.get_or_insert(message.reason);
+    }
+}
+
+impl Handler<ForcedIncluded> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, _: ForcedIncluded, _: &mut Context<Self>) {
+        self.left_out = None;
+    }
+}
+
+impl Handler<ProductionWaits> for FollowerHealth {
+    type Result = ();
+
+    fn handle(&mut self, message: ProductionWaits, _: &mut Context<Self>) {
+        self.waits = message.reasons;
+    }
+}
+
+impl Handler<GetObserverView> for FollowerHealth {
+    type Result = MessageResult<GetObserverView>;
+
+    fn handle(&mut self, _: GetObserverView, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(ObserverView {
+            executed: self.executed,
+            reasons: self.troubles.values().chain(&self.fork).chain(&self.left_out).cloned().collect(),
+            da_trouble: self.da_trouble.clone(),
+            fork: self.fork.clone(),
+            left_out: self.left_out.clone(),
+            waits: self.waits.clone(),
+        })
+    }
+}

@@ -1,0 +1,378 @@
+//! The archiver copies signed blocks and snapshots to the [archive](crate::retention::archive).
+//!
+//! Every member reads the head once a round, and prunes only blocks that it has read back (`release`). The leader uploads
+//! new blocks (`upload`). Beside the rounds it rereads the archive (`checking`), and runs one *chore* at a time: a
+//! snapshot's upload, or the removal of old objects. All progress is in the archive, so a failover needs no hand-over,
+//! and no actor waits for this one.
+//!
+//! Two writers do no harm. So if the archive stands still, a follower uploads until another member writes again.
+
+mod checking;
+mod chores;
+mod release;
+mod repair;
+mod reporting;
+mod retention;
+mod upload;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{
+    Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, MessageResult, Recipient,
+    SpawnHandle, WrapFuture,
+};
+use baton_messages::archive::{GetArchiveView, LimitPruning};
+use baton_messages::chain::Signer;
+use baton_messages::raft::GetRaftView;
+use baton_messages::supervisor::GetSupervisorView;
+use baton_messages::types::{Height, Role};
+use baton_storage::snapshots::SnapshotError;
+use baton_storage::{Reader, Snapshots, StoreError};
+use bytes::Bytes;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use self::release::Release;
+pub use self::retention::Retention;
+use self::upload::Upload;
+use crate::retention::archive::{self, Archive, Head, Listed};
+use crate::support::log_throttle::LogThrottle;
+use crate::world::World;
+
+const REPLY_WITHIN: Duration = Duration::from_secs(5);
+/// Interval at which the metrics and the limit on pruning are renewed, also while a request hangs.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of rounds after which a failed chore is repeated.
+const CHORE_RETRY_ROUNDS: u32 = 10;
+/// Number of rounds without progress after which a follower uploads, and after which a leader that has pruned the next
+/// block concludes that every member has.
+const HELP_AFTER_ROUNDS: u32 = 8;
+const SKIP_AFTER_ROUNDS: u32 = 90;
+/// Number of rounds between two spot checks.
+const SPOT_CHECK_ROUNDS: u32 = 30;
+
+/// Returns the chain's profile and the engine's file, or the reason why this member has none to publish.
+pub type Profile = Arc<dyn Fn() -> Result<(String, Option<Bytes>), String> + Send + Sync>;
+
+/// The settings and external dependencies of an archiver.
+#[derive(Clone)]
+pub struct Setup {
+    pub archive: Archive,
+    /// Time between two rounds.
+    pub interval: Duration,
+    /// Chain time between two uploaded snapshots.
+    pub snapshot_interval: Duration,
+    /// Time between the starts of two whole checks, and the bytes per second that one reads.
+    pub check_interval: Duration,
+    pub check_rate: u64,
+    pub retention: Retention,
+    pub profile: Profile,
+    /// Returns the value for [`Head::moved`].
+    pub moved: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
+    /// Returns whether the disk has room for blocks that wait for the archive.
+    pub has_room: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub metrics: Metrics,
+}
+
+baton_ports::debug_with!(Setup { interval, retention });
+
+/// The archiver's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// Tells whether this member leads.
+    pub raft: Recipient<GetRaftView>,
+    /// Reports the executed height: only executed blocks leave the cluster (P10).
+    pub supervisor: Recipient<GetSupervisorView>,
+    pub pruning: Recipient<LimitPruning>,
+}
+
+crate::metrics! {
+    /// Metrics of the archiver. All are zero without an archive.
+    pub struct Metrics {
+        prefix "archive" {
+            pub height: Gauge => "height", "The last block in the archive";
+            pub lag: Gauge => "lag_seconds", "Age of the oldest block that the archive lacks";
+            pub snapshot: Gauge => "snapshot_height", "The newest snapshot in the archive";
+            pub failing: Gauge => "failing", "1 while this member cannot read or write the archive";
+            pub check_age: Gauge => "check_age_seconds", "Time since the last complete check of the archive began, or the first one";
+            pub lost: Gauge => "lost_blocks", "Length of the range in which the archive has lost blocks that the leader cannot replace";
+            pub repaired: Counter => "repairs", "Lost or damaged parts of the archive that this member has replaced";
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("no reply: {0}")]
+    NoReply(#[from] MailboxError),
+    #[error(transparent)]
+    Archive(#[from] archive::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    #[error("the snapshot at height {0} was removed during its upload: raise snapshot.keep")]
+    SnapshotGone(Height),
+    #[error("cannot archive the chain's profile: {0}")]
+    Profile(String),
+    #[error("the archive has block {0}, which this member lacks: nothing is uploaded")]
+    Ahead(Height),
+    #[error("the archive waits for block {0}, whose body or signature this member lacks")]
+    Lacks(Height),
+    #[error(
+        "the archive has another block {0}, so the key signed two: keep it as evidence, and set a new archive.url"
+    )]
+    Fork(Height),
+}
+
+/// The inputs of a round or a chore.
+#[derive(Clone, Debug)]
+struct Task {
+    setup: Setup,
+    reader: Reader,
+    /// This node's public key. The store has those of other proposers.
+    signer: Signer,
+    snapshots: Option<Snapshots>,
+}
+
+/// The outcome of a round.
+enum Round {
+    /// Another member uploads. The archive may be empty.
+    Watched(Box<Option<Head>>),
+    Uploaded(Box<Upload>),
+}
+
+/// The state of the work beside the rounds. A chore begins only in `Idle`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Chore {
+    Idle,
+    Running,
+    /// The last chore failed less than [`CHORE_RETRY_ROUNDS`] ago.
+    BackingOff,
+}
+
+/// A change of the head that a chore or a check requests.
+#[derive(Clone, Debug)]
+enum Done {
+    /// An uploaded snapshot, and the last block for which its retention was checked.
+    Snapshot(Listed, Height),
+    LostSnapshot(Height),
+    Check(Box<checking::Step>),
+}
+
+/// A problem that lasts until the same work succeeds.
+#[derive(Debug, Default)]
+struct Trouble(Option<String>, LogThrottle);
+
+impl Trouble {
+    fn set(&mut self, error: Option<&Error>) {
+        match (std::mem::replace(&mut self.0, error.map(Error::to_string)), &self.0) {
+            (_, Some(error)) if self.1.should_log("failed") => {
+                warn!(%error, "cannot use the archive: retrying")
+            }
+            (Some(_), None) => info!("the archive works again"),
+            _ => {}
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Archiver {
+    task: Task,
+    links: Links,
+    world: World,
+    began: Instant,
+    /// The newest head that was read or written.
+    head: Option<Head>,
+    /// The leader's position, between two successful rounds.
+    upload: Option<Box<Upload>>,
+    /// The results of at most one chore and one check, until the head has them.
+    done: Vec<Done>,
+    release: Release,
+    /// The release of blocks and the check, while they run.
+    reading: Option<SpawnHandle>,
+    spot_checked: Instant,
+    /// The newest snapshot at the last removal of old objects.
+    swept: Option<Height>,
+    /// The block for which a reachable archive waits, and the number of rounds since.
+    stuck_at: Option<Height>,
+    stuck_rounds: u32,
+    chore: Chore,
+    round_trouble: Trouble,
+    chore_trouble: Trouble,
+    reading_trouble: Trouble,
+    room_throttle: LogThrottle,
+}
+
+impl Archiver {
+    /// Creates the actor. It reads the store, so it belongs on a thread of its own.
+    #[must_use]
+    pub fn new(
+        setup: Setup,
+        links: Links,
+        world: World,
+        reader: Reader,
+        signer: Signer,
+        snapshots: Option<Snapshots>,
+    ) -> Self {
+        Self {
+            task: Task { setup, reader, signer, snapshots },
+            links,
+            world,
+            began: Instant::now(),
+            head: None,
+            upload: None,
+            done: vec![],
+            release: Release::default(),
+            reading: None,
+            spot_checked: Instant::now(),
+            swept: None,
+            stuck_at: None,
+            stuck_rounds: 0,
+            chore: Chore::Idle,
+            round_trouble: Trouble::default(),
+            chore_trouble: Trouble::default(),
+            reading_trouble: Trouble::default(),
+            room_throttle: LogThrottle::default(),
+        }
+    }
+
+    /// Sets the number of blocks that this member keeps. Without one, no block is released for pruning.
+    #[must_use]
+    pub const fn keeping(mut self, blocks: Option<u64>) -> Self {
+        self.release.keep_blocks = blocks;
+        self
+    }
+
+    fn begin_round(&mut self, ctx: &mut Context<Self>) {
+        let (task, links, upload) = (self.task.clone(), self.links.clone(), self.upload.take());
+        let (done, began, stuck_rounds) = (self.done.clone(), Instant::now(), self.stuck_rounds);
+        let (results, owed_from) = (done.len(), self.head.as_ref().map(Head::owed_from));
+        let round = async move {
+            let role = links.raft.send(GetRaftView).timeout(REPLY_WITHIN).await?.role;
+            let view = links.supervisor.send(GetSupervisorView).timeout(REPLY_WITHIN).await?;
+            let leads = role == Role::Leader && !view.lease_lapsed;
+            if !leads {
+                let head = match task.setup.archive.head().await {
+                    Err(archive::Error::Missing(_)) => None,
+                    head => Some(head?.of(task.reader.genesis())?),
+                };
+                let wrote_last = upload.as_ref().is_some_and(|upload| Some(&upload.head) == head.as_ref());
+                if !wrote_last && stuck_rounds < HELP_AFTER_ROUNDS {
+                    return Ok(Round::Watched(Box::new(head)));
+                }
+            }
+            let may_skip = leads && stuck_rounds >= SKIP_AFTER_ROUNDS;
+            Ok(Round::Uploaded(task.upload(upload, view.executed, done, owed_from, may_skip).await?))
+        };
+        ctx.spawn(round.into_actor(self).map(move |round: Result<Round, Error>, this, ctx| {
+            this.done.drain(..if round.is_ok() { results } else { 0 });
+            this.end_round(round, began, ctx);
+        }));
+    }
+
+    fn end_round(&mut self, round: Result<Round, Error>, began: Instant, ctx: &mut Context<Self>) {
+        self.round_trouble.set(round.as_ref().err());
+        let mut pause = self.task.setup.interval.saturating_sub(began.elapsed());
+        let mut next = None;
+        match round {
+            Ok(Round::Watched(head)) => {
+                let head = *head;
+                next = Some(head.as_ref().map_or(Height(0), |head| head.last).next());
+                (self.head, self.chore_trouble.0) = (head, None);
+            }
+            Ok(Round::Uploaded(upload)) => {
+                self.head = Some(upload.head.clone()).filter(|head| head.last > Height(0));
+                match upload.has_backlog {
+                    true => pause = Duration::ZERO,
+                    false => self.begin_chore(ctx),
+                }
+                self.upload = Some(upload);
+            }
+            Err(Error::Lacks(height)) => next = Some(height),
+            Err(_) => {}
+        }
+        if self.round_trouble.0.is_none() {
+            self.begin_reading(ctx);
+        } else if let Some(reading) = self.reading.take() {
+            // The request for a large object would outlast the outage by minutes.
+            ctx.cancel_future(reading);
+        }
+        let next = next.filter(|next| *next < self.task.reader.tip().height);
+        let is_stuck = next.is_some() && std::mem::replace(&mut self.stuck_at, next) == next;
+        self.stuck_rounds = if is_stuck { self.stuck_rounds.saturating_add(1) } else { 0 };
+        ctx.run_later(pause, Self::begin_round);
+    }
+
+    fn begin_reading(&mut self, ctx: &mut Context<Self>) {
+        let is_busy = self.reading.is_some() || self.done.iter().any(|done| matches!(done, Done::Check(_)));
+        let Some(head) = self.head.clone().filter(|_| !is_busy) else { return };
+        let (task, mut release, now) = (self.task.clone(), self.release, self.world.now());
+        let checks = self.upload.is_some();
+        let spots = checks && self.spot_checked.elapsed() >= task.setup.interval * SPOT_CHECK_ROUNDS;
+        let reading = async move {
+            let released = task.release(&mut release, &head).await;
+            (release, released, if checks { task.check(head, now, spots).await } else { Ok(None) })
+        };
+        self.reading =
+            Some(ctx.spawn(reading.into_actor(self).map(move |(release, released, step), this, _| {
+                this.reading_trouble.set(released.as_ref().err().or(step.as_ref().err()));
+                (this.release, this.reading) = (release, None);
+                if spots && step.is_ok() {
+                    this.spot_checked = Instant::now();
+                }
+                this.done.extend(step.ok().flatten().map(|step| Done::Check(Box::new(step))));
+            })));
+    }
+
+    fn begin_chore(&mut self, ctx: &mut Context<Self>) {
+        if self.chore != Chore::Idle || self.done.iter().any(|done| !matches!(done, Done::Check(_))) {
+            return;
+        }
+        let Some(head) = self.head.clone() else { return };
+        let newest = head.snapshots.last().map(|listed| listed.height);
+        let (task, has_failed, sweeps) =
+            (self.task.clone(), self.chore_trouble.0.is_some(), self.swept != newest);
+        self.chore = Chore::Running;
+        let chore = async move {
+            // A removal that fails must not keep new snapshots out.
+            match task.upload_due_snapshot(&head, has_failed).await? {
+                None if sweeps => task.sweep(&head).await,
+                done => Ok(done),
+            }
+        };
+        ctx.spawn(chore.into_actor(self).map(move |done: Result<_, Error>, this, ctx| {
+            this.chore_trouble.set(done.as_ref().err());
+            this.chore = if done.is_ok() { Chore::Idle } else { Chore::BackingOff };
+            match done {
+                Ok(Some(done)) => this.done.push(done),
+                Ok(None) => this.swept = newest,
+                Err(_) => {
+                    ctx.run_later(this.task.setup.interval * CHORE_RETRY_ROUNDS, |this, _| {
+                        this.chore = Chore::Idle;
+                    });
+                }
+            }
+        }));
+    }
+}
+
+impl Actor for Archiver {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.begin_round(ctx);
+        ctx.run_interval(REPORT_INTERVAL, Self::report);
+    }
+}
+
+impl Handler<GetArchiveView> for Archiver {
+    type Result = MessageResult<GetArchiveView>;
+
+    fn handle(&mut self, _: GetArchiveView, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(self.view())
+    }
+}

@@ -1,0 +1,291 @@
+//! The history actor fetches the engine's records of the blocks below a state snapshot, and serves this node's
+//! records to other nodes.
+//!
+//! A round handles one batch: plan -> fetch -> verify -> store. Rounds move downwards until they reach the
+//! retention limit. The stored watermarks are the only progress, so a restart continues where the node stopped.
+//!
+//! Only the last write of a round runs on the engine's thread. The backfill does not affect eligibility.
+
+mod large;
+mod plan;
+mod round;
+mod serving;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, ResponseFuture, WrapFuture};
+use baton_messages::chain::Signer;
+use baton_messages::history::{
+    EngineHistory, FetchHistory, GetEngineHistory, GetHistoryView, HistoryItem, HistorySource, HistoryView,
+    ReadHistory, StoreHistory,
+};
+use baton_messages::p2p::{FetchHeaders, Offence, ReportPeer};
+use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop};
+use baton_storage::{Filler, Reader, Store};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tracing::{debug, error, info, warn};
+
+use self::round::{Cause, Error, Local, Outcome};
+use crate::support::blocking::blocking;
+use crate::support::history_pieces::Requested;
+use crate::support::log_throttle::LogThrottle;
+
+/// Interval between rounds while there is nothing to fetch. A snapshot import can create a gap at any time.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum pause between two rounds, which keeps the requests below a peer's rate limit.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum backoff after failures.
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// Interval between progress logs.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// Number of consecutive failures after which the backfill counts as stuck. The first ones may be harmless, such
+/// as a search before any peer has connected.
+const FAILURES_UNTIL_STUCK: u32 = 8;
+/// Maximum number of concurrent reads for other nodes.
+const MAX_READS: usize = 2;
+
+/// Settings of the history actor.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Number of recent blocks to keep; `None` keeps all.
+    pub keep_blocks: Option<u64>,
+    /// A proposer's key, in addition to the store's table of keys.
+    pub signer: Signer,
+}
+
+/// The history actor's outgoing messages.
+#[derive(Clone, Debug)]
+pub struct Links {
+    /// `None` on a node without an engine.
+    pub engine: Option<EngineLinks>,
+    /// Fetches history from other nodes. `None` on a full node without a network.
+    pub fetch: Option<Recipient<FetchHistory>>,
+    /// Receives reports of peers that sent invalid history. `None` on a member.
+    pub report: Option<Recipient<ReportPeer>>,
+    pub integrity_stop: Recipient<IntegrityStop>,
+}
+
+/// The history actor's messages to the engine.
+#[derive(Clone, Debug)]
+pub struct EngineLinks {
+    pub get: Recipient<GetEngineHistory>,
+    pub store: Recipient<StoreHistory>,
+}
+
+crate::metrics! {
+    /// History metrics.
+    pub struct Metrics {
+        prefix "history" {
+            pub first: Gauge => "first_height", "Lowest height from which this node has all blocks and receipts";
+            pub left: Gauge => "blocks_left", "Blocks within the retention limit whose receipts are still missing";
+            pub blocks: Counter => "blocks", "Old blocks whose receipts were verified and stored";
+            pub failures: Family<Cause, Counter> => "failures", "Failed attempts to fetch history, by cause";
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct History {
+    config: Config,
+    links: Links,
+    metrics: Metrics,
+    reader: Reader,
+    filler: Filler,
+    /// Fetches headers from peers, for their public keys. `None` on a member.
+    headers: Option<Recipient<FetchHeaders>>,
+    /// `None` until the engine has replied, and if it keeps no history.
+    local: Option<Local>,
+    /// Number of failed rounds. It selects the first source to try, so a working source is kept.
+    attempt: u32,
+    /// Number of consecutive failed rounds.
+    failures: u32,
+    /// The reason why the backfill is stuck.
+    trouble: Option<String>,
+    disk_trouble: Option<String>,
+    /// The time of the last progress log. `None` while the history is complete.
+    logged_at: Option<Instant>,
+    invalid_throttle: LogThrottle,
+    reads: Arc<Semaphore>,
+    large: Option<large::Cached>,
+}
+
+impl History {
+    /// Creates the actor. It stays idle if the engine keeps no history.
+    #[must_use]
+    pub fn new(config: Config, links: Links, metrics: Metrics, store: &Store) -> Self {
+        Self {
+            config,
+            links,
+            metrics,
+            reader: store.reader(),
+            filler: store.filler(),
+            headers: None,
+            local: None,
+            attempt: 0,
+            failures: 0,
+            trouble: None,
+            disk_trouble: None,
+            logged_at: None,
+            invalid_throttle: LogThrottle::default(),
+            reads: Arc::new(Semaphore::new(MAX_READS)),
+            large: None,
+        }
+    }
+
+    /// Sets the source of the public keys of earlier proposers, which a full node lacks after a snapshot.
+    #[must_use]
+    pub fn with_headers(self, headers: Option<Recipient<FetchHeaders>>) -> Self {
+        Self { headers, ..self }
+    }
+
+    fn open(&mut self, engine: Arc<dyn EngineHistory>, ctx: &mut Context<Self>) {
+        let (config, reader, filler) = (self.config.clone(), self.reader.clone(), self.filler.clone());
+        self.local = Some(Local { config, engine, reader, filler });
+        self.begin_round(ctx);
+    }
+
+    fn begin_round(&mut self, ctx: &mut Context<Self>) {
+        let (Some(local), Some(engine)) = (self.local.clone(), &self.links.engine) else { return };
+        if self.disk_trouble.is_some() {
+            ctx.run_later(IDLE_INTERVAL, Self::begin_round);
+            return;
+        }
+        let (fetch, store, attempt) = (self.links.fetch.clone(), engine.store.clone(), self.attempt);
+        let headers = self.headers.clone();
+        let round = async move {
+            let outcome = round::run(local.clone(), fetch, headers, store, attempt).await;
+            (outcome, local.view().await)
+        };
+        ctx.spawn(round.into_actor(self).map(|(outcome, view), this, ctx| {
+            if let Some(view) = view {
+                this.show_progress(&view);
+            }
+            if let Some(pause) = this.end_round(outcome) {
+                ctx.run_later(pause, Self::begin_round);
+            }
+        }));
+    }
+
+    /// Returns the pause before the next round, or `None` if the node must stop.
+    fn end_round(&mut self, outcome: Result<Outcome, Error>) -> Option<Duration> {
+        let pause = match outcome {
+            Ok(Outcome::Idle) => IDLE_INTERVAL,
+            Ok(Outcome::Stored { blocks, worked }) => {
+                self.metrics.blocks.inc_by(blocks);
+                // Rest for as long as the work took, so that the backfill uses at most half of a core.
+                worked.max(MIN_PAUSE)
+            }
+            Err(error) => return self.end_in_failure(&error),
+        };
+        (self.failures, self.trouble) = (0, None);
+        Some(pause)
+    }
+
+    fn end_in_failure(&mut self, error: &Error) -> Option<Duration> {
+        self.metrics.failures.get_or_create(&error.cause()).inc();
+        self.attempt = self.attempt.wrapping_add(1);
+        self.failures = self.failures.saturating_add(1);
+        match error {
+            Error::Forged(_) => {
+                let reason = format!("{error}: start with an empty store and snapshot.join_blocks 0");
+                error!("{reason}");
+                self.links.integrity_stop.do_send(IntegrityStop { reason });
+                return None;
+            }
+            Error::Invalid { from, reason } => {
+                if self.invalid_throttle.should_log(&from.to_string()) {
+                    warn!(%from, reason, "a node sent invalid history: trying another one");
+                }
+                if let (HistorySource::Peer(peer), Some(report)) = (from, &self.links.report) {
+                    let (peer, reason) = (peer.clone(), reason.clone());
+                    report.do_send(ReportPeer { peer, offence: Offence::Lie, reason });
+                }
+            }
+            Error::NoSource(_) | Error::OtherBlock { .. } | Error::Local(_) => {
+                debug!(%error, failures = self.failures, "failed to fetch history: retrying");
+            }
+        }
+        if self.failures == FAILURES_UNTIL_STUCK {
+            warn!(%error, "cannot fetch history: retrying; connect a node that has it, or set node.keep_blocks");
+        }
+        self.trouble = (self.failures >= FAILURES_UNTIL_STUCK).then(|| error.to_string());
+        Some((MIN_PAUSE * 2_u32.pow(self.failures.min(16))).min(MAX_BACKOFF))
+    }
+
+    fn show_progress(&mut self, view: &HistoryView) {
+        let (first, left, now) = (view.first.0, view.left(), Instant::now());
+        self.metrics.first.set(i64::try_from(first).unwrap_or(i64::MAX));
+        self.metrics.left.set(i64::try_from(left).unwrap_or(i64::MAX));
+        if left == 0 {
+            if self.logged_at.take().is_some() {
+                info!(first, "fetched all history: old receipts and logs are available");
+            }
+        } else if self.trouble.is_none() && self.logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
+            self.logged_at = Some(now);
+            info!(first, left, "fetching history: older receipts and logs are not available yet");
+        }
+    }
+}
+
+impl Actor for History {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        let Some(engine) = &self.links.engine else { return };
+        // The request has no timeout, because opening an engine may take long and is not repeated.
+        ctx.spawn(engine.get.send(GetEngineHistory).into_actor(self).map(|engine, this, ctx| {
+            if let Ok(Some(engine)) = engine {
+                this.open(engine, ctx);
+            }
+        }));
+    }
+}
+
+impl Handler<GetHistoryView> for History {
+    type Result = ResponseFuture<Option<HistoryView>>;
+
+    fn handle(&mut self, _: GetHistoryView, _: &mut Context<Self>) -> Self::Result {
+        let (local, trouble) = (self.local.clone(), self.disk_trouble.clone().or(self.trouble.clone()));
+        // Read the watermarks anew. A cached view could claim history that a snapshot has just replaced.
+        Box::pin(async move {
+            let view = local?.view().await?;
+            Some(HistoryView { trouble: trouble.filter(|_| view.left() > 0), ..view })
+        })
+    }
+}
+
+impl Handler<ReadHistory> for History {
+    type Result = ResponseFuture<Vec<HistoryItem>>;
+
+    fn handle(&mut self, wanted: ReadHistory, ctx: &mut Context<Self>) -> Self::Result {
+        let (Some(local), Ok(permit)) = (self.local.clone(), self.reads.clone().try_acquire_owned()) else {
+            return Box::pin(std::future::ready(vec![]));
+        };
+        if let Requested::Piece { index } = Requested::of(wanted) {
+            let pieces = self.large_item(local, wanted, permit, ctx);
+            return Box::pin(
+                async move { Vec::from_iter(pieces.await.and_then(|pieces| pieces.get(index))) },
+            );
+        }
+        Box::pin(blocking(self.reader.completion(), move || {
+            let _permit = permit;
+            serving::read(&local, wanted).unwrap_or_else(|error| {
+                debug!(%error, from = wanted.from.0, "cannot read history for another node");
+                vec![]
+            })
+        }))
+    }
+}
+
+impl Handler<DiskHealthChanged> for History {
+    type Result = ();
+
+    fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
+        self.disk_trouble = message.trouble;
+    }
+}

@@ -1,0 +1,334 @@
+//! One round of the backfill: plans a batch, fetches it, verifies it and stores it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{MailboxError, Recipient};
+use baton_messages::chain::{Block, SignedHeader, Signer};
+use baton_messages::cluster::FetchedBlock;
+use baton_messages::engine::EngineError;
+use baton_messages::history::{
+    EngineHistory, FetchHistory, FetchedHistory, HistoryError, HistorySource, HistoryView, OldBlock, Parts,
+    ReadHistory, StoreHistory, VerifiedHistory,
+};
+use baton_messages::p2p::FetchHeaders;
+use baton_messages::types::{Height, StateRoot};
+use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError};
+use bytes::Bytes;
+use prometheus_client::encoding::EncodeLabelSet;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::Config;
+use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
+use crate::support::blocking::blocking;
+use crate::support::history_pieces;
+
+/// Timeout for a fetch, which may try several nodes, and for the engine's write.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The result of a successful round.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// There is nothing to fetch now.
+    Idle,
+    Stored {
+        blocks: u64,
+        /// The duration of the round, without the wait for another node.
+        worked: Duration,
+    },
+}
+
+/// The reason why a round failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("no reachable node serves the history of block {0}")]
+    NoSource(Height),
+    #[error("{from} has another history at block {height}")]
+    OtherBlock { from: HistorySource, height: Height },
+    #[error("{from} sent invalid history: {reason}")]
+    Invalid { from: HistorySource, reason: String },
+    #[error("this node started from a forged snapshot: {0}")]
+    Forged(HistoryError),
+    /// This node's store, engine or one of its actors failed.
+    #[error("{0}")]
+    Local(String),
+}
+
+impl From<EngineError> for Error {
+    fn from(error: EngineError) -> Self {
+        Self::Local(error.to_string())
+    }
+}
+
+impl From<StoreError> for Error {
+    fn from(error: StoreError) -> Self {
+        Self::Local(error.to_string())
+    }
+}
+
+impl From<MailboxError> for Error {
+    fn from(error: MailboxError) -> Self {
+        Self::Local(format!("no reply: {error}"))
+    }
+}
+
+/// Label for the cause of a failed round.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct Cause {
+    /// `no_source`, `other_block`, `invalid`, `forged_snapshot` or `local`.
+    pub cause: &'static str,
+}
+
+impl Error {
+    pub(super) const fn cause(&self) -> Cause {
+        let cause = match self {
+            Self::NoSource(_) => "no_source",
+            Self::OtherBlock { .. } => "other_block",
+            Self::Invalid { .. } => "invalid",
+            Self::Forged(_) => "forged_snapshot",
+            Self::Local(_) => "local",
+        };
+        Cause { cause }
+    }
+}
+
+/// This node's blocks and records.
+#[derive(Clone, Debug)]
+pub(super) struct Local {
+    pub(super) config: Config,
+    pub(super) engine: Arc<dyn EngineHistory>,
+    pub(super) reader: Reader,
+    pub(super) filler: Filler,
+}
+
+/// The work of a round.
+enum Batch {
+    /// Records that came with the snapshot, and passed verification.
+    Verified(VerifiedHistory),
+    /// A request for other nodes, with the blocks that this node has for it.
+    Missing(ReadHistory, Vec<Arc<Block>>),
+}
+
+/// Runs one round.
+pub(super) async fn run(
+    local: Local,
+    fetch: Option<Recipient<FetchHistory>>,
+    headers: Option<Recipient<FetchHeaders>>,
+    store: Recipient<StoreHistory>,
+    attempt: u32,
+) -> Result<Outcome, Error> {
+    let (completion, mut began) = (local.reader.completion(), Instant::now());
+    let planner = local.clone();
+    let verified = match blocking(completion, move || planner.plan()).await? {
+        None => return Ok(Outcome::Idle),
+        Some(Batch::Verified(verified)) => verified,
+        Some(Batch::Missing(wanted, blocks)) => {
+            let fetch = fetch.ok_or(Error::NoSource(wanted.from))?;
+            let mut fetched = fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
+            if fetched.is_none() {
+                // The first item may be too large for one reply.
+                let (wanted, within) =
+                    history_pieces::up_to(wanted, local.engine.max_record_bytes(wanted.from));
+                fetched =
+                    fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT + within).await?;
+            }
+            let fetched = fetched.ok_or(Error::NoSource(wanted.from))?;
+            let top = fetched.items.first().and_then(|item| item.block.as_ref());
+            if let (Some(headers), Some(top)) = (&headers, top) {
+                local.learn_key(&top.block, &fetched.source, headers).await?;
+            }
+            began = Instant::now();
+            blocking(completion, move || local.accept(wanted, blocks, fetched)).await?
+        }
+    };
+    let blocks = verified.0.len() as u64;
+    if blocks > 0 {
+        store.send(StoreHistory(verified)).timeout(REPLY_TIMEOUT).await??;
+    }
+    Ok(Outcome::Stored { blocks, worked: began.elapsed() })
+}
+
+impl Local {
+    fn wanted(&self) -> Height {
+        plan::wanted(self.reader.initial_height(), self.reader.tip().height, self.config.keep_blocks)
+    }
+
+    /// Returns the extent of the history, or `None` if the engine cannot be read.
+    pub(super) async fn view(self) -> Option<HistoryView> {
+        blocking(self.reader.completion(), move || {
+            let range = self.engine.range().ok()?;
+            let first = range.first.max(self.reader.first_height_with_body());
+            Some(HistoryView { first, last: range.last, wanted: self.wanted(), trouble: None })
+        })
+        .await
+    }
+
+    fn plan(&self) -> Result<Option<Batch>, Error> {
+        // The engine has no state while it starts or installs a snapshot. It reports its own failures.
+        let Ok(range) = self.engine.range() else { return Ok(None) };
+        let now = Watermarks {
+            tip: self.reader.tip().height,
+            wanted: self.wanted(),
+            first_record: range.first,
+            first_body: self.reader.first_height_with_body(),
+            pruned: self.reader.pruned(),
+        };
+        let Some(wanted) = plan::next(&now) else { return Ok(None) };
+        if wanted.parts == Parts::RecordsAndBlocks {
+            return Ok(Some(Batch::Missing(wanted, vec![])));
+        }
+        let blocks = self.stored_blocks(wanted)?;
+        let Some(down_to) = blocks.last().map(|block| block.height()) else { return Ok(None) };
+        if wanted.from >= range.stored {
+            let records = self.stored_records(&blocks)?;
+            match self.engine.verify(&self.pair(&blocks, records)?) {
+                Ok(verified) if !verified.0.is_empty() => return Ok(Some(Batch::Verified(verified))),
+                Err(error @ HistoryError::Contradiction { .. }) => return Err(Error::Forged(error)),
+                Err(HistoryError::Engine(error)) => return Err(error.into()),
+                Err(error @ (HistoryError::Invalid { .. } | HistoryError::OtherBlock(_))) => {
+                    warn!(%error, "the snapshot has a false record: fetching it from another node");
+                }
+                Ok(_) => {}
+            }
+        }
+        Ok(Some(Batch::Missing(ReadHistory { down_to, ..wanted }, blocks)))
+    }
+
+    /// Reads the blocks of a batch, up to its limits.
+    fn stored_blocks(&self, wanted: ReadHistory) -> Result<Vec<Arc<Block>>, StoreError> {
+        let (mut blocks, mut bytes, mut txs) = (vec![], 0, 0);
+        for height in (wanted.down_to.0..=wanted.from.0).rev() {
+            let Some(block) = self.reader.block(Height(height))? else { break };
+            (bytes, txs) = (bytes + block.tx_bytes(), txs + block.txs().len());
+            blocks.push(block);
+            if bytes >= MAX_BYTES || txs >= MAX_TXS {
+                break;
+            }
+        }
+        Ok(blocks)
+    }
+
+    /// Reads the unverified records of `blocks`, up to the size limit of a batch.
+    fn stored_records(&self, blocks: &[Arc<Block>]) -> Result<Vec<Bytes>, EngineError> {
+        let (mut records, mut bytes) = (vec![], 0);
+        for block in blocks {
+            let Some(record) = self.engine.record(block.height())? else { break };
+            bytes += record.len();
+            records.push(record);
+            if bytes >= MAX_BYTES {
+                break;
+            }
+        }
+        Ok(records)
+    }
+
+    /// Pairs committed blocks, newest first, with their records and state roots.
+    fn pair(&self, blocks: &[Arc<Block>], records: Vec<Bytes>) -> Result<Vec<OldBlock>, Error> {
+        let Some(above) = blocks.first().map(|block| block.height().next()) else { return Ok(vec![]) };
+        let header = self.reader.header(above)?;
+        let mut root = header.ok_or_else(|| Error::Local(format!("header {above} is not stored")))?.app_hash;
+        let pair = |(block, record): (&Arc<Block>, Bytes)| {
+            let root = StateRoot(std::mem::replace(&mut root, block.header().app_hash.clone()));
+            OldBlock { block: Arc::clone(block), root, record }
+        };
+        Ok(blocks.iter().zip(records).map(pair).collect())
+    }
+
+    /// Returns the key of a block's proposer, if it is known.
+    fn signer_of(&self, block: &Block) -> Option<Signer> {
+        let (address, own) = (&block.header().proposer_address, &self.config.signer);
+        let is_own = own.address == *address && !own.pub_key.is_empty();
+        is_own.then(|| own.clone()).or_else(|| self.reader.signer_of(address))
+    }
+
+    /// Fetches the public key of a block's proposer if it is unknown. History has no keys, but headers do.
+    async fn learn_key(
+        &self,
+        block: &Block,
+        from: &HistorySource,
+        headers: &Recipient<FetchHeaders>,
+    ) -> Result<(), Error> {
+        if self.signer_of(block).is_some() {
+            return Ok(());
+        }
+        let height = block.height();
+        // Only the proposers of committed blocks may enter the table of keys.
+        if self.reader.header(height.next())?.is_none_or(|child| child.last_header_hash != block.hash().0[..])
+        {
+            return Err(Error::Invalid {
+                from: from.clone(),
+                reason: format!("block {height} is not in the chain"),
+            });
+        }
+        let fetched = headers.send(FetchHeaders { from: height, count: 1 }).timeout(REPLY_TIMEOUT).await?;
+        for given in fetched.unwrap_or_default() {
+            if given.item.signed.signer.address == block.header().proposer_address {
+                self.filler.note_signer(&given.item.signed.signer)?;
+            }
+        }
+        self.signer_of(block).map(drop).ok_or(Error::NoSource(height))
+    }
+
+    /// Verifies a reply and stores its blocks. Returns the records that the engine lacks.
+    fn accept(
+        &self,
+        wanted: ReadHistory,
+        stored: Vec<Arc<Block>>,
+        fetched: FetchedHistory,
+    ) -> Result<VerifiedHistory, Error> {
+        let FetchedHistory { source: from, items } = fetched;
+        let items = items.into_iter().zip(wanted.down_to.0..=wanted.from.0);
+        let (records, sent): (Vec<_>, Vec<_>) = items.map(|(item, _)| (item.record, item.block)).unzip();
+        let blocks = match wanted.parts {
+            Parts::Records => stored,
+            Parts::RecordsAndBlocks => self.restore(wanted.from, sent, &from)?,
+        };
+        let (mut old, first) = (self.pair(&blocks, records)?, self.engine.range()?.first);
+        old.retain(|old| old.block.height() < first);
+        self.engine.verify(&old).map_err(|error| match error {
+            HistoryError::OtherBlock(height) => Error::OtherBlock { from, height },
+            HistoryError::Invalid { .. } => Error::Invalid { from, reason: error.to_string() },
+            HistoryError::Contradiction { .. } => Error::Forged(error),
+            HistoryError::Engine(error) => error.into(),
+        })
+    }
+
+    /// Stores fetched blocks, if they are the committed ones from `top` downwards.
+    fn restore(
+        &self,
+        top: Height,
+        sent: Vec<Option<FetchedBlock>>,
+        from: &HistorySource,
+    ) -> Result<Vec<Arc<Block>>, Error> {
+        let invalid = |reason: String| Error::Invalid { from: from.clone(), reason };
+        let sent: Option<Vec<_>> = sent.into_iter().collect();
+        let sent = sent.filter(|sent| sent.first().is_some_and(|first| first.block.height() == top));
+        let sent = sent.ok_or_else(|| invalid(format!("the blocks from {top} downwards are missing")))?;
+        let is_member = matches!(from, HistorySource::Member(_));
+        let checked = |FetchedBlock { block, signature, da }| {
+            let is_forged =
+                signature.clone().zip(self.signer_of(&block)).is_some_and(|(signature, signer)| {
+                    let header = block.header().clone();
+                    SignedHeader { header, signature, signer }.verify_signature().is_err()
+                });
+            // A full node cannot sign the block later, so it takes the block from another peer.
+            if is_forged && !is_member {
+                return Err(invalid(format!("the signature of block {} is invalid", block.height())));
+            }
+            // No header commits to DA heights, so they are accepted only from members.
+            Ok(Backfill { block, signature: signature.filter(|_| !is_forged), da: da.filter(|_| is_member) })
+        };
+        // A peer's batch ends before an unknown key, which the next round fetches. Members are trusted.
+        let sent = sent.into_iter().take_while(|sent| is_member || self.signer_of(&sent.block).is_some());
+        let blocks = sent.map(checked).collect::<Result<Vec<_>, _>>()?;
+        match self.filler.restore(&blocks) {
+            Ok(true) => Ok(blocks.into_iter().map(|restored| restored.block).collect()),
+            Ok(false) | Err(BackfillError::Complete) => Ok(vec![]),
+            Err(error @ (BackfillError::NotLinked { .. } | BackfillError::Contradiction(_))) => {
+                Err(invalid(error.to_string()))
+            }
+            Err(BackfillError::Store(error)) => Err(error.into()),
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Code that several groups share. It imports none of them.
+//!
+//! - [`journal`]: the actor that writes audit events to a [`record_file`].
+//! - [`rules`]: validation of received headers and blocks.
+//! - [`snapshot_plan`]: handles to the node's state snapshots.
+//! - [`tally`]: counts voters by their settings.
+//! - [`log_throttle`], `patience`, `timer`, `blocking`: repeated log lines, timeouts, timers and disk I/O.
+
+pub(crate) mod blocking;
+pub(crate) mod history_pieces;
+pub mod journal;
+pub mod log_throttle;
+#[doc(hidden)]
+pub mod patience;
+pub mod record_file;
+pub mod rules;
+pub mod snapshot_plan;
+pub mod tally;
+pub(crate) mod timer;
