@@ -279,11 +279,10 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Rollback(_)
         | Command::UnsafeClean(_) => return Ok(()),
     };
-    match home_given {
-        true => {
-            Err(ExitError::usage(format!("`{name}` accepts no --home before it: see `baton {name} --help`")))
-        }
-        false => Ok(()),
+    if home_given {
+        Err(ExitError::usage(format!("`{name}` accepts no --home before it: see `baton {name} --help`")))
+    } else {
+        Ok(())
     }
 }
 

@@ -196,9 +196,10 @@ impl Writer {
 }
 
 fn put(batch: &mut Batch, bases: &[Base]) {
-    match bases.is_empty() {
-        true => batch.delete(Family::Meta, meta::BASES),
-        false => batch.put(Family::Meta, meta::BASES, encode(&bases)),
+    if bases.is_empty() {
+        batch.delete(Family::Meta, meta::BASES)
+    } else {
+        batch.put(Family::Meta, meta::BASES, encode(&bases))
     }
 }
 

@@ -97,10 +97,7 @@ impl LaneNotes {
         let apart = |(first, last): &(Height, Height)| *last < from || *first > to;
         self.lost = std::mem::take(&mut self.lost)
             .into_iter()
-            .flat_map(|range| match apart(&range) {
-                true => vec![range],
-                false => cut(range).collect(),
-            })
+            .flat_map(|range| if apart(&range) { vec![range] } else { cut(range).collect() })
             .collect();
     }
 }

@@ -311,9 +311,10 @@ impl JobRunner {
     fn report(&self, trouble: &StoreError) {
         let mut first = lock(&self.trouble);
         if first.is_none() {
-            match trouble.is_closed() {
-                true => debug!("the store was used after it was closed"),
-                false => error!(%trouble, "the store has failed: no more writes until it is reopened"),
+            if trouble.is_closed() {
+                debug!("the store was used after it was closed");
+            } else {
+                error!(%trouble, "the store has failed: no more writes until it is reopened");
             }
             *first = Some(trouble.clone());
         }
@@ -369,9 +370,10 @@ impl JobRunner {
             let go = Box::new(move || {
                 let result = written.and_then(|()| {
                     // If the store was reopened during the delay, the group's writes may be lost.
-                    match runner.backend.generation() == generation {
-                        true => runner.sync_group(&group),
-                        false => Err(StoreError::reopened()),
+                    if runner.backend.generation() == generation {
+                        runner.sync_group(&group)
+                    } else {
+                        Err(StoreError::reopened())
                     }
                 });
                 let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);

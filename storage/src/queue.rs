@@ -213,10 +213,7 @@ impl QueueStore {
         let local = (Bound::Unbounded, Bound::Excluded(&end[..]));
         let queued =
             self.inner.report_err(self.inner.backend.scan(Family::Queue, local, Direction::Forward, 1))?;
-        match queued.is_empty() {
-            true => Ok(None),
-            false => Ok(Some(self.checked()?.unwrap_or_default())),
-        }
+        if queued.is_empty() { Ok(None) } else { Ok(Some(self.checked()?.unwrap_or_default())) }
     }
 
     /// Records a new checked height in the background, without syncing.

@@ -407,9 +407,10 @@ impl Reader {
         let Some(signature) = self.signature(height)? else { return Ok(None) };
         let Some(header) = self.header(height)? else { return Ok(None) };
         let address = &header.proposer_address;
-        let signer = match signer.address == *address && !signer.pub_key.is_empty() {
-            true => Some(signer.clone()),
-            false => self.signer_of(address),
+        let signer = if signer.address == *address && !signer.pub_key.is_empty() {
+            Some(signer.clone())
+        } else {
+            self.signer_of(address)
         };
         let signer = signer.unwrap_or_else(|| Signer { address: address.clone(), pub_key: Bytes::new() });
         Ok(Some(SignedHeader { header, signature, signer }))

@@ -86,8 +86,5 @@ fn check_parent(block: &Block, above: &Block) -> Result<(), BackfillError> {
     if (height, found) != (wanted_height, wanted) {
         return Err(BackfillError::NotLinked { height, found, wanted_height, wanted });
     }
-    match verdict::agrees_with_itself(block) {
-        true => Ok(()),
-        false => Err(BackfillError::Contradiction(height)),
-    }
+    if verdict::agrees_with_itself(block) { Ok(()) } else { Err(BackfillError::Contradiction(height)) }
 }

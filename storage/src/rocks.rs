@@ -143,10 +143,7 @@ impl Rocks {
 
     /// Returns the error for a call made while `db` is `None`.
     fn unavailable_error(&self) -> StoreError {
-        match self.closed.load(Ordering::Relaxed) {
-            true => StoreError::closed(),
-            false => StoreError::reopening(),
-        }
+        if self.closed.load(Ordering::Relaxed) { StoreError::closed() } else { StoreError::reopening() }
     }
 
     /// Closes the database after the calls in progress have finished. The directory lock is released on

@@ -106,10 +106,7 @@ impl Store {
     ///
     /// Returns an error if the device fails.
     pub async fn remember_signers(&self, signers: Vec<Signer>) -> Result<(), StoreError> {
-        match self.inner.add_signers(&signers)? {
-            true => self.sync().await,
-            false => Ok(()),
-        }
+        if self.inner.add_signers(&signers)? { self.sync().await } else { Ok(()) }
     }
 }
 

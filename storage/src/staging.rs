@@ -115,9 +115,10 @@ impl Staging {
                     batch.put(family, Bytes::copy_from_slice(own), Bytes::copy_from_slice(value));
                 }
                 last = Some(Bytes::copy_from_slice(key));
-                match bytes >= PART_BYTES || batch.operations.len() >= PART_RECORDS {
-                    true => ControlFlow::Break(()),
-                    false => ControlFlow::Continue(()),
+                if bytes >= PART_BYTES || batch.operations.len() >= PART_RECORDS {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
                 }
             })
         })?;

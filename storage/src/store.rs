@@ -191,9 +191,10 @@ impl Inner {
             read(meta::IDENTITY)?.map(|bytes| decode::<IdentityRecord>("identity", &bytes)).transpose()?;
         let boot = read(meta::BOOT)?.map(|bytes| key_number("boot counter", &bytes)).transpose()?;
         let is_own = found.is_some_and(|found| found.storage == self.identity.storage);
-        match is_own && boot.is_some_and(|boot| boot >= self.identity.boot) {
-            true => Ok(()),
-            false => Err(StoreError::replaced()),
+        if is_own && boot.is_some_and(|boot| boot >= self.identity.boot) {
+            Ok(())
+        } else {
+            Err(StoreError::replaced())
         }
     }
 

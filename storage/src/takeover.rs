@@ -171,9 +171,10 @@ impl Writer {
         applied.forced = forced.unwrap_or(applied.forced);
         // Forced transactions may be overdue, so the first block cannot wait for an activation. This version also
         // allows a pause.
-        let command_version = match forced.is_some() || pause.is_some() {
-            true => here.command_version.max(FORCED_VERSION),
-            false => here.command_version,
+        let command_version = if forced.is_some() || pause.is_some() {
+            here.command_version.max(FORCED_VERSION)
+        } else {
+            here.command_version
         };
         let head = Head {
             genesis_hash: inner.identity.genesis_hash,

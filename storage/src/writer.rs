@@ -712,9 +712,10 @@ pub(crate) fn put_pause(batch: &mut Batch, pause: Option<&str>) {
 }
 
 fn put_keys(batch: &mut Batch, keys: &KeyTable) {
-    match keys.is_empty() {
-        true => batch.delete(Family::Meta, meta::KEYS),
-        false => batch.put(Family::Meta, meta::KEYS, encode(keys)),
+    if keys.is_empty() {
+        batch.delete(Family::Meta, meta::KEYS)
+    } else {
+        batch.put(Family::Meta, meta::KEYS, encode(keys))
     }
 }
 

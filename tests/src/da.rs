@@ -365,9 +365,10 @@ impl FakeDa {
         tokio::time::sleep(self.latency + slow).await;
         let mut inner = self.ledger.lock();
         inner.include_due(Instant::now());
-        match inner.unavailable || self.cut.load(Ordering::Relaxed) {
-            true => Err(DaError::Unavailable("away".to_owned())),
-            false => Ok(()),
+        if inner.unavailable || self.cut.load(Ordering::Relaxed) {
+            Err(DaError::Unavailable("away".to_owned()))
+        } else {
+            Ok(())
         }
     }
 }
@@ -389,13 +390,12 @@ impl DaLayer for FakeDa {
             let mut inner = self.ledger.lock();
             inner.submissions += 1;
             let (number, late) = (inner.submissions, inner.late);
-            match late.is_zero() {
-                true => inner.include(number, self.poster, blobs.to_vec()),
+            if late.is_zero() {
+                inner.include(number, self.poster, blobs.to_vec());
+            } else {
                 // The blobs will be included even if the submitter crashes.
-                false => {
-                    let (at, blobs) = (Instant::now() + late, blobs.to_vec());
-                    inner.pending.push(PendingSubmission { at, number, poster: self.poster, blobs });
-                }
+                let (at, blobs) = (Instant::now() + late, blobs.to_vec());
+                inner.pending.push(PendingSubmission { at, number, poster: self.poster, blobs });
             }
             let report_error = inner.false_error;
             inner.false_errors += u64::from(report_error);

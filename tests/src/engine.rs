@@ -239,9 +239,10 @@ impl FakeEngine {
     }
 
     fn check_available(&self, call: &'static str) -> Result<(), EngineError> {
-        match self.script.state().unavailable.contains(call) {
-            true => Err(EngineError::Unavailable(format!("scripted {call}"))),
-            false => Ok(()),
+        if self.script.state().unavailable.contains(call) {
+            Err(EngineError::Unavailable(format!("scripted {call}")))
+        } else {
+            Ok(())
         }
     }
 

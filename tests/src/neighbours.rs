@@ -85,9 +85,10 @@ impl Neighbours {
         let last = self.reader.tip().height.previous().0.min(from.0 + count - 1);
         let given = (from.0..=last).map(|height| {
             let honest = item(Height(height));
-            match self.should_forge(height) {
-                true => FromPeer { peer: PeerId::from("liar"), item: Arc::new(forge(honest)) },
-                false => FromPeer { peer: PeerId::from("honest"), item: Arc::new(honest) },
+            if self.should_forge(height) {
+                FromPeer { peer: PeerId::from("liar"), item: Arc::new(forge(honest)) }
+            } else {
+                FromPeer { peer: PeerId::from("honest"), item: Arc::new(honest) }
             }
         });
         let given: Fetched<T> = given.collect();

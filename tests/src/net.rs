@@ -544,9 +544,10 @@ impl Endpoint {
                     let inner = self.net.lock();
                     !inner.is_cut(&self.address, &to.address) && !inner.inboxes.contains_key(&to.address)
                 };
-                match reset {
-                    true => Err(CallError::Unreachable("connection reset".to_owned())),
-                    false => std::future::pending().await,
+                if reset {
+                    Err(CallError::Unreachable("connection reset".to_owned()))
+                } else {
+                    std::future::pending().await
                 }
             }
         };

@@ -203,9 +203,10 @@ impl P2pNet {
     pub fn set_away(&self, id: &str, isolated: bool) {
         let id = PeerId::from(id);
         let linked = self.with(|state| {
-            match isolated {
-                true => state.isolated.insert(id.clone()),
-                false => state.isolated.remove(&id),
+            if isolated {
+                state.isolated.insert(id.clone());
+            } else {
+                state.isolated.remove(&id);
             };
             let others = state.links.iter().filter(|(from, _)| *from == id).map(|(_, to)| to.clone());
             if isolated { others.collect::<Vec<_>>() } else { vec![] }
@@ -441,9 +442,8 @@ impl P2pNet {
                 }
             }
             Command::Subscribe(on) => {
-                self.with(|state| match on {
-                    true => state.unsubscribed.remove(node),
-                    false => state.unsubscribed.insert(node.clone()),
+                self.with(|state| {
+                    if on { state.unsubscribed.remove(node) } else { state.unsubscribed.insert(node.clone()) }
                 });
                 for peer in self.neighbours(node) {
                     for service in [Service::Headers, Service::Data] {
@@ -483,9 +483,10 @@ impl P2pNet {
                     state.peers.contains_key(&peer) && !isolated
                 });
                 let banned = self.with(|state| state.bans.contains(&(peer.clone(), node.clone())));
-                match there && !banned {
-                    true => self.connect(&node.0, &peer.0),
-                    false => self.notify(node, Event::DialFailed { peer, reason: "nobody there".to_owned() }),
+                if there && !banned {
+                    self.connect(&node.0, &peer.0)
+                } else {
+                    self.notify(node, Event::DialFailed { peer, reason: "nobody there".to_owned() })
                 }
             }
             Command::Ban(peer) => {

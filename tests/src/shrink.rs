@@ -70,9 +70,10 @@ pub fn least<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<
         while start < left.len() && left.len() >= 2 {
             let end = (start + size).min(left.len());
             let fewer = [&left[..start], &left[end..]].concat();
-            match holds(&fewer) {
-                true => left = fewer,
-                false => start = end,
+            if holds(&fewer) {
+                left = fewer;
+            } else {
+                start = end;
             }
         }
         if size == 1 && left.len() == before {

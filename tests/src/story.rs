@@ -86,9 +86,10 @@ fn headline(history: &History, outcome: &Outcome) -> String {
 
 /// Returns the failure message, prefixed with the promise's ID unless the message already starts with it.
 fn named(broken: &Broken) -> String {
-    match broken.text.starts_with(&broken.promise) {
-        true => broken.text.clone(),
-        false => format!("{}: {}", broken.promise, broken.text),
+    if broken.text.starts_with(&broken.promise) {
+        broken.text.clone()
+    } else {
+        format!("{}: {}", broken.promise, broken.text)
     }
 }
 

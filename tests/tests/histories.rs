@@ -61,9 +61,10 @@ fn batch(seeds: &[(Kind, u64)]) -> Batch {
         for _ in 0..2 {
             scope.spawn(|| {
                 while let Some(&(kind, seed)) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let outcome = match kind == Kind::new(Form::USUAL, false) {
-                        true => History::outcome_of(seed),
-                        false => Arc::new(kind.run(&kind.history(seed))),
+                    let outcome = if kind == Kind::new(Form::USUAL, false) {
+                        History::outcome_of(seed)
+                    } else {
+                        Arc::new(kind.run(&kind.history(seed)))
                     };
                     add(&mut all.lock().expect("nobody panics with it"), (kind, seed), &outcome);
                 }

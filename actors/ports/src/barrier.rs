@@ -53,9 +53,10 @@ impl Gate {
     /// A node that has not applied its own addition yet knows an outdated version, and has an outdated state.
     #[doc(hidden)]
     pub fn mode(&self) -> ReadMode {
-        match self.reader.voters_support_sharing() || self.reader.has_belonged() == Ok(false) {
-            true => ReadMode::Consistent,
-            false => ReadMode::AwaitingVersion,
+        if self.reader.voters_support_sharing() || self.reader.has_belonged() == Ok(false) {
+            ReadMode::Consistent
+        } else {
+            ReadMode::AwaitingVersion
         }
     }
 

@@ -342,9 +342,10 @@ impl Syncer {
             return self.enter_headers(ctx);
         }
         // No new block enters the store during a snapshot import.
-        let may_continue = match self.snapshot.is_on() {
-            true => self.follow.as_ref().is_none_or(|follow| !follow.is_reopening()),
-            false => self.enter_next(ctx),
+        let may_continue = if self.snapshot.is_on() {
+            self.follow.as_ref().is_none_or(|follow| !follow.is_reopening())
+        } else {
+            self.enter_next(ctx)
         };
         if !may_continue {
             return;

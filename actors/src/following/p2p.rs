@@ -317,9 +317,10 @@ impl P2p {
                 if !self.peers.is_connected(&peer)
                     && let Some(pause) = self.dialling.failed(&peer, Instant::now())
                 {
-                    match self.dialling.is_worth_reporting(&peer, Instant::now()) {
-                        true => warn!(%peer, reason, "peer unreachable for 30 s: retrying"),
-                        false => debug!(%peer, reason, pause = pause.as_secs(), "peer unreachable: retrying"),
+                    if self.dialling.is_worth_reporting(&peer, Instant::now()) {
+                        warn!(%peer, reason, "peer unreachable for 30 s: retrying")
+                    } else {
+                        debug!(%peer, reason, pause = pause.as_secs(), "peer unreachable: retrying")
                     }
                 }
             }
@@ -546,15 +547,14 @@ impl P2p {
     }
 
     fn on_request(&mut self, token: Token, peer: &PeerId, service: Service, request: &HeaderRequest) {
-        let answer = match self.peers.may_ask(peer, Instant::now()) {
-            true => self.library.answer(service, request).unwrap_or_else(|error| {
+        let answer = if self.peers.may_ask(peer, Instant::now()) {
+            self.library.answer(service, request).unwrap_or_else(|error| {
                 warn!(%error, "cannot read stored blocks for a peer");
                 None
-            }),
-            false => {
-                self.score_peer(peer, PeerBehaviour::TooMuch);
-                None
-            }
+            })
+        } else {
+            self.score_peer(peer, PeerBehaviour::TooMuch);
+            None
         };
         let of = metrics::ServiceLabel { service: metrics::name(service) };
         match &answer {

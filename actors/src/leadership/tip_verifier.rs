@@ -386,9 +386,10 @@ impl TipVerifier {
     }
 
     fn confirm(&mut self, source: &str) -> TipDoubted {
-        match self.doubted_since.elapsed() < PATIENCE {
-            true => debug!(source, "the last block is confirmed"),
-            false => info!(source, "the last block is confirmed"),
+        if self.doubted_since.elapsed() < PATIENCE {
+            debug!(source, "the last block is confirmed");
+        } else {
+            info!(source, "the last block is confirmed");
         }
         let is_member =
             self.survey.iter().flat_map(|survey| &survey.members).any(|member| member.name == source);

@@ -341,9 +341,10 @@ impl Executor {
         }
         wait = wait.max(self.until_later_second());
         self.slot = Instant::now() + wait;
-        match wait.is_zero() && self.stopping.is_empty() {
-            true => self.begin_round(ctx),
-            false => self.schedule_round(wait, ctx),
+        if wait.is_zero() && self.stopping.is_empty() {
+            self.begin_round(ctx)
+        } else {
+            self.schedule_round(wait, ctx)
         }
     }
 
@@ -578,9 +579,10 @@ impl Executor {
     /// Returns how long the next block must wait to satisfy `rising_seconds`.
     fn until_later_second(&self) -> Duration {
         let tip = self.reader.tip();
-        match self.config.rising_seconds && tip.height >= self.reader.initial_height() {
-            true => build::until_later_second(tip.time, self.world.now()),
-            false => Duration::ZERO,
+        if self.config.rising_seconds && tip.height >= self.reader.initial_height() {
+            build::until_later_second(tip.time, self.world.now())
+        } else {
+            Duration::ZERO
         }
     }
 
@@ -593,9 +595,10 @@ impl Executor {
             debug!(%error, "failed to produce a block");
             self.report_pause(Some(reason), true);
         } else {
-            match self.failure_log.should_log(&reason) {
-                true => warn!(%error, "failed to produce a block"),
-                false => debug!(%error, "failed to produce a block"),
+            if self.failure_log.should_log(&reason) {
+                warn!(%error, "failed to produce a block");
+            } else {
+                debug!(%error, "failed to produce a block");
             }
             self.pause(Some(reason), true);
         }

@@ -213,9 +213,10 @@ impl Archive {
         }
         let head: Head = serde_json::from_slice(&text).map_err(damaged)?;
         let is_ordered = (Height(1)..=head.last).contains(&head.first) && head.sealed < head.last;
-        match is_ordered && i64::try_from(head.last.0).is_ok() {
-            true => Ok(head),
-            false => Err(Error::damaged(name, "its heights contradict each other")),
+        if is_ordered && i64::try_from(head.last.0).is_ok() {
+            Ok(head)
+        } else {
+            Err(Error::damaged(name, "its heights contradict each other"))
         }
     }
 

@@ -286,9 +286,10 @@ impl Archiver {
             }
             Ok(Round::Uploaded(upload)) => {
                 self.head = Some(upload.head.clone()).filter(|head| head.last > Height(0));
-                match upload.has_backlog {
-                    true => pause = Duration::ZERO,
-                    false => self.begin_chore(ctx),
+                if upload.has_backlog {
+                    pause = Duration::ZERO;
+                } else {
+                    self.begin_chore(ctx);
                 }
                 self.upload = Some(upload);
             }

@@ -164,9 +164,10 @@ impl Signer {
                 let contradicts = |refusal: &Refusal| {
                     matches!(refusal, Refusal::Contradiction { .. } | Refusal::OtherChain { .. })
                 };
-                match error.downcast_ref().is_some_and(contradicts) {
-                    true => Err(SignError::Contradiction(reason)),
-                    false => Err(SignError::Refused(reason)),
+                if error.downcast_ref().is_some_and(contradicts) {
+                    Err(SignError::Contradiction(reason))
+                } else {
+                    Err(SignError::Refused(reason))
                 }
             }
         };

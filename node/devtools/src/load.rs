@@ -162,16 +162,18 @@ pub async fn run(args: Args) -> Result<(), ExitError> {
     #[cfg(feature = "evm")]
     if !args.eth.is_empty() {
         let summary = transfers::run(&args).await?;
-        let text = match args.json {
-            true => serde_json::to_string(&summary).expect("numbers are written as JSON") + "\n",
-            false => summary.to_string(),
+        let text = if args.json {
+            serde_json::to_string(&summary).expect("numbers are written as JSON") + "\n"
+        } else {
+            summary.to_string()
         };
         return Ok(io::stdout().write_all(text.as_bytes()).map_err(Error::Output)?);
     }
     let (summary, lost) = post(&args).await?;
-    let text = match args.json {
-        true => serde_json::to_string(&summary).expect("numbers are written as JSON") + "\n",
-        false => summary.to_string(),
+    let text = if args.json {
+        serde_json::to_string(&summary).expect("numbers are written as JSON") + "\n"
+    } else {
+        summary.to_string()
     };
     io::stdout().write_all(text.as_bytes()).map_err(Error::Output)?;
     lost.map_or(Ok(()), |lost| Err(lost.into()))

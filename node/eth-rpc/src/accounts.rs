@@ -72,12 +72,11 @@ impl Api {
             return Err(RpcError::params(format!("too many slots: at most {MAX_SLOTS}")));
         }
         let keys: Vec<U256> = slots.iter().map(|slot| slot.as_b256().into()).collect();
-        let proof = match id.is_some_and(|id| id.is_pending()) {
-            true => self.pending_proof(address, &keys)?,
-            false => {
-                let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Proof));
-                self.with_trees(&header, &budget, |trees, allow| trees.prove(address, &keys, allow))?
-            }
+        let proof = if id.is_some_and(|id| id.is_pending()) {
+            self.pending_proof(address, &keys)?
+        } else {
+            let (header, budget) = (self.block_with_state(id)?.header, self.budget(Work::Proof));
+            self.with_trees(&header, &budget, |trees, allow| trees.prove(address, &keys, allow))?
         };
         let bytes = |proof: Vec<bytes::Bytes>| proof.into_iter().map(Bytes::from).collect();
         let storage = slots.into_iter().zip(proof.slots);

@@ -85,11 +85,10 @@ pub(crate) struct Coverage {
 impl Coverage {
     /// Reads the coverage. Returns `None` if the store has no usable index.
     pub(crate) fn read(backend: &dyn Backend) -> Result<Option<Self>, StoreError> {
-        match backend.get(Family::KvState, &Key::Version.bytes())?.is_some_and(|found| found == VERSION[..]) {
-            true => {
-                Key::Coverage.read::<Self>(backend)?.map(|stored| stored.with_holders(backend)).transpose()
-            }
-            false => Ok(None),
+        if backend.get(Family::KvState, &Key::Version.bytes())?.is_some_and(|found| found == VERSION[..]) {
+            Key::Coverage.read::<Self>(backend)?.map(|stored| stored.with_holders(backend)).transpose()
+        } else {
+            Ok(None)
         }
     }
 

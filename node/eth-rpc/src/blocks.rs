@@ -69,9 +69,10 @@ impl Api {
         };
         let Some(number) = number.filter(|number| *number <= self.head()) else { return Ok(None) };
         let block = self.stored_block(number)?;
-        match id.as_block_hash().is_none_or(|hash| hash == block.hash) {
-            true => Ok(Some(block)),
-            false => Err(chain_changed()),
+        if id.as_block_hash().is_none_or(|hash| hash == block.hash) {
+            Ok(Some(block))
+        } else {
+            Err(chain_changed())
         }
     }
 
@@ -84,10 +85,7 @@ impl Api {
     /// if the node started from a snapshot that did not contain it. Block 0 is always available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {
         let first = self.first_block()?;
-        match from.max(1) < first && to > 0 {
-            true => Err(RpcError::pruned(first)),
-            false => Ok(()),
-        }
+        if from.max(1) < first && to > 0 { Err(RpcError::pruned(first)) } else { Ok(()) }
     }
 
     /// Looks up a block, by default the latest, and checks that its state is still available.
@@ -117,10 +115,7 @@ impl Api {
     pub(super) fn body(&self, block: &BlockRecord) -> Result<Arc<Body>, RpcError> {
         let number = block.header.number;
         let body = self.reader.block(Height(number))?.ok_or_else(|| self.missing_body(number))?;
-        match body.hash().0 == block.chain_hash.0 {
-            true => Ok(body),
-            false => Err(chain_changed()),
-        }
+        if body.hash().0 == block.chain_hash.0 { Ok(body) } else { Err(chain_changed()) }
     }
 
     /// Returns the executed transactions of a block.
@@ -163,13 +158,12 @@ impl Api {
     /// Converts a block to its JSON-RPC type, with full transactions or only their hashes.
     pub(super) fn rpc_block(&self, block: BlockRecord, full: bool) -> Result<Block, RpcError> {
         let header = Header { size: Some(U256::from(block.size)), ..header(&block) };
-        let transactions = match full {
-            false => BlockTransactions::Hashes(block.txs),
-            true => {
-                let bodies = self.bodies(&block)?;
-                let txs = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
-                BlockTransactions::Full(txs.collect())
-            }
+        let transactions = if full {
+            let bodies = self.bodies(&block)?;
+            let txs = bodies.into_iter().enumerate().map(|(index, tx)| mined(&block, index, tx));
+            BlockTransactions::Full(txs.collect())
+        } else {
+            BlockTransactions::Hashes(block.txs)
         };
         Ok(Block { header, uncles: vec![], transactions, withdrawals: Some(Default::default()) })
     }
@@ -245,10 +239,7 @@ impl Api {
 
 /// Checks that a block still has the transaction that the hash index placed at `index`.
 fn expect_tx(block: &BlockRecord, index: usize, hash: &B256) -> Result<(), RpcError> {
-    match block.txs.get(index) == Some(hash) {
-        true => Ok(()),
-        false => Err(chain_changed()),
-    }
+    if block.txs.get(index) == Some(hash) { Ok(()) } else { Err(chain_changed()) }
 }
 
 /// Decodes the executed transaction at `index` from the block's body.

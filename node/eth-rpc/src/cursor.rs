@@ -106,11 +106,10 @@ impl Api {
             Progress::After { parent } => header.parent_hash == parent,
             Progress::Within { hash, .. } => header.hash() == hash,
         };
-        match continues {
-            true => Ok(header),
-            false => {
-                Err(RpcError::new(REPLACED, "the node rolled back and replaced blocks that it had reported"))
-            }
+        if continues {
+            Ok(header)
+        } else {
+            Err(RpcError::new(REPLACED, "the node rolled back and replaced blocks that it had reported"))
         }
     }
 

@@ -138,18 +138,20 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
     let mut low = first.tx_gas_used().saturating_sub(1);
     let likely = (first.gas().total_gas_spent() + STIPEND) * 64 / 63;
     if likely < high {
-        match succeeds(attempt(sandbox, tx, likely)?.as_ref()) {
-            true => high = likely,
-            false => low = likely,
+        if succeeds(attempt(sandbox, tx, likely)?.as_ref()) {
+            high = likely;
+        } else {
+            low = likely;
         }
     }
     while low + 1 < high && (high - low) as f64 / high as f64 >= ESTIMATE_ERROR {
         // Bias the search towards `low`, because the required gas limit is usually only slightly above the
         // gas used.
         let middle = (low + (high - low) / 2).min(low.saturating_mul(2));
-        match succeeds(attempt(sandbox, tx, middle)?.as_ref()) {
-            true => high = middle,
-            false => low = middle,
+        if succeeds(attempt(sandbox, tx, middle)?.as_ref()) {
+            high = middle;
+        } else {
+            low = middle;
         }
     }
     Ok(high)

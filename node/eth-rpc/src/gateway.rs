@@ -116,9 +116,10 @@ impl Gateway {
         let _slot = self.capacity.enter(cost).await?;
         let (mut reservation, mut room) = (self.capacity.answer_memory(), Ok(()));
         let has_room = |bytes| {
-            room = match bytes > self.config.result_bytes {
-                true => Err(RpcError::too_large()),
-                false => reservation.grow_to(bytes),
+            room = if bytes > self.config.result_bytes {
+                Err(RpcError::too_large())
+            } else {
+                reservation.grow_to(bytes)
             };
             room.is_ok()
         };

@@ -98,10 +98,7 @@ impl Api {
 
     fn expect_state(&self, number: u64) -> Result<(), RpcError> {
         let oldest = self.position()?.oldest;
-        match number < oldest {
-            true => Err(no_state(&self.stored_header(number)?.state_root, oldest)),
-            false => Ok(()),
-        }
+        if number < oldest { Err(no_state(&self.stored_header(number)?.state_root, oldest)) } else { Ok(()) }
     }
 
     /// Returns the engine's stored position.
@@ -187,9 +184,10 @@ impl Api {
     /// prunes old blocks therefore responds with `null` too, unless [`Config::strict_lookups`] is set. A node that
     /// is still fetching history does not, because clients expect it to have those blocks.
     pub(super) fn expect_unknown_tx(&self) -> Result<(), RpcError> {
-        match self.config.history.strict_lookups || self.is_fetching_history()? {
-            true => self.expect_full_index(),
-            false => self.position().map(drop),
+        if self.config.history.strict_lookups || self.is_fetching_history()? {
+            self.expect_full_index()
+        } else {
+            self.position().map(drop)
         }
     }
 

@@ -13,11 +13,10 @@ pub(super) async fn check(State(hosts): State<Arc<[String]>>, request: Request, 
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     // HTTP/2 carries the host in the URI authority instead of a header.
     let host = header.or_else(|| request.uri().authority().map(|authority| authority.as_str()));
-    match host.is_none_or(|host| allows(&hosts, host)) {
-        true => next.run(request).await,
-        false => {
-            (StatusCode::FORBIDDEN, "invalid host specified: eth.hosts does not name it\n").into_response()
-        }
+    if host.is_none_or(|host| allows(&hosts, host)) {
+        next.run(request).await
+    } else {
+        (StatusCode::FORBIDDEN, "invalid host specified: eth.hosts does not name it\n").into_response()
     }
 }
 

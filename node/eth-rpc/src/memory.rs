@@ -94,10 +94,7 @@ impl Reservation {
     ///
     /// Returns an error, and keeps the old size, if the budget or the client's share is exhausted.
     pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<(), RpcError> {
-        match bytes <= self.bytes || self.resize(bytes) {
-            true => Ok(()),
-            false => Err(RpcError::no_memory()),
-        }
+        if bytes <= self.bytes || self.resize(bytes) { Ok(()) } else { Err(RpcError::no_memory()) }
     }
 
     fn resize(&mut self, bytes: usize) -> bool {
@@ -147,9 +144,10 @@ impl Buffer {
     pub(super) fn push(&mut self, more: &[u8]) -> Result<(), RpcError> {
         let needed = self.bytes.len() + more.len();
         if needed > self.bytes.capacity() {
-            let capacity = match needed <= SMALL_BYTES {
-                true => needed.next_power_of_two().max(FIRST_BYTES),
-                false => needed + needed / 4,
+            let capacity = if needed <= SMALL_BYTES {
+                needed.next_power_of_two().max(FIRST_BYTES)
+            } else {
+                needed + needed / 4
             };
             self.reservation.grow_to(capacity)?;
             self.bytes.reserve_exact(capacity - self.bytes.len());

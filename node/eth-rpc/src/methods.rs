@@ -72,9 +72,10 @@ methods! {
 
     // eth: blocks
     Read eth_getBlockByNumber(number: BlockNumberOrTag, full: Option<bool>) -> Box<RawValue> = local(api) {
-        match number.is_pending() {
-            true => api.pending_block(full.unwrap_or(false))?,
-            false => to_raw(&api.block_by(number.into(), full)?)?,
+        if number.is_pending() {
+            api.pending_block(full.unwrap_or(false))?
+        } else {
+            to_raw(&api.block_by(number.into(), full)?)?
         }
     }
     Read eth_getBlockByHash(hash: B256, full: Option<bool>) -> Option<Block> = local(api) {
@@ -87,9 +88,10 @@ methods! {
         api.block(hash.into())?.map(|block| blocks::header(&block))
     }
     Read eth_getBlockTransactionCountByNumber(number: BlockNumberOrTag) -> Option<U64> = local(api) {
-        match number.is_pending() {
-            true => Some(U64::from(api.next_block()?.txs.len())),
-            false => api.block(number.into())?.map(|block| U64::from(block.txs.len())),
+        if number.is_pending() {
+            Some(U64::from(api.next_block()?.txs.len()))
+        } else {
+            api.block(number.into())?.map(|block| U64::from(block.txs.len()))
         }
     }
     Read eth_getBlockTransactionCountByHash(hash: B256) -> Option<U64> = local(api) {

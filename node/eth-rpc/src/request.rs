@@ -49,9 +49,10 @@ pub(super) fn is_free(tx: &TxEnv) -> bool {
 /// Rejects a request that sets a blob fee but has no blobs. `eth_simulateV1` and the tracers skip this check.
 pub(super) fn check_blob_fee(request: &TransactionRequest) -> Result<(), RpcError> {
     let no_blobs = request.blob_versioned_hashes.as_ref().is_none_or(Vec::is_empty);
-    match request.max_fee_per_blob_gas.is_some() && no_blobs {
-        true => Err(RpcError::server("maxFeePerBlobGas specified without blobVersionedHashes")),
-        false => Ok(()),
+    if request.max_fee_per_blob_gas.is_some() && no_blobs {
+        Err(RpcError::server("maxFeePerBlobGas specified without blobVersionedHashes"))
+    } else {
+        Ok(())
     }
 }
 

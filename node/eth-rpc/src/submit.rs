@@ -69,9 +69,10 @@ impl Server {
             let txs: Vec<Result<PendingTx, RpcError>> = raw.into_iter().map(verify).collect();
             Ok((ledger.map(|ledger| unfunded::suspects(&ledger, &txs)).unwrap_or_default(), txs))
         };
-        let verified = match is_inline {
-            true => check().inspect(|_| share.charge(began, began.elapsed())),
-            false => self.capacity().run(Cost::Submit, check).await,
+        let verified = if is_inline {
+            check().inspect(|_| share.charge(began, began.elapsed()))
+        } else {
+            self.capacity().run(Cost::Submit, check).await
         };
         let (suspects, mut txs) = match verified {
             Ok(verified) => verified,

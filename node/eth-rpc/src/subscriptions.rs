@@ -159,9 +159,10 @@ impl Feed {
                     FilterChanges::Transactions(txs) => encode(&txs),
                     hashes => encode(hashes.as_hashes().unwrap_or_default()),
                 };
-                match watch.is_full() {
-                    true => Capacity::run_in(slot(&api.capacity).await, Cost::Notify, encoded).await?,
-                    false => encoded(),
+                if watch.is_full() {
+                    Capacity::run_in(slot(&api.capacity).await, Cost::Notify, encoded).await?
+                } else {
+                    encoded()
                 }
             }
             Source::Syncing(reported) => {

@@ -151,11 +151,12 @@ impl PendingWatch {
             }
         }
         let full = self.full;
-        Ok(move || match full {
-            true => {
+        Ok(move || {
+            if full {
                 FilterChanges::Transactions(txs.iter().map(|tx| blocks::pending((**tx).clone())).collect())
+            } else {
+                FilterChanges::Hashes(txs.iter().map(|tx| *tx.tx_hash()).collect())
             }
-            false => FilterChanges::Hashes(txs.iter().map(|tx| *tx.tx_hash()).collect()),
         })
     }
 

@@ -110,10 +110,13 @@ impl Source {
                 client_config(files)?;
                 Deadline::of_certificates(name, validity::of_file(&files.cert, Some(&files.ca))?)
             }
-            Place::Operators(file) => match file.metadata().is_ok_and(|file| file.len() > 0) {
-                true => Deadline::of_certificates(name, validity::of_file(file, None)?),
-                false => vec![],
-            },
+            Place::Operators(file) => {
+                if file.metadata().is_ok_and(|file| file.len() > 0) {
+                    Deadline::of_certificates(name, validity::of_file(file, None)?)
+                } else {
+                    vec![]
+                }
+            }
             Place::SignerCertificates(signer) => signer.certificates().await?,
             Place::SignerToken(signer) => signer.token(now).await?,
             Place::RecordCredentials(record) => record.credential_deadlines()?,

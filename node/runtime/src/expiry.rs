@@ -60,9 +60,10 @@ impl Trend {
             self.0.push_back((now, left));
         }
         let (since, before) = self.0[0];
-        match left > 0.0 {
-            true => (before > left).then(|| left * (now - since).max(MIN_SPAN) as f64 / (before - left)),
-            false => Some(0.0),
+        if left > 0.0 {
+            (before > left).then(|| left * (now - since).max(MIN_SPAN) as f64 / (before - left))
+        } else {
+            Some(0.0)
         }
     }
 }

@@ -106,10 +106,7 @@ pub fn run(start: Start) -> Result<(), ExitError> {
         Ok(true) => ExitCode::RetryLater,
         Err(error) => error.code,
     });
-    match ended? {
-        true => Err(catch_up::restart()),
-        false => Ok(()),
-    }
+    if ended? { Err(catch_up::restart()) } else { Ok(()) }
 }
 
 /// Installs a panic hook that ends the process. In-memory state cannot be trusted after a panic, so the node
@@ -132,11 +129,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let has_engine = !config.raft.witness;
     let accounts = da::accounts::Metrics::default();
-    let da = match has_engine {
-        true => {
-            Some(Celestia::counted(celestia_config(&config)?, accounts.clone()).map_err(ExitError::config)?)
-        }
-        false => None,
+    let da = if has_engine {
+        Some(Celestia::counted(celestia_config(&config)?, accounts.clone()).map_err(ExitError::config)?)
+    } else {
+        None
     };
     if let Some(da) = &da {
         blob_limit::apply(&mut config, da).await;
@@ -237,9 +233,10 @@ async fn serve(start: Start) -> Result<(), ExitError> {
         node_status: board.clone().recipient(),
         // Readiness compares this time with block times, so it needs the same correction.
         now: Arc::new(move || world.now()),
-        stale_after: Some(match config.node.lazy_mode {
-            true => config.node.lazy_block_interval * 2,
-            false => config.node.block_time * 5,
+        stale_after: Some(if config.node.lazy_mode {
+            config.node.lazy_block_interval * 2
+        } else {
+            config.node.block_time * 5
         }),
     };
     let stop_requested = Arc::new(Notify::new());
@@ -406,13 +403,14 @@ fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
     }
     let room = max_block_bytes.saturating_sub(TX_FRAME);
     let largest = store.queue().load()?.into_iter().map(|(_, tx)| tx.0.len()).max().unwrap_or(0);
-    match largest > room {
-        true => Err(ExitError::config(format!(
+    if largest > room {
+        Err(ExitError::config(format!(
             "the queue has an accepted transaction of {largest} bytes, but block.max_bytes {max_block_bytes} allows only \
              {room}: set block.max_bytes to at least {} until a block includes it",
             largest + TX_FRAME
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -221,8 +221,9 @@ pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {
         return Err(NoProducer::Restores.into());
     }
-    match !belongs && alone && config.files.member_mark().exists() {
-        true => Err(NoProducer::Joins.into()),
-        false => Ok(()),
+    if !belongs && alone && config.files.member_mark().exists() {
+        Err(NoProducer::Joins.into())
+    } else {
+        Ok(())
     }
 }

@@ -379,9 +379,12 @@ fn planned_page(planned: &PlannedChange) -> String {
         return format!("dry run: nothing to change; config version {version}\n");
     }
     let names = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(" ") };
-    let line = |what: &str, before: &[String], after: &[String]| match before == after {
-        true => format!("{what:<9} {}\n", names(before)),
-        false => format!("{what:<9} {}  ->  {}\n", names(before), names(after)),
+    let line = |what: &str, before: &[String], after: &[String]| {
+        if before == after {
+            format!("{what:<9} {}\n", names(before))
+        } else {
+            format!("{what:<9} {}  ->  {}\n", names(before), names(after))
+        }
     };
     let may_fail = after.voters.len().saturating_sub(1) / 2;
     format!(
@@ -420,11 +423,10 @@ async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     if let Ok(Answer::Settings(settings)) = settings {
         status.differences = differences(&settings);
     }
-    match json {
-        true => {
-            print(&(serde_json::to_string_pretty(&status).expect("texts and numbers are valid JSON") + "\n"))
-        }
-        false => print(&show::page(&status)),
+    if json {
+        print(&(serde_json::to_string_pretty(&status).expect("texts and numbers are valid JSON") + "\n"))
+    } else {
+        print(&show::page(&status))
     }
 }
 

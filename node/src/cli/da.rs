@@ -139,10 +139,7 @@ fn describe_namespaces(namespaces: &Namespaces) -> String {
     let Namespaces { header, data, forced } = namespaces;
     let forced =
         forced.as_ref().map(|forced| format!(", forced transactions in {forced:?}")).unwrap_or_default();
-    match header == data {
-        true => format!("{header:?}{forced}"),
-        false => format!("{header:?} and {data:?}{forced}"),
-    }
+    if header == data { format!("{header:?}{forced}") } else { format!("{header:?} and {data:?}{forced}") }
 }
 
 #[cfg(test)]

@@ -72,9 +72,10 @@ fn check_network(id: &str, chain: &str, destination: Option<&str>) -> Result<(),
 
 fn setting(settings: &Settings, key: TypedKey<String>) -> Result<String, ExitError> {
     let text = settings.value(key);
-    match text.is_empty() {
-        true => Err(ExitError::config(format!("{key} is not set: set --{key} to the chain's value"))),
-        false => Ok(text),
+    if text.is_empty() {
+        Err(ExitError::config(format!("{key} is not set: set --{key} to the chain's value")))
+    } else {
+        Ok(text)
     }
 }
 

@@ -208,12 +208,10 @@ pub async fn run(mut command: QueueCommand, home: Option<PathBuf>) -> Result<(),
 }
 
 fn check_sender(sender: Option<&String>, page: &Page) -> Result<(), ExitError> {
-    match sender.is_none() || is_ethereum(&page.engine) {
-        true => Ok(()),
-        false => Err(ExitError::usage(format!(
-            "--sender needs an Ethereum chain, but engine.kind is {}",
-            page.engine
-        ))),
+    if sender.is_none() || is_ethereum(&page.engine) {
+        Ok(())
+    } else {
+        Err(ExitError::usage(format!("--sender needs an Ethereum chain, but engine.kind is {}", page.engine)))
     }
 }
 

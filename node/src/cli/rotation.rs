@@ -90,9 +90,10 @@ pub(super) async fn run(command: RotationCommand) -> Result<(), ExitError> {
     match command {
         RotationCommand::Status { json, member } => {
             let status = survey(&locate(&member)).await?;
-            match json {
-                true => print(&(serde_json::to_string_pretty(&status).map_err(ExitError::other)? + "\n")),
-                false => print(&status.to_string()),
+            if json {
+                print(&(serde_json::to_string_pretty(&status).map_err(ExitError::other)? + "\n"))
+            } else {
+                print(&status.to_string())
             }
         }
         RotationCommand::Rotate(args) if args.check => {

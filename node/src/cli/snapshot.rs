@@ -171,11 +171,13 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     }
     let trusted = place.settings.trusted_proposer()?;
     let store = place.open_store(&genesis)?;
-    let restored =
-        expect_trusted(&store.reader(), trusted, &folder.offer().next.header).and_then(|()| match follows {
-            true => take_with_base(&place, &genesis, &store, &folder),
-            false => take(&place, &genesis, &store, &folder),
-        });
+    let restored = expect_trusted(&store.reader(), trusted, &folder.offer().next.header).and_then(|()| {
+        if follows {
+            take_with_base(&place, &genesis, &store, &folder)
+        } else {
+            take(&place, &genesis, &store, &folder)
+        }
+    });
     store.close();
     let position = restored?;
     print(&format!(
@@ -206,9 +208,10 @@ fn expect_committed(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
         return Err("the snapshot belongs to another chain".to_owned());
     }
     rules::header_of_any_key(genesis, next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
-    match manifest.precedes(&next.header) {
-        true => Ok(()),
-        false => Err("the snapshot's header commits to another state".to_owned()),
+    if manifest.precedes(&next.header) {
+        Ok(())
+    } else {
+        Err("the snapshot's header commits to another state".to_owned())
     }
 }
 

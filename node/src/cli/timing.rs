@@ -75,12 +75,13 @@ pub async fn run(args: TimingArgs) -> Result<(), ExitError> {
         (false, true) => page::text(&members, &proposal, Syntax::Environment),
         (false, false) => page::text(&members, &proposal, Syntax::Yaml),
     })?;
-    match proposal.complete {
-        true => Ok(()),
-        false => Err(ExitError::retry_later(
+    if proposal.complete {
+        Ok(())
+    } else {
+        Err(ExitError::retry_later(
             "not all voters were measured, so the proposed times may be too short: repeat when all are \
              upgraded and connected",
-        )),
+        ))
     }
 }
 

@@ -52,9 +52,10 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
     loop {
         let Some(reason) = obstacle(&args).await? else { break };
         if Instant::now() + POLL_INTERVAL > deadline {
-            let after = match args.timeout.is_zero() {
-                true => String::new(),
-                false => format!(" after {}", humantime::format_duration(args.timeout)),
+            let after = if args.timeout.is_zero() {
+                String::new()
+            } else {
+                format!(" after {}", humantime::format_duration(args.timeout))
             };
             return Err(ExitError::retry_later(format!("not yet{after}: {reason}")));
         }
@@ -74,10 +75,7 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     {
         return Ok(Some(reason));
     }
-    match args.can_stop {
-        true => check(args, Command::CanStop).await,
-        false => Ok(None),
-    }
+    if args.can_stop { check(args, Command::CanStop).await } else { Ok(None) }
 }
 
 /// Checks one condition, and returns the reason if it is unmet. An unreachable node counts as an unmet

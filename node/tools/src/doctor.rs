@@ -72,9 +72,10 @@ pub fn run(args: &DoctorArgs) -> Result<(), ExitError> {
     findings.push(open_files(getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)));
     let report = Report::new(findings, if args.strict { Level::Warning } else { Level::Failure });
     print(&if args.json { report.json() } else { report.text() })?;
-    match report.passed {
-        true => Ok(()),
-        false => Err(ExitError::config(format!("{}: correct the findings above", report.summary()))),
+    if report.passed {
+        Ok(())
+    } else {
+        Err(ExitError::config(format!("{}: correct the findings above", report.summary())))
     }
 }
 

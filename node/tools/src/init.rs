@@ -86,9 +86,10 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     }
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
-    let ring = match config.raft.witness || follows {
-        true => None,
-        false => Some(provide_key(&config, args.insecure_fast_kdf)?),
+    let ring = if config.raft.witness || follows {
+        None
+    } else {
+        Some(provide_key(&config, args.insecure_fast_kdf)?)
     };
     keys::node_key(files)?;
     let genesis = match &ring {

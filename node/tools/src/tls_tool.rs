@@ -66,9 +66,10 @@ pub enum TlsCommand {
 
 fn client_name(name: &str) -> Result<String, &'static str> {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-_.@".contains(letter);
-    match (1..=64).contains(&name.len()) && name.chars().all(is_allowed) {
-        true => Ok(name.to_owned()),
-        false => Err("use 1 to 64 letters, digits, '-', '_', '.' and '@'"),
+    if (1..=64).contains(&name.len()) && name.chars().all(is_allowed) {
+        Ok(name.to_owned())
+    } else {
+        Err("use 1 to 64 letters, digits, '-', '_', '.' and '@'")
     }
 }
 

@@ -364,9 +364,10 @@ impl<N: Net> Transport for Cluster<N> {
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
         let limit = self.limit(class);
         let metrics = self.shared.gate.metrics.clone();
-        let link = match request.len() > limit {
-            true => Err(CallError::TooLarge { bytes: request.len(), limit }),
-            false => self.link(to, class),
+        let link = if request.len() > limit {
+            Err(CallError::TooLarge { bytes: request.len(), limit })
+        } else {
+            self.link(to, class)
         };
         Box::pin(async move {
             let mut dropped = DroppedCallCounter { metrics: metrics.clone(), class, ended: false };

@@ -126,9 +126,10 @@ impl Config {
         let allowed = named("p2p.allowed_peers", &settings.allowed_peers)?;
         // As in ev-node, `allowed_peers` overrides `blocked_peers`. With `disable_connection_gater`, both
         // lists are ignored.
-        let mut blocked: BTreeSet<Peer> = match settings.disable_connection_gater {
-            true => BTreeSet::new(),
-            false => blocked.into_iter().map(|(peer, _)| peer).collect(),
+        let mut blocked: BTreeSet<Peer> = if settings.disable_connection_gater {
+            BTreeSet::new()
+        } else {
+            blocked.into_iter().map(|(peer, _)| peer).collect()
         };
         for (peer, _) in &allowed {
             blocked.remove(peer);

@@ -115,9 +115,10 @@ fn summary(node: &str, report: &Report) -> String {
     let status = cluster_status(node, &report.status);
     let reasons = report.reasons.join("; ").replace('\n', " ");
     if report.status.follow.is_some() {
-        return match report.reasons.is_empty() {
-            true => "follows the chain".to_owned(),
-            false => format!("not ready: {reasons}"),
+        return if report.reasons.is_empty() {
+            "follows the chain".to_owned()
+        } else {
+            format!("not ready: {reasons}")
         };
     }
     let term = status.term.unwrap_or_default();

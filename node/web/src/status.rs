@@ -219,12 +219,7 @@ mod tests {
     impl Actors {
         fn answer<T: 'static>(&self, answer: T) -> ResponseFuture<T> {
             let silent = self.silent;
-            Box::pin(async move {
-                match silent {
-                    true => futures::future::pending().await,
-                    false => answer,
-                }
-            })
+            Box::pin(async move { if silent { futures::future::pending().await } else { answer } })
         }
     }
 

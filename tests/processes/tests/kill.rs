@@ -133,9 +133,10 @@ async fn a_node_killed_at_fail_points_or_random_moments_loses_nothing() {
             if (number + round) % 4 == 0 {
                 let mut node = site.start(&[]);
                 let time = Duration::from_millis(rand::random::<u64>() % 400);
-                match rand::random() {
-                    true => run_for(&site, &mut node, time).await,
-                    false => sleep(time).await,
+                if rand::random() {
+                    run_for(&site, &mut node, time).await;
+                } else {
+                    sleep(time).await;
                 }
                 node.kill().await;
                 random += 1;

@@ -66,9 +66,12 @@ async fn scraped_metrics_are_valid_complete_and_plausible() {
     documented(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs"), &mut names);
     assert!(names.len() > 15, "{names:?}");
     for name in names {
-        let exists = families.iter().any(|family| match name.ends_with('_') {
-            true => family.starts_with(&name),
-            false => *family == name || name.strip_suffix("_total") == Some(family),
+        let exists = families.iter().any(|family| {
+            if name.ends_with('_') {
+                family.starts_with(&name)
+            } else {
+                *family == name || name.strip_suffix("_total") == Some(family)
+            }
         });
         assert!(exists, "the documentation promises {name}");
     }

@@ -377,9 +377,10 @@ fn plant(name: Option<&str>) -> anyhow::Result<()> {
 fn hunt(options: &Mutations) -> anyhow::Result<bool> {
     use baton_messages::mutation::Mutation;
     use sim::mutants;
-    let mutations = match options.names.is_empty() {
-        true => Mutation::ALL.to_vec(),
-        false => options.names.iter().map(|name| mutation(name)).collect::<Result<_, _>>()?,
+    let mutations = if options.names.is_empty() {
+        Mutation::ALL.to_vec()
+    } else {
+        options.names.iter().map(|name| mutation(name)).collect::<Result<_, _>>()?
     };
     if options.short {
         let mut are_found = true;

@@ -120,9 +120,10 @@ impl Cluster {
             is_sequencer_replaced: !host.uses_stored_queue(),
             owed: host.owed(),
             replay_window: host.replay_window(),
-            relays_to: match host.acknowledges_by_quorum() {
-                true => self.hosts.iter().map(Rc::downgrade).collect(),
-                false => Vec::new(),
+            relays_to: if host.acknowledges_by_quorum() {
+                self.hosts.iter().map(Rc::downgrade).collect()
+            } else {
+                Vec::new()
             },
         }
     }

@@ -445,9 +445,10 @@ impl Checks {
                     let notes = &mut self.notes;
                     self.unknown.retain(|(at, under)| {
                         if *at == height {
-                            notes.reached(match *under == term {
-                                true => Situation::UnknownCommitted,
-                                false => Situation::UnknownNever,
+                            notes.reached(if *under == term {
+                                Situation::UnknownCommitted
+                            } else {
+                                Situation::UnknownNever
                             });
                         }
                         *at != height
@@ -556,9 +557,10 @@ impl Checks {
                     self.notes.note(Some(index), || EventKind::SignedAgain { height: height.0 });
                 }
                 Audit::Refused { what, reason, .. } => {
-                    self.notes.reached(match reason.starts_with(STALE_GRANT) {
-                        true => Situation::GuardFenced,
-                        false => Situation::GuardRefused,
+                    self.notes.reached(if reason.starts_with(STALE_GRANT) {
+                        Situation::GuardFenced
+                    } else {
+                        Situation::GuardRefused
                     });
                     self.notes.note(Some(index), || EventKind::Refused {
                         by: "guard".to_owned(),

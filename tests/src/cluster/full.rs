@@ -291,15 +291,14 @@ impl Cluster {
         }
         let executed = full.node().map_or(0, |node| node.metrics.engine.height.get());
         let has_executed = u64::try_from(executed).is_ok_and(|executed| executed >= goal.0);
-        let final_here = match full.light {
+        let final_here = if full.light {
             // A light node cannot confirm that a block's data is on DA. It only has to read DA up to the DA
             // block that contains the header of `goal`.
-            true => {
-                let place = full.machine.ledger.header_places().get(&goal).copied();
-                let follow = full.node().and_then(|node| node.reader().follow());
-                place.is_none_or(|place| follow.is_some_and(|follow| follow.cursor >= place))
-            }
-            false => full.included() >= goal,
+            let place = full.machine.ledger.header_places().get(&goal).copied();
+            let follow = full.node().and_then(|node| node.reader().follow());
+            place.is_none_or(|place| follow.is_some_and(|follow| follow.cursor >= place))
+        } else {
+            full.included() >= goal
         };
         full.tip().height >= goal && (full.light || has_executed) && (!full.sources.da || final_here)
     }

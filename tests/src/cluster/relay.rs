@@ -30,9 +30,10 @@ impl Handler<LeadershipChanged> for Relay {
     type Result = ();
 
     fn handle(&mut self, message: LeadershipChanged, _: &mut Context<Self>) {
-        match self.late {
-            true => self.last = Some(message),
-            false => self.to.do_send(message),
+        if self.late {
+            self.last = Some(message);
+        } else {
+            self.to.do_send(message)
         }
     }
 }

@@ -169,11 +169,10 @@ impl Careless {
         let calling = |to: Address, gas_limit| TxEip1559 { to: to.into(), gas_limit, ..tx.clone() };
         match self.rng.below(14) {
             7.. if wallet.account == ADMIN && HAS_FEES.get() => {
-                let change = match self.rng.percent(70) {
-                    true => Change { min_base_fee: Some(1 + self.rng.below(MAX_TIP)), ..Change::default() },
-                    false => {
-                        Change { gas_limit: Some(20_000_000 * (1 + self.rng.below(3))), ..Change::default() }
-                    }
+                let change = if self.rng.percent(70) {
+                    Change { min_base_fee: Some(1 + self.rng.below(MAX_TIP)), ..Change::default() }
+                } else {
+                    Change { gas_limit: Some(20_000_000 * (1 + self.rng.below(3))), ..Change::default() }
                 };
                 TxEip1559 {
                     input: change.calldata().expect("it has one value"),
@@ -204,9 +203,10 @@ impl Careless {
             input: Vec::new().into(),
             ..old.clone()
         };
-        match self.rng.percent(15) {
-            true => TxEip1559 { gas_limit: 200_000, input: vec![0; OVERSIZED_BYTES].into(), ..tx },
-            false => tx,
+        if self.rng.percent(15) {
+            TxEip1559 { gas_limit: 200_000, input: vec![0; OVERSIZED_BYTES].into(), ..tx }
+        } else {
+            tx
         }
     }
 
@@ -234,13 +234,15 @@ impl Careless {
         for (account, mut tx) in txs {
             self.count += 1;
             // The precompile takes no value.
-            match tx.to == TxKind::Call(PRECOMPILE) {
-                true => tx.gas_limit += self.count,
-                false => tx.value += U256::from(self.count),
+            if tx.to == TxKind::Call(PRECOMPILE) {
+                tx.gas_limit += self.count;
+            } else {
+                tx.value += U256::from(self.count);
             }
-            let raw = match HAS_FEES.get() && self.rng.percent(10) {
-                true => sponsored(&tx, account, self.account()),
-                false => Tx(keys()[account].0.raw(tx.clone()).0),
+            let raw = if HAS_FEES.get() && self.rng.percent(10) {
+                sponsored(&tx, account, self.account())
+            } else {
+                Tx(keys()[account].0.raw(tx.clone()).0)
             };
             raws.push(raw.clone());
             self.sent.push(Sent { account, tx, raw, since });

@@ -154,11 +154,10 @@ impl Driver {
         let usual = shape.weather.weather();
         // With acknowledgements by quorum, the upgrade is the one that activates them.
         let newer_version = if shape.tuning.quorum_nodes == 0 { PAUSE_VERSION } else { SHARED_VERSION };
-        let command_versions: BTreeMap<usize, u8> = match shape.older.is_empty() {
-            true => BTreeMap::new(),
-            false => {
-                (0..16).map(|index| (index, newer_version - u8::from(shape.older.contains(&index)))).collect()
-            }
+        let command_versions: BTreeMap<usize, u8> = if shape.older.is_empty() {
+            BTreeMap::new()
+        } else {
+            (0..16).map(|index| (index, newer_version - u8::from(shape.older.contains(&index)))).collect()
         };
         let p2p = shape.full.filter(|full| full.sources.peers).map(|_| {
             let net = P2pNet::new(history.seed ^ 0x7065_6572_7300);

@@ -225,9 +225,10 @@ impl Driver {
         let (mut past, mut future) = (0, goal.0 + 1);
         while past + 1 < future {
             let middle = past.midpoint(future);
-            match time(middle) <= now {
-                true => past = middle,
-                false => future = middle,
+            if time(middle) <= now {
+                past = middle;
+            } else {
+                future = middle;
             }
         }
         Height(past)
@@ -256,10 +257,8 @@ impl Driver {
     /// header (P5).
     pub(super) fn check_full_recovers(&mut self) {
         let Some(full) = self.cluster.full() else { return };
-        let goal = match full.sources().peers {
-            true => self.cluster.reached_heights().1,
-            false => self.cluster.ledger().tip(),
-        };
+        let goal =
+            if full.sources().peers { self.cluster.reached_heights().1 } else { self.cluster.ledger().tip() };
         self.wait_for_full_node(goal);
         if full.is_light() {
             return;

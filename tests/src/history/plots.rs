@@ -47,9 +47,10 @@ impl Driver {
 /// A member is away, often until the log is compacted. It gets the leadership while it catches up.
 fn absent_heir(heir: Who, rng: &mut SeededRng) -> Plot {
     let away_ms = rng.pick(&[400, 1_500, 3_000]);
-    let absence = match rng.percent(50) {
-        true => What::Crash { node: heir, left: Left::All, down_ms: away_ms },
-        false => What::Partition { away: vec![heir], for_ms: away_ms },
+    let absence = if rng.percent(50) {
+        What::Crash { node: heir, left: Left::All, down_ms: away_ms }
+    } else {
+        What::Partition { away: vec![heir], for_ms: away_ms }
     };
     let mut plot = vec![(0, absence), (away_ms / 2, What::Broadcast { apart_ms: away_ms / 2 })];
     plot.extend([30, 90, 200].map(|after_ms| (away_ms + after_ms, What::Transfer { to: heir })));

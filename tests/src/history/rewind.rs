@@ -42,9 +42,10 @@ impl Driver {
     pub(super) fn plan_rewind(&mut self) {
         if self.cluster.vote_store().is_some() {
             let rng = &mut self.aims.rng;
-            let (in_ms, step) = match rng.percent(50) {
-                true => (rng.below(SPAN_MS / 2), Step::Copy),
-                false => (rng.between(SPAN_MS / 8, SPAN_MS), Step::Record),
+            let (in_ms, step) = if rng.percent(50) {
+                (rng.below(SPAN_MS / 2), Step::Copy)
+            } else {
+                (rng.between(SPAN_MS / 8, SPAN_MS), Step::Record)
             };
             self.schedule(in_ms, Action::Rewind(step));
         }

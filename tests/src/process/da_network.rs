@@ -170,9 +170,10 @@ impl DaNetwork {
     }
 
     pub async fn fund(&self, address: &str, utia: u64) {
-        match self.validators.is_empty() {
-            true => self.get("dev.Fund", json!([address, utia])).await,
-            false => self.get("state.Transfer", json!([address, utia.to_string(), {}])).await,
+        if self.validators.is_empty() {
+            self.get("dev.Fund", json!([address, utia])).await;
+        } else {
+            self.get("state.Transfer", json!([address, utia.to_string(), {}])).await;
         };
     }
 

@@ -244,9 +244,10 @@ pub async fn peer_address(http: &reqwest::Client, rpc: &str) -> String {
     let answer = http.post(url).json(&json!({})).send().await.expect("it answers");
     let info: Value = answer.json().await.expect("the answer is JSON");
     let address = info["netInfo"]["listenAddresses"][0].as_str().expect("it listens");
-    match address.contains("/p2p/") {
-        true => address.to_owned(),
-        false => format!("{address}/p2p/{}", info["netInfo"]["id"].as_str().expect("it has an id")),
+    if address.contains("/p2p/") {
+        address.to_owned()
+    } else {
+        format!("{address}/p2p/{}", info["netInfo"]["id"].as_str().expect("it has an id"))
     }
 }
 

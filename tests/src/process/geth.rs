@@ -139,16 +139,17 @@ impl Geth {
     pub async fn start_with(&mut self, more: &[&str]) {
         assert!(self.child.is_none(), "it runs");
         let path = |name| self.home.join(name).display().to_string();
-        let (mut args, own) = match self.is_ev_reth {
-            true => (
+        let (mut args, own) = if self.is_ev_reth {
+            (
                 vec![
                     "node".to_owned(),
                     format!("--chain={}", path("genesis.json")),
                     format!("--datadir={}", path("data")),
                 ],
                 EV_RETH_FLAGS,
-            ),
-            false => (self.data().to_vec(), GETH_FLAGS),
+            )
+        } else {
+            (self.data().to_vec(), GETH_FLAGS)
         };
         let flags = format!(
             "{own} --nat none --port 0 --ipcdisable --http --http.addr 127.0.0.1 --http.port {0} \

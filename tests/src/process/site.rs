@@ -279,9 +279,10 @@ impl Site {
 
     /// Lets the DA layer grow by a block.
     pub async fn empty_da_block(&self) {
-        match self.is_da_strict {
-            true => self.da_call("header.GetByHeight", serde_json::json!([self.da_height().await + 1])).await,
-            false => self.da_call("blob.Submit", serde_json::json!([[], {}])).await,
+        if self.is_da_strict {
+            self.da_call("header.GetByHeight", serde_json::json!([self.da_height().await + 1])).await;
+        } else {
+            self.da_call("blob.Submit", serde_json::json!([[], {}])).await;
         };
     }
 

@@ -193,9 +193,10 @@ impl Flood {
             input: vec![0; bytes].into(),
             ..TxEip1559::default()
         };
-        let tx = Tx(match self.shape.is_ethereum {
-            true => Key::of(sender as u64).raw(call).0,
-            false => format!("key{sender}={nonce}{}", "x".repeat(bytes)).into(),
+        let tx = Tx(if self.shape.is_ethereum {
+            Key::of(sender as u64).raw(call).0
+        } else {
+            format!("key{sender}={nonce}{}", "x".repeat(bytes)).into()
         });
         self.nonces[sender] += 1;
         self.waiting.insert(tx.hash(), (sender, self.tick, bytes));

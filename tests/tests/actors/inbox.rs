@@ -53,9 +53,10 @@ impl Rig {
             Ok(here.map(|(_, text)| Blob { namespace, data: tx(text).0 }).collect())
         });
         let from = layer.clone();
-        let (head, _) = probe(move |_: &GetDaHead| match from.away.get() {
-            true => Err(DaError::Unavailable("scripted".to_owned())),
-            false => {
+        let (head, _) = probe(move |_: &GetDaHead| {
+            if from.away.get() {
+                Err(DaError::Unavailable("scripted".to_owned()))
+            } else {
                 let made = |age| Timestamp(FrozenClock.now().0 - age * 1_000_000_000);
                 let time = from.age.get().map_or(Timestamp(0), made);
                 Ok(DaHead { height: DaHeight(from.head.get()), time })

@@ -46,9 +46,8 @@ fn a_failed_guard_update_is_retried() {
         stage.grow(5);
         stage.sign(3);
         let first = Cell::new(true);
-        let (noted, alarms) = notary(&stage, move |_| match first.replace(false) {
-            true => Err(SignError::Guard("no space left".to_owned())),
-            false => Ok(()),
+        let (noted, alarms) = notary(&stage, move |_| {
+            if first.replace(false) { Err(SignError::Guard("no space left".to_owned())) } else { Ok(()) }
         });
         pass(5_000).await;
         let asked = noted.take();

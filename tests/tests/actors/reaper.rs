@@ -51,10 +51,8 @@ fn an_empty_pool_submits_nothing_and_a_full_queue_backs_off() {
     sim_run(1, || async {
         let full = Rc::new(Cell::new(false));
         let is_full = full.clone();
-        let (pending, asked) = probe(move |_: &PendingTxs| match is_full.get() {
-            true => Ok(vec![tx("a=1")]),
-            false => Ok(vec![]),
-        });
+        let (pending, asked) =
+            probe(move |_: &PendingTxs| if is_full.get() { Ok(vec![tx("a=1")]) } else { Ok(vec![]) });
         let (submit, submitted) = probe(|_: &SubmitTxs| Err(SubmitError::QueueFull { txs: 1, bytes: 1 }));
         let _reaper = start(pending, submit);
         pass(3_500).await;

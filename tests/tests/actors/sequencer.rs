@@ -607,9 +607,12 @@ fn a_refusal_by_the_leaders_engine_drops_the_tx_on_followers() {
         let (sequencer, sent) = follower(&stage, small(), move |request| {
             asks += 1;
             let refuses = |tx: &Tx| asks > 1 && *tx == super::tx("a=1");
-            let receipt = |tx: &Tx| match refuses(tx) {
-                true => Receipt::Dropped(tx.hash(), "no money".to_owned()),
-                false => Receipt::Queued(tx.hash()),
+            let receipt = |tx: &Tx| {
+                if refuses(tx) {
+                    Receipt::Dropped(tx.hash(), "no money".to_owned())
+                } else {
+                    Receipt::Queued(tx.hash())
+                }
             };
             Ok(request.txs.iter().map(receipt).collect())
         });

@@ -179,9 +179,10 @@ fn e7_evidence_is_kept_when_the_disk_is_full_as_it_is_found() {
         let node = FollowingNode::start(&plan).await.expect("on");
         let (found, once) = (node.metrics.follow.left_out.clone(), AtomicBool::new(true));
         plan.machine.disk.set_hook(Some(Arc::new(move |_| {
-            match found.get() > 0 && once.swap(false, SeqCst) {
-                true => EffectOutcome::Fail(StoreError::Full("no space".to_owned())),
-                false => EffectOutcome::Continue,
+            if found.get() > 0 && once.swap(false, SeqCst) {
+                EffectOutcome::Fail(StoreError::Full("no space".to_owned()))
+            } else {
+                EffectOutcome::Continue
             }
         })));
         node.until("the evidence", |node| node.reader().left_out().is_some()).await;

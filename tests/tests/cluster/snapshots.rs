@@ -220,9 +220,10 @@ fn a_full_node_takes_only_snapshots_of_the_trusted_key() {
             let mut cluster =
                 Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), keys, ..plan() });
             grow(&mut cluster, 40);
-            match trusts_second {
-                true => cluster.add_trusting_full(sources, Height(from)),
-                false => cluster.add_full(sources, false),
+            if trusts_second {
+                cluster.add_trusting_full(sources, Height(from));
+            } else {
+                cluster.add_full(sources, false);
             }
             cluster.start_full();
             cluster

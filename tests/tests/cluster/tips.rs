@@ -70,21 +70,21 @@ fn a_restored_record_does_not_elect_the_machine_that_is_behind() {
                 start(2, seed, ClusterPlan { vote_store: Some(store.clone()), ..ClusterPlan::default() });
             make_blocks(&mut cluster);
             let (leader, backup) = (cluster.wait_for_leader(), store.object().expect("the record exists"));
-            match is_restarted {
-                true => cluster.kill(1 - leader),
-                false => cluster.freeze(1 - leader, true),
+            if is_restarted {
+                cluster.kill(1 - leader);
+            } else {
+                cluster.freeze(1 - leader, true);
             }
             cluster.pass(if is_restarted { 5 * SECOND } else { 35 * SECOND });
             cluster.kill(leader);
             cluster.pass(SECOND);
             store.put(&backup.value);
-            match is_restarted {
-                true => cluster.restart(1 - leader),
-                false => {
-                    // Drop what the leader had sent to the frozen machine.
-                    cluster.break_line(0, 1);
-                    cluster.freeze(1 - leader, false);
-                }
+            if is_restarted {
+                cluster.restart(1 - leader);
+            } else {
+                // Drop what the leader had sent to the frozen machine.
+                cluster.break_line(0, 1);
+                cluster.freeze(1 - leader, false);
             }
             assert_refuses(&mut cluster, 1 - leader, "DA has block");
             cluster.restart(leader);

@@ -82,9 +82,12 @@ impl History {
             }
             3 | 4 => {
                 let failing = if choice == 3 { Effect::BeforeWrite } else { Effect::AfterWrite };
-                disk.set_hook(Some(Arc::new(move |effect: Effect| match effect == failing {
-                    true => EffectOutcome::Fail(StoreError::Io("scripted".into())),
-                    false => EffectOutcome::Continue,
+                disk.set_hook(Some(Arc::new(move |effect: Effect| {
+                    if effect == failing {
+                        EffectOutcome::Fail(StoreError::Io("scripted".into()))
+                    } else {
+                        EffectOutcome::Continue
+                    }
                 })));
                 self.execute(2).unwrap_err();
                 disk.set_hook(None);

@@ -145,17 +145,18 @@ pub(super) fn narrow(file: &File, facts: &Facts) -> bool {
 /// is read-only.
 pub(super) fn remedy(path: &Path, file: &Facts, process: &Process) -> String {
     let (path, user) = (path.display(), process.user);
-    match file.owner == user {
-        _ if file.read_only && file.mode & 0o077 == 0 => {
-            "its mount is read-only: give this user read access in the volume's source (in Kubernetes: `fsGroup` in \
+    if file.read_only && file.mode & 0o077 == 0 {
+        "its mount is read-only: give this user read access in the volume's source (in Kubernetes: `fsGroup` in \
              the pod's securityContext)"
                 .to_owned()
-        }
-        _ if file.read_only => "its mount is read-only: set mode 0400 in the volume's source (in Kubernetes: \
+    } else if file.read_only {
+        "its mount is read-only: set mode 0400 in the volume's source (in Kubernetes: \
                                 `defaultMode: 0400` on the volume, and `fsGroup` in the pod's securityContext)"
-            .to_owned(),
-        true => format!("run: chmod 600 '{path}'"),
-        false => format!("run as root: chown {user} '{path}' && chmod 600 '{path}'"),
+            .to_owned()
+    } else if file.owner == user {
+        format!("run: chmod 600 '{path}'")
+    } else {
+        format!("run as root: chown {user} '{path}' && chmod 600 '{path}'")
     }
 }
 

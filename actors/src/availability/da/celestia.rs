@@ -255,9 +255,8 @@ impl Celestia {
     async fn post(&self, text: Bytes) -> Result<Bytes, DaError> {
         let away = |error: reqwest::Error| DaError::Unavailable(describe(&error.without_url()));
         let sent = self.http.post(self.url.clone()).body(text).send().await;
-        let mut response = sent.map_err(|error| match error.is_connect() {
-            true => DaError::NotSent(describe(&error.without_url())),
-            false => away(error),
+        let mut response = sent.map_err(|error| {
+            if error.is_connect() { DaError::NotSent(describe(&error.without_url())) } else { away(error) }
         })?;
         let status = response.status();
         let mut body = Vec::new();

@@ -203,24 +203,22 @@ impl Posting {
         let before = self.reader.da_height(self.lane, self.done())?;
         let began = tokio::time::Instant::now();
         let mut sent = None;
-        let da_height = match blobs.is_empty() {
-            true => self.reader.da_progress().da_height,
-            false => {
-                let since = self.announce(self.head).await?;
-                sent = Some(Sent { since, first, last: to, blobs: count, bytes });
-                let failed = |error| Failed { error, sent };
-                let submit = SubmitBlobs { grant: self.grant, blobs };
-                fail::fail_point!("da.before_submit");
-                let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
-                let taken =
-                    taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
-                if let (Err(DaError::Rejected(_)), Some(since)) = (&taken, since) {
-                    // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
-                    let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
-                    self.announce(Some(DaHeight(expired))).await.map_err(failed)?;
-                }
-                taken.map_err(|error| failed(Error::Da(error)))?
+        let da_height = if blobs.is_empty() {
+            self.reader.da_progress().da_height
+        } else {
+            let since = self.announce(self.head).await?;
+            sent = Some(Sent { since, first, last: to, blobs: count, bytes });
+            let failed = |error| Failed { error, sent };
+            let submit = SubmitBlobs { grant: self.grant, blobs };
+            fail::fail_point!("da.before_submit");
+            let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
+            let taken = taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
+            if let (Err(DaError::Rejected(_)), Some(since)) = (&taken, since) {
+                // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
+                let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
+                self.announce(Some(DaHeight(expired))).await.map_err(failed)?;
             }
+            taken.map_err(|error| failed(Error::Da(error)))?
         };
         fail::fail_point!("da.after_submit");
         let range = Submitted { lane: self.lane, from, to, da_height };

@@ -7,9 +7,10 @@ use super::denial::Denial;
 
 /// Returns the disk space that the reasons of a status report describe.
 pub(crate) fn disk_space(reasons: &[String]) -> DiskSpace {
-    match reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER)) {
-        true => DiskSpace::Low,
-        false => DiskSpace::Enough,
+    if reasons.iter().any(|reason| reason.contains(LOW_DISK_MARKER)) {
+        DiskSpace::Low
+    } else {
+        DiskSpace::Enough
     }
 }
 

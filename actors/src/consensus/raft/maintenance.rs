@@ -249,17 +249,16 @@ impl Raft {
             .untyped
             .retain(|id, boot| membership.get_node(id).is_some() && *boot == self.shared.reported_boot(*id));
         self.maintenance.pace.retain(|id| membership.get_node(&id).is_some());
-        self.full = match self.shared.any_disk_is_full() {
-            true => {
-                let reachable = super::change::reachable(&self.shared, &view);
-                crate::consensus::members::disk_space::without(
-                    membership,
-                    &self.shared.conditions(),
-                    &reachable,
-                    own,
-                )
-            }
-            false => None,
+        self.full = if self.shared.any_disk_is_full() {
+            let reachable = super::change::reachable(&self.shared, &view);
+            crate::consensus::members::disk_space::without(
+                membership,
+                &self.shared.conditions(),
+                &reachable,
+                own,
+            )
+        } else {
+            None
         };
         self.notify_denial(view.state == ServerState::Leader);
         let is_steady = view.current_leader.is_some_and(|leader| self.shared.is_producing(leader));
@@ -286,9 +285,10 @@ impl Raft {
             let is_typed = self.shared.reader().command_version() >= SHARED_VERSION;
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
             let has_kinds = reasons::needs_types(&condition) && !self.maintenance.untyped.contains_key(&id);
-            let question = match has_kinds {
-                true => question::typed_status(condition.clone()).within(within),
-                false => question::status(reasons::to_old_form(condition.clone()), is_typed).within(within),
+            let question = if has_kinds {
+                question::typed_status(condition.clone()).within(within)
+            } else {
+                question::status(reasons::to_old_form(condition.clone()), is_typed).within(within)
             };
             // No retry is needed, because the next report supersedes this one.
             let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };

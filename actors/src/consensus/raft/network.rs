@@ -97,12 +97,11 @@ baton_ports::debug_with!(Network { own });
 impl Network {
     /// Returns a client whose appends use the transport class `class`.
     fn client(&self, target: MemberId, member: &Member, class: Class) -> MemberClient {
-        let voter: Box<dyn RemoteVoter> = match member.is_record() {
-            true => {
-                let (link, store) = (self.record.clone(), self.calls.store.clone());
-                Box::new(RecordVoter { link, store, identity: member.storage, class })
-            }
-            false => Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class)),
+        let voter: Box<dyn RemoteVoter> = if member.is_record() {
+            let (link, store) = (self.record.clone(), self.calls.store.clone());
+            Box::new(RecordVoter { link, store, identity: member.storage, class })
+        } else {
+            Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class))
         };
         MemberClient { network: self.clone(), target, voter }
     }
@@ -158,9 +157,10 @@ impl MemberClient {
 
     /// Returns an error if this node's actors hang. Such a node must send neither appends nor vote requests.
     fn is_alive(&self) -> Result<(), CallError> {
-        match self.network.pulse.is_missed_for(self.network.heartbeat * HANG_AFTER_BEATS) {
-            true => Err(CallError::Unreachable("the actors of this node hang".to_owned())),
-            false => Ok(()),
+        if self.network.pulse.is_missed_for(self.network.heartbeat * HANG_AFTER_BEATS) {
+            Err(CallError::Unreachable("the actors of this node hang".to_owned()))
+        } else {
+            Ok(())
         }
     }
 

@@ -30,10 +30,11 @@ impl Raft {
     /// Returns the error for a proposal that arrives while the previous one is still in flight.
     fn undecided(&mut self, term: Term) -> ProposeError {
         self.check_lease();
-        match self.lease_held {
-            true => ProposeError::NotLeader { term, reason: "another proposal is in flight".to_owned() },
+        if self.lease_held {
+            ProposeError::NotLeader { term, reason: "another proposal is in flight".to_owned() }
+        } else {
             // The previous proposal is waiting for a quorum or a new leader.
-            false => ProposeError::NoQuorum,
+            ProposeError::NoQuorum
         }
     }
 }

@@ -92,9 +92,12 @@ pub(super) fn refusal(
 }
 
 fn has_other_leader(shared: &ClusterState, view: &View, caller: MemberId) -> bool {
-    view.current_leader.is_some_and(|leader| match leader == shared.id() {
-        true => is_quorum(view, &reachable(shared, view)),
-        false => leader != caller && shared.is_active_leader(leader),
+    view.current_leader.is_some_and(|leader| {
+        if leader == shared.id() {
+            is_quorum(view, &reachable(shared, view))
+        } else {
+            leader != caller && shared.is_active_leader(leader)
+        }
     })
 }
 

@@ -73,9 +73,10 @@ fn voters(shared: &ClusterState, view: &View, heartbeat: Duration) -> Vec<Voter>
     let voter = |(id, member): (MemberId, &Member)| {
         let report = conditions.remove(&id).filter(|(_, age)| *age < heartbeat * tally::MAX_AGE_BEATS);
         let report = report.map(|(condition, _)| condition);
-        let hash = match id == shared.id() {
-            true => shared.cluster_settings.get().map(|own| own.hash),
-            false => report.as_ref().map(|report| report.config),
+        let hash = if id == shared.id() {
+            shared.cluster_settings.get().map(|own| own.hash)
+        } else {
+            report.as_ref().map(|report| report.config)
         };
         Voter { member: member.clone(), report, hash }
     };
@@ -212,9 +213,10 @@ impl Raft {
 async fn fetch(shared: &ClusterState, member: Member) -> Result<ClusterSettings, ChangeError> {
     let name = member.name.clone();
     let refused = |reason: &dyn std::fmt::Display| ChangeError::Refused(format!("{name}: {reason}"));
-    let answer = match MemberId::of(member.storage) == shared.id() {
-        true => Ok(answer(shared)),
-        false => shared.ask(&member, &question::cluster_settings().within(REQUEST_TIMEOUT)).await,
+    let answer = if MemberId::of(member.storage) == shared.id() {
+        Ok(answer(shared))
+    } else {
+        shared.ask(&member, &question::cluster_settings().within(REQUEST_TIMEOUT)).await
     };
     match answer.map_err(|error| refused(&error))? {
         Some(settings) if settings.is_bounded() => Ok(settings),

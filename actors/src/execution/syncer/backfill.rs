@@ -237,15 +237,12 @@ impl Syncer {
                 let pause = pause.min(config.longest_pause);
                 // Do not warn about the first failures. Their cause may be harmless, such as a member that is
                 // shutting down.
-                match self.fill.failures < FAILURES_UNTIL_WARNING
+                if self.fill.failures < FAILURES_UNTIL_WARNING
                     || !self.fill.throttle.should_log(&error.to_string())
                 {
-                    true => {
-                        debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")
-                    }
-                    false => {
-                        warn!(%error, failures = self.fill.failures, "failed to fetch old blocks: retrying")
-                    }
+                    debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")
+                } else {
+                    warn!(%error, failures = self.fill.failures, "failed to fetch old blocks: retrying")
                 }
                 self.fill.busy = true;
                 ctx.run_later(pause, |this, ctx| {

@@ -180,9 +180,10 @@ impl Following {
         let writer = store.writer(Box::new(|_| {}));
         let reader = store.reader();
         let from = reader.genesis().da_start_height;
-        let record = match config.headers_only {
-            true => writer.begin_follow_headers(from).await?,
-            false => writer.begin_follow(from).await?,
+        let record = if config.headers_only {
+            writer.begin_follow_headers(from).await?
+        } else {
+            writer.begin_follow(from).await?
         };
         let forked_at = reader.evidence().iter().map(|evidence| evidence.height).min();
         let now = Instant::now();

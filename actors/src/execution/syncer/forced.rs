@@ -221,10 +221,7 @@ impl Check {
 
     /// Returns the highest block, at most `up_to`, that may become final.
     pub(super) fn up_to(&mut self, inclusion: &Inclusion, included: Height, up_to: Height) -> Height {
-        match self.left_out {
-            true => up_to.min(included),
-            false => self.progress.up_to(inclusion, included, up_to),
-        }
+        if self.left_out { up_to.min(included) } else { self.progress.up_to(inclusion, included, up_to) }
     }
 }
 
@@ -300,9 +297,10 @@ impl EpochCheck {
         let PendingCheck { epoch, da, .. } = self.wanted;
         let size = self.epochs.size().max(1);
         let until = epoch.end.0.saturating_add(grace(bytes, size).saturating_mul(size));
-        Ok(match until >= da.0 {
-            true => Judgement::Later(DaHeight(until)),
-            false => Judgement::LeftOut(missing.into_iter().collect()),
+        Ok(if until >= da.0 {
+            Judgement::Later(DaHeight(until))
+        } else {
+            Judgement::LeftOut(missing.into_iter().collect())
         })
     }
 
@@ -434,13 +432,10 @@ impl Syncer {
                 return self.end_left_out(wanted, missing, ctx);
             }
             Err(error) => {
-                match check.throttle.should_log(&error.to_string()) {
-                    true => {
-                        warn!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion: retrying")
-                    }
-                    false => {
-                        debug!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion yet")
-                    }
+                if check.throttle.should_log(&error.to_string()) {
+                    warn!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion: retrying")
+                } else {
+                    debug!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion yet")
                 }
                 ctx.run_later(self.config.retry_after, Self::begin_judging);
                 return;

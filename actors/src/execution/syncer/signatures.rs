@@ -55,9 +55,10 @@ fn passed_over(reader: &Reader, repaired: Option<Height>) -> Result<Option<(Heig
 
 /// Returns the public key of a header's proposer, if this member knows it.
 fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer> {
-    match source.signer.address == header.proposer_address {
-        true => Some(source.signer.clone()),
-        false => reader.signer_of(&header.proposer_address),
+    if source.signer.address == header.proposer_address {
+        Some(source.signer.clone())
+    } else {
+        reader.signer_of(&header.proposer_address)
     }
 }
 

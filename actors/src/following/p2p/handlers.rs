@@ -69,10 +69,7 @@ impl P2p {
         {
             debug!(%error, "cannot gossip the newest blocks again");
         }
-        let result = match has_subscriber {
-            true => self.publish(Announcer::block(signed, block)),
-            false => Ok(()),
-        };
+        let result = if has_subscriber { self.publish(Announcer::block(signed, block)) } else { Ok(()) };
         if result.is_ok() {
             debug!(%height, "gossiped a block");
             self.metrics.published.inc();
@@ -95,9 +92,10 @@ impl Handler<PublishTail> for P2p {
 
     fn handle(&mut self, message: PublishTail, _: &mut Context<Self>) -> Self::Result {
         self.check(message.grant)?;
-        match self.peers.has_subscriber() && self.announcer.is_tail_due(message.grant) {
-            true => self.publish_tail(None),
-            false => Ok(()),
+        if self.peers.has_subscriber() && self.announcer.is_tail_due(message.grant) {
+            self.publish_tail(None)
+        } else {
+            Ok(())
         }
     }
 }

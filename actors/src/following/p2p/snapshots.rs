@@ -223,12 +223,11 @@ fn read_chunk(snapshots: &Snapshots, height: Height, index: u32, hash: Hash) -> 
 
 /// Replaces a reply that exceeds the protocol's size limit.
 fn within_limit(request: SnapshotRequest, answer: SnapshotAnswer) -> SnapshotAnswer {
-    match bytes_of(&answer) > MAX_SNAPSHOT_ANSWER - 1024 {
-        false => answer,
-        true => {
-            warn!(?request, "cannot send part of a snapshot: it is too large");
-            SnapshotAnswer::Chunk(None)
-        }
+    if bytes_of(&answer) > MAX_SNAPSHOT_ANSWER - 1024 {
+        warn!(?request, "cannot send part of a snapshot: it is too large");
+        SnapshotAnswer::Chunk(None)
+    } else {
+        answer
     }
 }
 
@@ -238,9 +237,10 @@ fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
         return Err("a snapshot of another chain".to_owned());
     }
     rules::header_of_any_key(genesis, &offer.next, Timestamp(u64::MAX)).map_err(|wrong| wrong.to_string())?;
-    match offer.manifest.precedes(&offer.next.header) {
-        true => Ok(()),
-        false => Err("a snapshot whose state root differs from its header's".to_owned()),
+    if offer.manifest.precedes(&offer.next.header) {
+        Ok(())
+    } else {
+        Err("a snapshot whose state root differs from its header's".to_owned())
     }
 }
 

@@ -35,18 +35,20 @@ impl Supervisor {
     fn cause(&self, message: &LeadershipChanged) -> Cause {
         let (now, within) = (self.now(), self.config.times.election_max);
         let Some((term, before)) = self.timeline.known() else { return Cause::Start };
-        let is_silent = match before == self.sources.member {
-            true => self.silence.is_on(),
-            false => self.peers.recent(before, now, within).is_some_and(|report| report.silent),
+        let is_silent = if before == self.sources.member {
+            self.silence.is_on()
+        } else {
+            self.peers.recent(before, now, within).is_some_and(|report| report.silent)
         };
         let is_learner = self.peers.own().is_some() && !self.peers.is_voter();
-        match message.handed_over {
-            true => Cause::HandOff,
-            false if is_silent => Cause::Silent,
-            false if is_learner && self.peers.has_stopped_producing(before, term, now, within) => {
-                Cause::HandOff
-            }
-            false => Cause::Lost,
+        if message.handed_over {
+            Cause::HandOff
+        } else if is_silent {
+            Cause::Silent
+        } else if is_learner && self.peers.has_stopped_producing(before, term, now, within) {
+            Cause::HandOff
+        } else {
+            Cause::Lost
         }
     }
 
@@ -58,9 +60,10 @@ impl Supervisor {
         if self.logged_leader.replace((message.term, leader)) == Some((message.term, leader)) {
             return;
         }
-        match leader == self.sources.member {
-            true => info!(term = message.term.0, "this node leads"),
-            false => info!(term = message.term.0, "{} leads", self.peers.name(leader)),
+        if leader == self.sources.member {
+            info!(term = message.term.0, "this node leads")
+        } else {
+            info!(term = message.term.0, "{} leads", self.peers.name(leader))
         }
     }
 
@@ -277,10 +280,11 @@ impl Handler<MembersChanged> for Supervisor {
             names.join(" ")
         };
         let (voters, learners) = (names(&message.voters), names(&message.learners));
-        match message.joint {
+        if message.joint {
             // A joint configuration is temporary, so log it at debug level only.
-            true => debug!(version = message.version.0, voters, learners, "membership change in progress"),
-            false => info!(version = message.version.0, voters, learners, "membership"),
+            debug!(version = message.version.0, voters, learners, "membership change in progress");
+        } else {
+            info!(version = message.version.0, voters, learners, "membership");
         }
         self.roster.members_changed(&message);
         self.peers.changed(message);

@@ -80,10 +80,8 @@ impl Supervisor {
         let term = self.may_hand_over()?;
         let (now, times) = (self.now(), self.config.times);
         let to = self.choose_target(to, why)?;
-        let within = match self.storage.is_in_trouble() {
-            true => times.election_max * 2,
-            false => self.config.hand_over_within,
-        };
+        let within =
+            if self.storage.is_in_trouble() { times.election_max * 2 } else { self.config.hand_over_within };
         let name = self.peers.name(to);
         match why {
             Why::Unfit | Why::Da => {
@@ -144,13 +142,12 @@ impl Supervisor {
                 return;
             }
             this.finishing = Some(Some(finished));
-            match this.running.is_empty() {
+            if this.running.is_empty() {
                 // The producers have already been stopped for another reason.
-                true => this.end_close(ctx),
-                false => {
-                    this.plan.producers_stopping();
-                    this.begin_stop(&reason, ctx);
-                }
+                this.end_close(ctx)
+            } else {
+                this.plan.producers_stopping();
+                this.begin_stop(&reason, ctx);
             }
         }));
     }
@@ -314,13 +311,12 @@ impl Supervisor {
             tip: self.position().tip,
         };
         let Some(enabled) = self.silence.look(now, scene) else { return };
-        match enabled {
-            true => info!("resuming heartbeats"),
-            false => {
-                let reasons = self.plan.reasons().join("; ");
-                warn!(%reasons, "this leader produces no blocks: pausing heartbeats so that another member is elected");
-                self.metrics.abdicates(self.kinds());
-            }
+        if enabled {
+            info!("resuming heartbeats");
+        } else {
+            let reasons = self.plan.reasons().join("; ");
+            warn!(%reasons, "this leader produces no blocks: pausing heartbeats so that another member is elected");
+            self.metrics.abdicates(self.kinds());
         }
         self.metrics.silent.set(i64::from(!enabled));
         self.links.cluster.heartbeats.do_send(Heartbeats { enabled });

@@ -213,11 +213,10 @@ impl Supervisor {
             pace.watch.record(Step::Disk, stats.last_fsync);
         }
         let is_due = self.due && self.plan.pause().is_none();
-        match leads {
-            true => {
-                pace.watch.produced(self.plan.tip(), if is_due { now - ticked_at } else { Duration::ZERO })
-            }
-            false => pace.watch.tips.clear(),
+        if leads {
+            pace.watch.produced(self.plan.tip(), if is_due { now - ticked_at } else { Duration::ZERO })
+        } else {
+            pace.watch.tips.clear();
         }
         if now < pace.next_round {
             return;

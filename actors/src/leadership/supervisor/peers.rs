@@ -146,9 +146,10 @@ impl Peers {
         // Forget any grant that the member held before it restarted. An old grant makes
         // `has_stopped_producing` mistake the restart for a hand-off.
         let before = before.filter(|report| report.condition.boot == condition.boot);
-        let granted_in = match condition.producing {
-            true => Some(condition.term),
-            false => before.and_then(|report| report.granted_in),
+        let granted_in = if condition.producing {
+            Some(condition.term)
+        } else {
+            before.and_then(|report| report.granted_in)
         };
         self.reports.insert(id, StatusReport { condition, at: now, granted_in });
     }
@@ -249,9 +250,12 @@ impl Peers {
     /// Counts the settings hashes of the voters with an engine. `own` is this node's hash.
     #[must_use]
     pub fn tally(&self, own: Hash, now: Moment, within: Duration) -> Tally {
-        let hash = |(id, _): (&MemberId, &Member)| match *id == self.own {
-            true => Some(own),
-            false => self.recent(*id, now, within).map(|report| report.config),
+        let hash = |(id, _): (&MemberId, &Member)| {
+            if *id == self.own {
+                Some(own)
+            } else {
+                self.recent(*id, now, within).map(|report| report.config)
+            }
         };
         Tally(self.voters.iter().filter(|(_, member)| !member.witness).map(hash).collect())
     }

@@ -306,9 +306,10 @@ impl Plan {
 
     /// Replaces the reasons of one kind.
     pub(super) fn found(&mut self, kind: Kind, texts: Vec<String>) -> Vec<Action> {
-        match texts.is_empty() {
-            false => self.troubles.insert(kind, texts),
-            true => self.troubles.remove(&kind),
+        if texts.is_empty() {
+            self.troubles.remove(&kind);
+        } else {
+            self.troubles.insert(kind, texts);
         };
         self.decide()
     }
@@ -347,10 +348,7 @@ impl Plan {
 
     fn decide(&mut self) -> Vec<Action> {
         self.lagging = self.executed.is_some()
-            && match self.lagging {
-                true => self.backlog() > 0,
-                false => self.backlog() > BACKLOG_TO_STOP,
-            };
+            && if self.lagging { self.backlog() > 0 } else { self.backlog() > BACKLOG_TO_STOP };
         match self.grant {
             Some(grant) => match self.objection(grant) {
                 Some(reason) => {

@@ -264,10 +264,12 @@ impl HeartbeatPause {
         self.missing = misses.then(|| self.missing.unwrap_or(now));
         let lasts = |since: Moment, turns: u32| now.saturating_sub(since) >= self.longest * turns;
         let period_elapsed = self.since.is_none_or(|since| lasts(since, 1));
-        let on = match self.on {
-            true => (in_trouble || misses) && !period_elapsed,
-            false if in_trouble => period_elapsed && scene.transfer_is_vain && scene.others_can,
-            false => self.missing.max(self.since).is_some_and(|since| misses && lasts(since, wait_factor)),
+        let on = if self.on {
+            (in_trouble || misses) && !period_elapsed
+        } else if in_trouble {
+            period_elapsed && scene.transfer_is_vain && scene.others_can
+        } else {
+            self.missing.max(self.since).is_some_and(|since| misses && lasts(since, wait_factor))
         };
         if self.on == on {
             return None;

@@ -49,11 +49,13 @@ impl Inquiry {
         // A development server has no network to lag behind, and may make a block only for a submission.
         let is_current = self.freshness.is_current(block, now, is_network.then_some(asked));
         let finding = match search.finding {
-            Finding::Clear | Finding::Pruned if !is_current => match now.distance(block.time) <= MAX_HEAD_AGE
-            {
-                true => Finding::Early,
-                false => Finding::Unknown(format!("the DA node's newest block is of {}", block.time)),
-            },
+            Finding::Clear | Finding::Pruned if !is_current => {
+                if now.distance(block.time) <= MAX_HEAD_AGE {
+                    Finding::Early
+                } else {
+                    Finding::Unknown(format!("the DA node's newest block is of {}", block.time))
+                }
+            }
             finding => finding,
         };
         self.progress_at = match search.reach {

@@ -172,16 +172,24 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     let is_patient = facts.waited < PATIENCE;
     let is_open =
         *peers == Finding::Pending || survey.is_none_or(|survey| survey.is_record_unread && is_patient);
-    let unconfirmed = |doubt| match waits_for_da {
-        true if *shared == Finding::Clear && !is_open && !planted(Mutation::BlindAbstains) => {
+    let unconfirmed = |doubt| {
+        if waits_for_da {
+            if *shared == Finding::Clear && !is_open && !planted(Mutation::BlindAbstains) {
+                Err(Doubt::Electing)
+            } else {
+                Err(doubt)
+            }
+        } else if facts.is_trying {
+            Ok(None)
+        } else if is_searching || *shared == Finding::Pending {
+            Err(Doubt::Looking)
+        } else if end > Height(0) && survey.is_some_and(|survey| survey.is_isolated) {
+            Err(Doubt::Isolated)
+        } else if facts.with_voters.is_none() {
             Err(Doubt::Electing)
+        } else {
+            Ok(None)
         }
-        true => Err(doubt),
-        false if facts.is_trying => Ok(None),
-        false if is_searching || *shared == Finding::Pending => Err(Doubt::Looking),
-        false if end > Height(0) && survey.is_some_and(|survey| survey.is_isolated) => Err(Doubt::Isolated),
-        false if facts.with_voters.is_none() => Err(Doubt::Electing),
-        false => Ok(None),
     };
     match da {
         _ if is_open && is_patient => Err(Doubt::Looking),

@@ -44,10 +44,11 @@ impl Budget {
         } else if self.backoff_rounds > 0 {
             self.backoff_rounds -= 1;
         } else {
-            let fitting = match took < self.get() {
+            let fitting = if took < self.get() {
                 // The budget was not used up, so the round does not show that a full block would fit.
-                true => self.share.midpoint(Self::MIN_SHARE),
-                false => self.share * TARGET_SHARE / took.div_duration_f64(self.block_time),
+                self.share.midpoint(Self::MIN_SHARE)
+            } else {
+                self.share * TARGET_SHARE / took.div_duration_f64(self.block_time)
             };
             let fitting = fitting.clamp(Self::MIN_SHARE, Self::MAX_SHARE);
             self.share = fitting.min(self.share.midpoint(fitting));

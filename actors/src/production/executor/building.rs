@@ -59,10 +59,8 @@ impl BlockBuilder {
     /// needed.
     pub(super) async fn next_block(self) -> Result<Option<Proposal>, Error> {
         let tip = self.reader.tip();
-        let parent = match tip.height < self.reader.initial_height() {
-            true => None,
-            false => self.reader.block(tip.height)?,
-        };
+        let parent =
+            if tip.height < self.reader.initial_height() { None } else { self.reader.block(tip.height)? };
         let height = parent.as_ref().map_or(self.reader.initial_height(), |parent| parent.height().next());
         let root = self.root_before(height).await?;
         let proposer = self.proposer_after(parent.as_deref()).await?;

@@ -324,9 +324,10 @@ impl Executor {
 
     /// Schedules a retry after a signing failure. The signer counts as busy until then.
     fn end_unsigned(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
-        match self.signing_log.should_log(reason) {
-            true => warn!(reason, height = block.height().0, "not signed"),
-            false => debug!(reason, height = block.height().0, "not signed"),
+        if self.signing_log.should_log(reason) {
+            warn!(reason, height = block.height().0, "not signed");
+        } else {
+            debug!(reason, height = block.height().0, "not signed");
         }
         self.signatures.error = Some(reason.to_owned());
         self.signatures.signer = SignerState::Busy;

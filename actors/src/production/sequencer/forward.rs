@@ -345,9 +345,10 @@ mod tests {
             now += Duration::from_millis(300);
             let batch = sent(forwarder.next(now, &queue));
             assert_eq!(texts(&batch).concat(), wanted);
-            match fits {
-                true => assert!(forwarder.taken_over(&batch, now, false)),
-                false => assert!(forwarder.failed(&batch, &ForwardError::Full, now, 1.0)),
+            if fits {
+                assert!(forwarder.taken_over(&batch, now, false))
+            } else {
+                assert!(forwarder.failed(&batch, &ForwardError::Full, now, 1.0))
             }
         }
         assert_eq!(forwarder.taken(), 4);

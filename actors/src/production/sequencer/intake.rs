@@ -169,9 +169,10 @@ impl Sequencer {
         // retry. `examine` reports `TooOld` instead.
         let is_too_old = since.is_some_and(|since| self.is_too_old(since));
         let has_no_room = || !is_too_old && !self.has_room(1, 0) && txs.iter().any(is_new);
-        match self.incoming_posts >= self.config.max_waiting || has_no_room() {
-            true => Err(self.full()),
-            false => Ok(()),
+        if self.incoming_posts >= self.config.max_waiting || has_no_room() {
+            Err(self.full())
+        } else {
+            Ok(())
         }
     }
 

@@ -84,9 +84,10 @@ impl Task {
         let Some((profile, file)) = (self.setup.profile)().ok().filter(|(own, _)| is_named(own.as_bytes()))
         else {
             // During a change of the rules, this member cannot replace the cluster's files.
-            return match is_named(&self.setup.archive.get(PROFILE, MAX_TEXT_BYTES).await?) {
-                true => Ok(true),
-                false => Err(archive::Error::damaged(PROFILE, "the head names another hash").into()),
+            return if is_named(&self.setup.archive.get(PROFILE, MAX_TEXT_BYTES).await?) {
+                Ok(true)
+            } else {
+                Err(archive::Error::damaged(PROFILE, "the head names another hash").into())
             };
         };
         let file = file.filter(|file| file.len() <= max_bytes && !planted(Mutation::GenesisUnchecked));

@@ -59,9 +59,10 @@ impl Task {
         (head.sealed, head.last) = (open.first().previous(), last);
         head.proposer = hex::encode(newest.signed.header.proposer_address);
         for point in [upload.point.take(), point].into_iter().flatten() {
-            match point.height <= last {
-                true => upload.head.point = point,
-                false => _ = upload.point.get_or_insert(point),
+            if point.height <= last {
+                upload.head.point = point;
+            } else {
+                _ = upload.point.get_or_insert(point);
             }
         }
         let head = &mut upload.head;

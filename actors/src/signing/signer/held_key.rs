@@ -34,9 +34,10 @@ impl HeldKey {
         let (signing, verifier) = (self.key.begin_sign(payload.clone(), urgency), self.verifier.clone());
         Box::pin(async move {
             let signature = signing.await?;
-            match verifier.verifies(&payload, &signature) {
-                true => Ok(signature),
-                false => Err(KeyFailure("the new signature does not verify".into())),
+            if verifier.verifies(&payload, &signature) {
+                Ok(signature)
+            } else {
+                Err(KeyFailure("the new signature does not verify".into()))
             }
         })
     }

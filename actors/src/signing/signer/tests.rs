@@ -759,10 +759,7 @@ impl GuardStore for Broken {
     }
 
     fn write(&mut self, slot: usize, bytes: &[u8]) -> Result<(), GuardIo> {
-        match self.writes {
-            true => self.guard.write(slot, bytes),
-            false => Err(GuardIo("input/output error".into())),
-        }
+        if self.writes { self.guard.write(slot, bytes) } else { Err(GuardIo("input/output error".into())) }
     }
 
     fn sync(&mut self) -> Result<(), GuardIo> {

@@ -30,10 +30,12 @@ pub struct Printer<W: Write = Stdout> {
 impl Printer {
     /// Creates a printer for stdout.
     pub fn new(json: bool) -> Self {
-        let style = match json {
-            true => Style::Json,
-            false if stdout().is_terminal() => Style::Terminal,
-            false => Style::Text,
+        let style = if json {
+            Style::Json
+        } else if stdout().is_terminal() {
+            Style::Terminal
+        } else {
+            Style::Text
         };
         Self::to(stdout(), style)
     }

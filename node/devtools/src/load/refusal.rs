@@ -30,9 +30,10 @@ pub(super) fn verdict(message: &str, is_retry: bool) -> Verdict {
         return Verdict::Accepted;
     }
     // The balance that pending transfers reserve is mostly released when they are mined.
-    match LASTING.iter().any(|part| message.contains(part)) && !message.contains("queued cost") {
-        true => Verdict::Lasting,
-        false => Verdict::Temporary,
+    if LASTING.iter().any(|part| message.contains(part)) && !message.contains("queued cost") {
+        Verdict::Lasting
+    } else {
+        Verdict::Temporary
     }
 }
 

@@ -73,9 +73,10 @@ impl Api {
                         timeout(RECHECK_INTERVAL, head.changed()).await.ok();
                     }
                     Err(error) => {
-                        match failures == FAILURES_BEFORE_WARNING {
-                            true => warn!(%error, "cannot update the address index: retrying"),
-                            false => debug!(%error, failures, "failed to update the address index"),
+                        if failures == FAILURES_BEFORE_WARNING {
+                            warn!(%error, "cannot update the address index: retrying");
+                        } else {
+                            debug!(%error, failures, "failed to update the address index");
                         }
                         sleep(RECHECK_INTERVAL).await;
                     }
@@ -130,13 +131,12 @@ impl Api {
         let Some(top) = Undo::find(self.backend.as_ref(), old.first..=old.last, Direction::Reverse)? else {
             return self.restart_index(Some(old), batch);
         };
-        let (last, last_hash) = match self.is_canonical(&top.hash)? {
-            true => (top.number, top.hash),
-            false => {
-                let below = top.number - 1;
-                top.apply(batch);
-                (below, B256::ZERO)
-            }
+        let (last, last_hash) = if self.is_canonical(&top.hash)? {
+            (top.number, top.hash)
+        } else {
+            let below = top.number - 1;
+            top.apply(batch);
+            (below, B256::ZERO)
         };
         let calls_from = old.calls_from.min(last + 1);
         Ok(Coverage { calls_from, last, last_hash, revision: old.revision + 1, ..old })

@@ -86,9 +86,10 @@ impl Api {
         }
         while before + 1 < since {
             let middle = before.midpoint(since);
-            match holds_after(middle)? {
-                true => since = middle,
-                false => before = middle,
+            if holds_after(middle)? {
+                since = middle;
+            } else {
+                before = middle;
             }
         }
         self.stored_block(since).map(Some)

@@ -108,10 +108,7 @@ impl Json {
 
 impl io::Write for Json {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self.append(bytes) {
-            true => Ok(bytes.len()),
-            false => Err(io::ErrorKind::OutOfMemory.into()),
-        }
+        if self.append(bytes) { Ok(bytes.len()) } else { Err(io::ErrorKind::OutOfMemory.into()) }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -71,9 +71,10 @@ impl<I> Metered<I> {
         if outcome.result.result == InstructionResult::PrecompileOOG {
             self.budget.time_out();
         }
-        match outcome.result.result.is_ok_or_revert() {
-            true => gas.set_spent(outcome.result.gas.total_gas_spent()),
-            false => gas.spend_all(),
+        if outcome.result.result.is_ok_or_revert() {
+            gas.set_spent(outcome.result.gas.total_gas_spent());
+        } else {
+            gas.spend_all();
         }
         outcome.result.gas = gas;
     }

@@ -123,11 +123,10 @@ impl Api {
     pub(crate) fn pending_block(&self, full: bool) -> Answer {
         let block = self.next_block()?;
         let record = self.pending_record(&block)?;
-        let transactions = match full {
-            false => BlockTransactions::Hashes(record.txs.clone()),
-            true => {
-                BlockTransactions::Full((0..).map_while(|index| block.transaction(record, index)).collect())
-            }
+        let transactions = if full {
+            BlockTransactions::Full((0..).map_while(|index| block.transaction(record, index)).collect())
+        } else {
+            BlockTransactions::Hashes(record.txs.clone())
         };
         let header = Sealed::new_unchecked(record.header.clone(), record.hash);
         let header = alloy_rpc_types_eth::Header::from_consensus(header, None, Some(U256::from(record.size)));

@@ -116,9 +116,10 @@ impl Simulation<'_> {
             // nonce, whereas `revm` would report the fees.
             if self.validates && nonce != next {
                 let (tx, state) = (nonce, next);
-                return Err(refuse(EVMError::Transaction(match nonce < next {
-                    true => InvalidTransaction::NonceTooLow { tx, state },
-                    false => InvalidTransaction::NonceTooHigh { tx, state },
+                return Err(refuse(EVMError::Transaction(if nonce < next {
+                    InvalidTransaction::NonceTooLow { tx, state }
+                } else {
+                    InvalidTransaction::NonceTooHigh { tx, state }
                 })));
             }
             let ran = executor.evm.transact_raw(tx.clone().into()).map_err(refuse)?;
@@ -170,9 +171,10 @@ impl Simulation<'_> {
         let (chain, parent, overrides) = (self.chain, &self.parent, &planned.overrides);
         // Block 0 and the blocks before an activation can have another recipient than their child.
         let has_rule = chain.fee_rules_at(parent.number + 1).is_some_and(|rules| rules.has_recipient());
-        let recipient = match has_rule || parent.beneficiary == chain.fee_recipient() {
-            true => chain.next_fee_recipient(parent),
-            false => parent.beneficiary,
+        let recipient = if has_rule || parent.beneficiary == chain.fee_recipient() {
+            chain.next_fee_recipient(parent)
+        } else {
+            parent.beneficiary
         };
         let attributes = NextEvmEnvAttributes {
             timestamp: planned.time,
@@ -230,9 +232,10 @@ impl Simulation<'_> {
             timestamp,
             mix_hash: block.prevrandao.unwrap_or_default(),
             base_fee_per_gas: Some(block.basefee),
-            withdrawals_root: Some(match withdrawals.is_empty() {
-                true => EMPTY_WITHDRAWALS,
-                false => calculate_withdrawals_root(withdrawals),
+            withdrawals_root: Some(if withdrawals.is_empty() {
+                EMPTY_WITHDRAWALS
+            } else {
+                calculate_withdrawals_root(withdrawals)
             }),
             blob_gas_used: Some(ended.blob_gas_used),
             excess_blob_gas: Some(block.blob_excess_gas_and_price.map_or(0, |blobs| blobs.excess_blob_gas)),
@@ -281,19 +284,18 @@ fn rpc_block(
     let size = size(&header, &withdrawals, &done);
     let mut header = alloy_rpc_types_eth::Header::new(header);
     (header.hash, header.size) = (hash, Some(alloy_primitives::U256::from(size)));
-    let transactions = match full_txs {
-        false => BlockTransactions::Hashes(done.iter().map(|call| *call.tx.tx.tx_hash()).collect()),
-        true => {
-            let txs = done.iter().enumerate().map(|(index, call)| Transaction {
-                effective_gas_price: Some(call.tx.tx.effective_gas_price(header.base_fee_per_gas)),
-                inner: Recovered::new_unchecked(call.tx.tx.clone(), call.sender),
-                block_hash: Some(hash),
-                block_number: Some(header.number),
-                transaction_index: Some(index as u64),
-                block_timestamp: Some(header.timestamp),
-            });
-            BlockTransactions::Full(txs.collect())
-        }
+    let transactions = if full_txs {
+        let txs = done.iter().enumerate().map(|(index, call)| Transaction {
+            effective_gas_price: Some(call.tx.tx.effective_gas_price(header.base_fee_per_gas)),
+            inner: Recovered::new_unchecked(call.tx.tx.clone(), call.sender),
+            block_hash: Some(hash),
+            block_number: Some(header.number),
+            transaction_index: Some(index as u64),
+            block_timestamp: Some(header.timestamp),
+        });
+        BlockTransactions::Full(txs.collect())
+    } else {
+        BlockTransactions::Hashes(done.iter().map(|call| *call.tx.tx.tx_hash()).collect())
     };
     let mut log_index = 0;
     let calls = done.into_iter().enumerate().map(|(index, call)| {

@@ -80,9 +80,10 @@ impl<'a> Fuzzer<'a> {
 
     fn request(&mut self, id: usize, method: &str) -> Value {
         let own: Vec<&'a Value> = self.samples.iter().filter(|sample| sample["method"] == method).collect();
-        let mut params = match own.is_empty() {
-            true => (0..self.below(4)).map(|_| self.value()).collect(),
-            false => self.pick(&own)["params"].clone(),
+        let mut params = if own.is_empty() {
+            (0..self.below(4)).map(|_| self.value()).collect()
+        } else {
+            self.pick(&own)["params"].clone()
         };
         (0..self.below(4)).for_each(|_| self.mutate(&mut params));
         json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params })
@@ -200,9 +201,10 @@ async fn mutated_requests_get_well_formed_answers() {
         let mut subscriptions = (fuzzer.below(2) == 0).then(Subscriptions::default);
         let response = server.respond(Incoming::parse(&message, 1_000), subscriptions.as_mut());
         // No block follows, so a valid request for a receipt would wait in vain.
-        let response = match text.contains("TransactionSync") {
-            true => timeout(Duration::from_millis(20), response).await.ok(),
-            false => Some(response.await),
+        let response = if text.contains("TransactionSync") {
+            timeout(Duration::from_millis(20), response).await.ok()
+        } else {
+            Some(response.await)
         };
         match response.map(|response| (response.as_ref().map(|bytes| results(bytes, requests)), response)) {
             Some((Some(Some(count)), _)) => served += count,

@@ -182,10 +182,13 @@ impl Api {
             next: from,
         };
         search.json.raw("[");
-        search.run(to).map_err(|error| match search.budget.is_exceeded() && search.next > from {
-            // Suggest half of the searched range, because the next search may run more slowly.
-            true => with_range(error, from, from.midpoint(search.next - 1)),
-            false => error,
+        search.run(to).map_err(|error| {
+            if search.budget.is_exceeded() && search.next > from {
+                // Suggest half of the searched range, because the next search may run more slowly.
+                with_range(error, from, from.midpoint(search.next - 1))
+            } else {
+                error
+            }
         })?;
         if let Some(Candidates { index, .. }) = &search.candidates {
             index.confirm(from.max(index.first))?;

@@ -56,16 +56,18 @@ fn write_action(frame: &Frame, json: &mut Json) {
     let creates = matches!(frame.op, opcode::CREATE | opcode::CREATE2);
     json.field("type", if creates { "create" } else { "call" }).key("action").raw("{");
     json.field("from", frame.from).field("gas", U64::from(frame.gas)).field("value", value);
-    match creates {
-        true => json.field("creationMethod", kind).field("init", &frame.input),
-        false => json.field("callType", kind).field("to", frame.to).field("input", &frame.input),
+    if creates {
+        json.field("creationMethod", kind).field("init", &frame.input);
+    } else {
+        json.field("callType", kind).field("to", frame.to).field("input", &frame.input);
     };
     json.raw("}");
     if frame.error.as_deref().is_none_or(|error| error == REVERTED) {
         json.key("result").raw("{").field("gasUsed", U64::from(frame.gas_used));
-        match creates {
-            true => json.optional("address", frame.to).field("code", &frame.output),
-            false => json.field("output", &frame.output),
+        if creates {
+            json.optional("address", frame.to).field("code", &frame.output);
+        } else {
+            json.field("output", &frame.output);
         };
         json.raw("}");
     }

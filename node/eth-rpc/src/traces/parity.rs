@@ -50,12 +50,11 @@ fn write_results(
     types: &[TraceType],
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    let steps = match types.contains(&TraceType::VmTrace) {
-        true => Some(json.key("vmTrace")),
-        false => {
-            json.key("vmTrace").raw("null");
-            None
-        }
+    let steps = if types.contains(&TraceType::VmTrace) {
+        Some(json.key("vmTrace"))
+    } else {
+        json.key("vmTrace").raw("null");
+        None
     };
     let has_calls = types.contains(&TraceType::Trace);
     let mut recorder = Recorder::new(sandbox, has_calls, steps);

@@ -10,9 +10,10 @@ pub(super) fn parse(text: &str) -> Result<Duration, RpcError> {
         let shown: String = text.chars().take(100).collect();
         return Err(RpcError::server(format!("time: invalid duration {shown:?}")));
     };
-    Ok(match text.starts_with('-') {
-        true => Duration::ZERO,
-        false => Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
+    Ok(if text.starts_with('-') {
+        Duration::ZERO
+    } else {
+        Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     })
 }
 

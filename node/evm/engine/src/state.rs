@@ -264,9 +264,10 @@ impl State {
         change: &AccountChange,
     ) -> Result<Option<Account>, StoreError> {
         let root = now.map_or(EMPTY_ROOT_HASH, |now| now.storage_root);
-        let storage_root = match change.slots.is_empty() {
-            true => root,
-            false => self.storage.set_slots(backend, batch, (address, root), &change.slots, self.threads)?,
+        let storage_root = if change.slots.is_empty() {
+            root
+        } else {
+            self.storage.set_slots(backend, batch, (address, root), &change.slots, self.threads)?
         };
         let account = change.account.map(|account| Account { storage_root, ..account });
         match account {

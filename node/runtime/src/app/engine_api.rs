@@ -109,10 +109,8 @@ pub fn config(files: &Home, settings: &Settings) -> Result<remote::Config, ExitE
 /// Returns an error if the Ethereum client uses the same address.
 fn address(settings: &Settings, eth_url: &str) -> Result<Option<String>, ExitError> {
     let key = table::ETH_ADDRESS;
-    let address = match settings.setting(key).is_set() {
-        true => text::bindable(settings.value(key)),
-        false => ADDRESS.to_owned(),
-    };
+    let address =
+        if settings.setting(key).is_set() { text::bindable(settings.value(key)) } else { ADDRESS.to_owned() };
     let host = eth_url.split("://").last().unwrap_or_default().split('/').next().unwrap_or_default();
     let is_here = ["localhost:", "127.0.0.1:", "[::1]:"].iter().any(|here| host.starts_with(here));
     let port = |address: &str| address.rsplit(':').next().map(str::to_owned);

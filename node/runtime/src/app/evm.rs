@@ -86,9 +86,10 @@ impl App for EvmApp {
         shared.senders = shared.senders.on_threads(pool::threads(settings));
         shared.pool = pool::configured(settings);
         shared.clock = baton_evm_engine::Clock::new(move || block_seconds(&world));
-        let signatures = match settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {
-            true => Signatures::Any,
-            false => Signatures::ReplayProtected,
+        let signatures = if settings.value(table::ETH_ALLOW_UNPROTECTED_TXS) {
+            Signatures::Any
+        } else {
+            Signatures::ReplayProtected
         };
         let ledger = || {
             StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store))
@@ -161,9 +162,8 @@ impl App for EvmApp {
         let server = server_address(settings);
         let proof_blocks = settings.value(table::ETH_PROOF_BLOCKS);
         // A full node has no queue, so it forwards transactions to the members.
-        let submission = |has_queue, members| match has_queue {
-            true => Submission::Queue,
-            false => Submission::Forward(Forward::new(members)),
+        let submission = |has_queue, members| {
+            if has_queue { Submission::Queue } else { Submission::Forward(Forward::new(members)) }
         };
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));

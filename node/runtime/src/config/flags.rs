@@ -73,8 +73,9 @@ fn help(key: &Key) -> String {
         "" => String::new(),
         default => format!(" [default: {default}]"),
     };
-    match key.has_effect() {
-        true => format!("{doc}{default}"),
-        false => format!("{doc}{default} ({})", key.treatment.name()),
+    if key.has_effect() {
+        format!("{doc}{default}")
+    } else {
+        format!("{doc}{default} ({})", key.treatment.name())
     }
 }

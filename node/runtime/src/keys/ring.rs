@@ -337,12 +337,13 @@ fn located_by(file: &Path, settings: &Settings) -> Result<Settings, ExitError> {
 fn read_added(home: &Home, settings: &Settings, address: Hash) -> Result<Entry, ExitError> {
     let directory = layout::added_directory(home, address);
     let file = directory.join(SETTINGS_FILE);
-    let (source, public) = match file.exists() {
-        true => (
+    let (source, public) = if file.exists() {
+        (
             Source::of(&located_by(&file, settings)?, home.root())?,
             PublicRecord::read(&directory)?.map(|record| record.public_key),
-        ),
-        false => (Source::File, Some(layout::file_public(&directory)?)),
+        )
+    } else {
+        (Source::File, Some(layout::file_public(&directory)?))
     };
     match public.filter(|public| Hash::of(public) == address) {
         Some(public) => Ok(Entry { public, source, is_added: true, directory }),

@@ -38,9 +38,10 @@ pub fn path(home: &Home) -> PathBuf {
 }
 
 fn read(home: &Home) -> Result<Due, Box<dyn Error>> {
-    match path(home).exists() {
-        true => Ok(serde_json::from_slice(&read_public(&path(home), MAX_FILE_BYTES)?)?),
-        false => Ok(vec![]),
+    if path(home).exists() {
+        Ok(serde_json::from_slice(&read_public(&path(home), MAX_FILE_BYTES)?)?)
+    } else {
+        Ok(vec![])
     }
 }
 

@@ -28,8 +28,9 @@ pub(super) async fn file(archive: &Archive, digest: &FileDigest) -> Result<Vec<u
     let hash = crate::keys::parse_address(&digest.sha256).unwrap_or_default();
     let file =
         archive.get(&file_name(hash), usize::try_from(digest.bytes).unwrap_or(0)).await.map_err(failed)?;
-    match FileDigest::of(&file) == *digest {
-        true => Ok(file.into()),
-        false => Err(failed(archive::Error::damaged(&file_name(hash), "it has another hash"))),
+    if FileDigest::of(&file) == *digest {
+        Ok(file.into())
+    } else {
+        Err(failed(archive::Error::damaged(&file_name(hash), "it has another hash")))
     }
 }

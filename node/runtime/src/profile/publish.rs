@@ -44,9 +44,10 @@ impl Publisher {
             let path = kind.path(&config.files, &config.settings);
             let bytes = read_public(&path, MAX_FILE_BYTES).map_err(ExitError::config)?;
             digest = Some(FileDigest::of(&bytes));
-            file = match kind.has_secret(&bytes) {
-                true => Err(format!("{} contains a private key, so it is not sent", kind.name())),
-                false => Ok(bytes.into()),
+            file = if kind.has_secret(&bytes) {
+                Err(format!("{} contains a private key, so it is not sent", kind.name()))
+            } else {
+                Ok(bytes.into())
             };
         }
         let role = Role::of(config);

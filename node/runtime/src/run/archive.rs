@@ -58,10 +58,10 @@ pub(super) async fn reading(config: &mut Config, store: &Store) -> Result<Option
                 config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
         }
     }
-    let purpose = match config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists()
-    {
-        true => Purpose::Restore { keep_blocks: config.node.keep_blocks.unwrap_or(u64::MAX) },
-        false => Purpose::Follow,
+    let purpose = if config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists() {
+        Purpose::Restore { keep_blocks: config.node.keep_blocks.unwrap_or(u64::MAX) }
+    } else {
+        Purpose::Follow
     };
     let needs_peer = !config.settings.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS);
     Ok(Some(ReadArchive { archive, purpose, needs_peer }))

@@ -68,9 +68,10 @@ pub(super) fn begin(
     world: World,
 ) -> Result<Option<impl Future<Output = Result<CaughtUp, ExitError>> + use<>>, ExitError> {
     let Some(patience) = config.node.catch_up.filter(|_| config.node.aggregator) else { return Ok(None) };
-    let between = match config.node.lazy_mode {
-        true => config.node.lazy_block_interval * 2,
-        false => config.node.block_time * IDLE_BLOCK_TIMES,
+    let between = if config.node.lazy_mode {
+        config.node.lazy_block_interval * 2
+    } else {
+        config.node.block_time * IDLE_BLOCK_TIMES
     };
     // The old sequencer may hold back its blobs to fill a batch. The chain must stay idle for longer than
     // that delay before this node takes over.

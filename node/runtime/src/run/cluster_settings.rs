@@ -34,9 +34,10 @@ fn kv_rules(config: &Config) -> Rules {
 
 /// Returns the value in effect. An empty data namespace inherits the header namespace.
 fn value(config: &Config, name: &str) -> String {
-    match name == table::DA_DATA_NAMESPACE.name {
-        true => config.da.data_namespace.clone(),
-        false => config.settings.get(name).value.to_string(),
+    if name == table::DA_DATA_NAMESPACE.name {
+        config.da.data_namespace.clone()
+    } else {
+        config.settings.get(name).value.to_string()
     }
 }
 

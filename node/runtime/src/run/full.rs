@@ -50,14 +50,16 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
     p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     let mode = if config.node.aggregator { "catch-up" } else { config.node.mode() };
-    let da = match config.da.address.is_empty() {
-        true => None,
-        false => Some(Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?),
+    let da = if config.da.address.is_empty() {
+        None
+    } else {
+        Some(Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?)
     };
     let options = open_options(&config.files, &genesis);
-    let store = match assumed::creates_store(&config) {
-        true => Store::create(options, uuid::Uuid::new_v4())?,
-        false => Store::open(options)?,
+    let store = if assumed::creates_store(&config) {
+        Store::create(options, uuid::Uuid::new_v4())?
+    } else {
+        Store::open(options)?
     };
     if da.is_some() {
         let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
@@ -219,9 +221,10 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             chain_id: genesis.chain_id.clone(),
             proposer: genesis.proposer_address.clone(),
             header_namespace,
-            data_namespace: match config.node.light {
-                true => header_namespace,
-                false => Namespace::of(&config.da.data_namespace),
+            data_namespace: if config.node.light {
+                header_namespace
+            } else {
+                Namespace::of(&config.da.data_namespace)
             },
             from: DaHeight(config.da.start_height).max(genesis.da_start_height),
             max_blob: config.da.max_blob_bytes.max(8 << 20),

@@ -112,17 +112,16 @@ impl Resources {
         needs_every_block: bool,
     ) -> Result<(Self, ForActors), ExitError> {
         let has_engine = has_engine(&config);
-        let Engine { execution, view, mut app } = match has_engine {
-            true => Engine::open(&config, &genesis, &store, &world)?,
-            false => Engine::default(),
-        };
+        let Engine { execution, view, mut app } =
+            if has_engine { Engine::open(&config, &genesis, &store, &world)? } else { Engine::default() };
         let now: journal::Now = Arc::new(move || world.wall());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
-        let snapshots = match state_in_store && has_engine && !needs_every_block {
-            true => Some(snapshots::plan(&config, &genesis, &store, &signer)?),
-            false => None,
+        let snapshots = if state_in_store && has_engine && !needs_every_block {
+            Some(snapshots::plan(&config, &genesis, &store, &signer)?)
+        } else {
+            None
         };
         let snapshot_files = snapshots.as_ref().map(|plan| plan.snapshots.clone());
         let rules = super::cluster_settings::of(&config, app.as_ref()).rules;

@@ -35,9 +35,10 @@ impl Span {
     #[allow(clippy::disallowed_methods, reason = "span ids must differ between members and restarts")]
     pub(super) fn encode(self) -> Value {
         let root = format!("{:016x}", self.trace_id >> 64);
-        let (id, parent) = match self.name.contains('.') {
-            true => (format!("{:016x}", rand::random::<u64>()), root),
-            false => (root, String::new()),
+        let (id, parent) = if self.name.contains('.') {
+            (format!("{:016x}", rand::random::<u64>()), root)
+        } else {
+            (root, String::new())
         };
         let status =
             self.error.map_or_else(|| json!({}), |error| json!({ "code": STATUS_ERROR, "message": error }));

@@ -56,12 +56,15 @@ pub(super) enum Unsignable {
 }
 
 pub(super) fn classify(message: &[u8], chain_id: &str, signer: &Signer) -> Result<Kind, Unsignable> {
-    let expect_chain = |found: &str| match found == chain_id {
-        true => Ok(()),
-        false => Err(Unsignable::OtherChain {
-            found: found.chars().take(64).collect(),
-            expected: chain_id.to_owned(),
-        }),
+    let expect_chain = |found: &str| {
+        if found == chain_id {
+            Ok(())
+        } else {
+            Err(Unsignable::OtherChain {
+                found: found.chars().take(64).collect(),
+                expected: chain_id.to_owned(),
+            })
+        }
     };
     let expect_own = |header: &Header| {
         expect_chain(&header.chain_id)?;

@@ -41,9 +41,10 @@ impl Saved {
     pub(super) fn read(path: &Path) -> Result<Self, ExitError> {
         let failed =
             |why: &dyn std::fmt::Display| ExitError::usage(format!("cannot read {}: {why}", path.display()));
-        let from: Box<dyn Read> = match path == Path::new("-") {
-            true => Box::new(std::io::stdin()),
-            false => Box::new(std::fs::File::open(path).map_err(|error| failed(&error))?),
+        let from: Box<dyn Read> = if path == Path::new("-") {
+            Box::new(std::io::stdin())
+        } else {
+            Box::new(std::fs::File::open(path).map_err(|error| failed(&error))?)
         };
         let mut bytes = vec![];
         if from.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))? as u64

@@ -151,9 +151,10 @@ fn summary(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
         format!(
             "With the settings below, an election starts {earliest} to {latest} after the leader's machine fails."
         ),
-        match proposal.complete {
-            true => "Set them on every member, and restart one member at a time.",
-            false => "INCOMPLETE: not all voters were measured, so they may be too short.",
+        if proposal.complete {
+            "Set them on every member, and restart one member at a time."
+        } else {
+            "INCOMPLETE: not all voters were measured, so they may be too short."
         }
         .to_owned(),
     ];

@@ -124,9 +124,10 @@ fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
         flags.0.insert(key.name, String::new());
     }
     flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
-    match flags.0.contains_key(table::ARCHIVE_URL.name) {
-        true => Ok(flags),
-        false => Err(ExitError::config("a drill needs archive.url; for a backup, use `baton backup verify`")),
+    if flags.0.contains_key(table::ARCHIVE_URL.name) {
+        Ok(flags)
+    } else {
+        Err(ExitError::config("a drill needs archive.url; for a backup, use `baton backup verify`"))
     }
 }
 

@@ -78,9 +78,10 @@ fn faults(backup: &Path, manifest: &Manifest) -> Result<Vec<String>, ExitError> 
     let mut faults = vec![];
     for file in &manifest.files {
         let path = backup.join(&file.path);
-        faults.extend(match path.try_exists().map_err(transfer::failed("read", &path))? {
-            true => difference(file, &transfer::digest(&path)?),
-            false => Some(format!("{} is missing", file.path)),
+        faults.extend(if path.try_exists().map_err(transfer::failed("read", &path))? {
+            difference(file, &transfer::digest(&path)?)
+        } else {
+            Some(format!("{} is missing", file.path))
         });
     }
     // File managers add hidden files, which the store ignores.
@@ -193,11 +194,10 @@ impl Contents {
         let is_other_block = position.hash.zip(reader.hash(height)?).is_some_and(differs);
         let is_other_root =
             reader.header(height.next())?.is_some_and(|next| next.app_hash != position.root.0);
-        match height >= reader.initial_height() && (is_other_block || is_other_root) {
-            true => Err(ExitError::integrity(format!(
-                "the engine's state after block {height} is not the chain's"
-            ))),
-            false => Ok(()),
+        if height >= reader.initial_height() && (is_other_block || is_other_root) {
+            Err(ExitError::integrity(format!("the engine's state after block {height} is not the chain's")))
+        } else {
+            Ok(())
         }
     }
 

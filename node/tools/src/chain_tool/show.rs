@@ -78,9 +78,10 @@ pub(super) async fn report(node: &Client) -> Result<Report, ExitError> {
 
 pub(super) async fn run(args: &ChainArgs, is_json: bool) -> Result<(), ExitError> {
     let report = report(&client(args)?).await?;
-    match is_json {
-        true => print(&(serde_json::to_string_pretty(&report).map_err(ExitError::other)? + "\n")),
-        false => print(&text(&report)),
+    if is_json {
+        print(&(serde_json::to_string_pretty(&report).map_err(ExitError::other)? + "\n"))
+    } else {
+        print(&text(&report))
     }
 }
 

@@ -77,9 +77,10 @@ fn permissions(config: &Config) -> Vec<Finding> {
     let errors = files.filter_map(|path| read_private(path, MAX_SECRET_BYTES).err());
     let remedy = "provide the file, owned by the node's user and with mode 0600";
     let failures: Vec<_> = errors.map(|error| Finding::failure("permissions", error, remedy)).collect();
-    match failures.is_empty() {
-        true => vec![Finding::ok("permissions", "the node accepts the owner and mode of its secrets")],
-        false => failures,
+    if failures.is_empty() {
+        vec![Finding::ok("permissions", "the node accepts the owner and mode of its secrets")]
+    } else {
+        failures
     }
 }
 
@@ -125,9 +126,10 @@ fn renewal(node: &str) -> String {
 
 fn expiry(node: &str, days_left: i64) -> Finding {
     let found = format!("valid for {node}, expires in {days_left} days");
-    match days_left < RENEW_DAYS {
-        true => Finding::warning("certificate", found, renewal(node)),
-        false => Finding::ok("certificate", found),
+    if days_left < RENEW_DAYS {
+        Finding::warning("certificate", found, renewal(node))
+    } else {
+        Finding::ok("certificate", found)
     }
 }
 

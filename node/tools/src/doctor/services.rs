@@ -67,11 +67,10 @@ fn other_network(config: &Config, client: &Celestia) -> Option<Finding> {
         client.network().zip(baton_storage::Store::peek_da_network(&config.files.store()))?;
     let found = format!("the DA node is on the network {id:?}, but the chain is on {chain:?}");
     (id != chain).then(|| {
-        match baton_actors::availability::da_network::may_move(Some(&chain), &id, allowed.as_deref()) {
-            true => Finding::warning("da", found, "unless most voters move there too, correct da.address"),
-            false => {
-                Finding::failure("da", found, "correct da.address, or run `baton da move` on every node")
-            }
+        if baton_actors::availability::da_network::may_move(Some(&chain), &id, allowed.as_deref()) {
+            Finding::warning("da", found, "unless most voters move there too, correct da.address")
+        } else {
+            Finding::failure("da", found, "correct da.address, or run `baton da move` on every node")
         }
     })
 }

@@ -44,13 +44,15 @@ impl Proposers {
     pub fn read(config: &Config, store: &Store, last: (Height, Hash)) -> Result<Self, ExitError> {
         let (Config { files, settings, .. }, reader) = (config, store.reader());
         let (genesis, of_tip) = (reader.genesis(), reader.tip_proposer()?);
-        let next = match config.raft.witness {
-            false if !can_rotate(settings) => Some(of_tip.clone()),
-            false if last.0 == reader.tip().height => {
-                let (engine, runtime) = (app::engine(files, settings, genesis, store), this_thread()?);
-                engine.ok().and_then(|mut engine| runtime.block_on(after_tip(engine.as_mut(), &reader)))
-            }
-            _ => None,
+        let next = if config.raft.witness {
+            None
+        } else if !can_rotate(settings) {
+            Some(of_tip.clone())
+        } else if last.0 == reader.tip().height {
+            let (engine, runtime) = (app::engine(files, settings, genesis, store), this_thread()?);
+            engine.ok().and_then(|mut engine| runtime.block_on(after_tip(engine.as_mut(), &reader)))
+        } else {
+            None
         };
         // A witness has this setting only in the cluster's record.
         let key = table::SIGNER_DATA_KEY_FROM;

@@ -253,12 +253,11 @@ pub(super) fn mark_kind(config: &Config, args: &InitArgs) -> Result<(), ExitErro
         mark(&files.member_mark(), text)?;
         return unmark(&files.restored_mark());
     }
-    match config.node.aggregator && config.node.catch_up.is_some() {
-        true => {
-            let text = "Created with node.catchup_timeout: this node never starts a new chain.";
-            mark(&files.restored_mark(), text)
-        }
-        false => unmark(&files.restored_mark()),
+    if config.node.aggregator && config.node.catch_up.is_some() {
+        let text = "Created with node.catchup_timeout: this node never starts a new chain.";
+        mark(&files.restored_mark(), text)
+    } else {
+        unmark(&files.restored_mark())
     }
 }
 

@@ -214,9 +214,10 @@ impl Plan {
             }
             self.stolen.insert(name);
         }
-        match self.hosts.iter().any(|host| host.role == Role::Member) {
-            true => Ok(()),
-            false => Err(ExitError::config("every member of the plan was stolen: add hosts with new names")),
+        if self.hosts.iter().any(|host| host.role == Role::Member) {
+            Ok(())
+        } else {
+            Err(ExitError::config("every member of the plan was stolen: add hosts with new names"))
         }
     }
 
@@ -302,9 +303,10 @@ impl Plan {
             let is_bindable = is_plain || listen.parse::<std::net::SocketAddr>().is_ok();
             is_bindable && is_dialled(&format!("host{}", &listen[host.len()..]))
         };
-        match self.balancer.listen.as_ref().is_none_or(is_address) {
-            true => Ok(()),
-            false => refuse("balancer.listen", "must be host:port, like 0.0.0.0:8545"),
+        if self.balancer.listen.as_ref().is_none_or(is_address) {
+            Ok(())
+        } else {
+            refuse("balancer.listen", "must be host:port, like 0.0.0.0:8545")
         }
     }
 

@@ -119,11 +119,9 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
 fn unit(has_key_file: bool) -> String {
     let (_, unit) = UNIT.split_once("[Unit]").expect("the file is a unit");
     let is_needed = |line: &&str| has_key_file || !line.contains("Credential=");
-    let lines =
-        unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| match has_key_file {
-            true => line,
-            false => line.trim_end_matches(" --signer.passphrase_file %d/passphrase"),
-        });
+    let lines = unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| {
+        if has_key_file { line } else { line.trim_end_matches(" --signer.passphrase_file %d/passphrase") }
+    });
     format!("{GENERATED}[Unit]{}\n", lines.collect::<Vec<_>>().join("\n"))
 }
 

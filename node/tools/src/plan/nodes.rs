@@ -120,10 +120,12 @@ fn check_addresses(all: &[Draft<'_>]) -> Result<(), ExitError> {
 /// Returns the address at which other machines reach a server that listens on `bound`, if they can.
 fn dial(host: &Host, bound: &str) -> Option<String> {
     let (_, port) = bound.rsplit_once(':').filter(|(_, port)| *port != "0")?;
-    match is_dialled(bound) {
-        true if is_loopback(bound) && !host.is_loopback() => None,
-        true => Some(bound.to_owned()),
-        false => Some(host.at(port)),
+    if !is_dialled(bound) {
+        Some(host.at(port))
+    } else if is_loopback(bound) && !host.is_loopback() {
+        None
+    } else {
+        Some(bound.to_owned())
     }
 }
 

@@ -102,9 +102,10 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         super::update(&chain::root(&run.out).join(LAUNCHED), b"")?;
         run.journal.close()?;
     }
-    match common.dry_run {
-        true => print("dry run: nothing was changed\n"),
-        false => print(&format!("{}\n", run.closing_words())),
+    if common.dry_run {
+        print("dry run: nothing was changed\n")
+    } else {
+        print(&format!("{}\n", run.closing_words()))
     }
 }
 

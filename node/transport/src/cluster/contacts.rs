@@ -39,10 +39,12 @@ impl Contacts {
             contact.open = contact.open.saturating_sub(1);
             !on_purpose && contact.open == 0 && contact.reached.replace(false) == Some(true)
         });
-        match changed {
-            true if was_closed(reason) => info!("{name} closed the connection"),
-            true => info!("lost the connection to {name}: {reason}"),
-            false => debug!(name, reason, "a connection ended"),
+        if !changed {
+            debug!(name, reason, "a connection ended")
+        } else if was_closed(reason) {
+            info!("{name} closed the connection")
+        } else {
+            info!("lost the connection to {name}: {reason}")
         }
     }
 
@@ -50,10 +52,7 @@ impl Contacts {
     pub(super) fn failed(&self, name: &str, reason: &str) {
         let changed =
             self.change(name, |contact| contact.open == 0 && contact.reached.replace(false) != Some(false));
-        match changed {
-            true => info!("cannot reach {name}: {reason}"),
-            false => debug!(name, reason, "cannot connect"),
-        }
+        if changed { info!("cannot reach {name}: {reason}") } else { debug!(name, reason, "cannot connect") }
     }
 
     /// Updates a member's entry and returns whether to log the change. An empty `name` is ignored: it stands

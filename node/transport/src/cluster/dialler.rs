@@ -106,9 +106,10 @@ impl<N: Net> Dialler<N> {
                     };
                     self.shared.contacts.ended(&self.member.name, &ended.reason, ended.on_purpose);
                     self.pending.fail(&down);
-                    match ended.received_frame && ended.refusal.is_none() {
-                        true => backoff.succeeded(),
-                        false => backoff.failed(Instant::now(), self.shared.jitter()),
+                    if ended.received_frame && ended.refusal.is_none() {
+                        backoff.succeeded()
+                    } else {
+                        backoff.failed(Instant::now(), self.shared.jitter())
                     }
                 }
                 Err(error) => {

@@ -275,15 +275,16 @@ impl Expected<'_> {
             return refuse(Cause::Chain, reason);
         }
         if peer.storage == own.storage {
-            return match peer.run == own.run {
-                true => refuse(Cause::Itself, "the address is that of the calling node itself".to_owned()),
-                false => refuse(
+            return if peer.run == own.run {
+                refuse(Cause::Itself, "the address is that of the calling node itself".to_owned())
+            } else {
+                refuse(
                     Cause::Clone,
                     format!(
                         "{} and {} run on copies of storage {}: stop one of them and wipe its disk",
                         own.name, peer.name, own.storage
                     ),
-                ),
+                )
             };
         }
         if let (Some(theirs), Some(ours)) = (peer.cluster, own.cluster)

@@ -181,8 +181,9 @@ impl Link {
 
 /// Formats a member's address and, if known, its name.
 pub(super) fn describe(member: &Member) -> String {
-    match member.name.is_empty() {
-        true => member.address.clone(),
-        false => format!("{} at {}", member.name, member.address),
+    if member.name.is_empty() {
+        member.address.clone()
+    } else {
+        format!("{} at {}", member.name, member.address)
     }
 }

@@ -93,12 +93,13 @@ impl Tcp {
             let looking = name.looking.get_or_insert_with(|| self.begin_look_up(address.to_owned()));
             (name.last.clone(), looking.clone())
         };
-        let found = match last.is_empty() {
-            true => looking.await,
-            false => match tokio::time::timeout(LOOKUP_TIMEOUT, looking).await {
+        let found = if last.is_empty() {
+            looking.await
+        } else {
+            match tokio::time::timeout(LOOKUP_TIMEOUT, looking).await {
                 Ok(Ok(found)) => Ok(found),
                 Ok(Err(_)) | Err(_) => Ok(last),
-            },
+            }
         };
         found.map_err(io::Error::other)
     }
@@ -129,11 +130,12 @@ impl Net for Tcp {
         let mut refused = None;
         for (number, candidate) in candidates.iter().copied().enumerate() {
             let connecting = TcpStream::connect(candidate);
-            let connected = match number + 1 == candidates.len() {
-                true => connecting.await,
-                false => tokio::time::timeout(PER_ADDRESS_TIMEOUT, connecting)
+            let connected = if number + 1 == candidates.len() {
+                connecting.await
+            } else {
+                tokio::time::timeout(PER_ADDRESS_TIMEOUT, connecting)
                     .await
-                    .unwrap_or_else(|late| Err(late.into())),
+                    .unwrap_or_else(|late| Err(late.into()))
             };
             match connected {
                 Ok(stream) => {

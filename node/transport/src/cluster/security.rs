@@ -73,10 +73,7 @@ impl TlsSettings {
                 Files { ca: ca.clone(), cert: cert.clone(), key: key.clone() }
             }
         };
-        match self.insecure_loopback {
-            true => Err(SecurityError::Both),
-            false => Ok(Some(files)),
-        }
+        if self.insecure_loopback { Err(SecurityError::Both) } else { Ok(Some(files)) }
     }
 
     /// Chooses TLS or plaintext. `addresses` must contain this node's bind address, its advertised address,

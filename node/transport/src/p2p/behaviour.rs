@@ -76,10 +76,7 @@ pub(super) type Gossip = gossipsub::Behaviour<IdentityTransform, WhitelistSubscr
 /// Returns the services that the node offers (headers, block data), in the order in which their messages are
 /// published.
 pub(super) const fn services(headers_only: bool) -> &'static [Service] {
-    match headers_only {
-        true => &[Service::Headers],
-        false => &[Service::Headers, Service::Data],
-    }
+    if headers_only { &[Service::Headers] } else { &[Service::Headers, Service::Data] }
 }
 
 /// Computes the message id like go-libp2p: the raw publisher id, followed by the big-endian sequence number.

@@ -55,9 +55,10 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
             }
             let count = self.stream.read(&mut chunk).await?;
             if count == 0 {
-                return match self.received.is_empty() {
-                    true => Ok(None),
-                    false => Err(io::ErrorKind::UnexpectedEof.into()),
+                return if self.received.is_empty() {
+                    Ok(None)
+                } else {
+                    Err(io::ErrorKind::UnexpectedEof.into())
                 };
             }
             self.received.extend_from_slice(&chunk[..count]);

@@ -210,13 +210,12 @@ impl Host {
                 for service in self.services {
                     let topic = topic(*service, &self.chain_id);
                     let gossip = &mut self.swarm.behaviour_mut().gossip;
-                    match on {
-                        true => {
-                            if let Err(error) = gossip.subscribe(&topic) {
-                                warn!(%error, "cannot subscribe to gossip");
-                            }
+                    if on {
+                        if let Err(error) = gossip.subscribe(&topic) {
+                            warn!(%error, "cannot subscribe to gossip");
                         }
-                        false => drop(gossip.unsubscribe(&topic)),
+                    } else {
+                        gossip.unsubscribe(&topic);
                     }
                 }
             }
@@ -382,10 +381,8 @@ impl Host {
         let Some(id) = parse(peer) else { return };
         let addresses: Vec<Multiaddr> = addresses.iter().filter_map(|address| address.parse().ok()).collect();
         let options = DialOpts::peer_id(id).condition(PeerCondition::DisconnectedAndNotDialing);
-        let options = match addresses.is_empty() {
-            true => options.build(),
-            false => options.addresses(addresses).build(),
-        };
+        let options =
+            if addresses.is_empty() { options.build() } else { options.addresses(addresses).build() };
         if let Err(error) = self.swarm.dial(options) {
             self.emit(Event::DialFailed { peer: peer.clone(), reason: error.to_string() });
         }

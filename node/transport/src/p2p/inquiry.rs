@@ -119,9 +119,10 @@ pub(super) struct Codec;
 async fn read(io: &mut (impl AsyncRead + Unpin + Send), max_bytes: usize) -> io::Result<Bytes> {
     let mut bytes = vec![];
     io.take(max_bytes as u64 + 1).read_to_end(&mut bytes).await?;
-    match bytes.len() > max_bytes {
-        true => Err(io::Error::new(io::ErrorKind::InvalidData, format!("more than {max_bytes} bytes"))),
-        false => Ok(bytes.into()),
+    if bytes.len() > max_bytes {
+        Err(io::Error::new(io::ErrorKind::InvalidData, format!("more than {max_bytes} bytes")))
+    } else {
+        Ok(bytes.into())
     }
 }
 

@@ -94,11 +94,10 @@ struct Running<'a>(&'a Control, Hash);
 
 impl<'a> Running<'a> {
     fn begin(control: &'a Control, key: Hash) -> Result<Self, Refusal> {
-        match control.running.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
-            true => Ok(Self(control, key)),
-            false => {
-                Err(Refusal::new(Kind::InProgress, "the command with this idempotency key is still running"))
-            }
+        if control.running.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
+            Ok(Self(control, key))
+        } else {
+            Err(Refusal::new(Kind::InProgress, "the command with this idempotency key is still running"))
         }
     }
 }

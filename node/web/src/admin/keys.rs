@@ -185,10 +185,12 @@ impl fmt::Display for KeysStatus {
         }
         let width = self.members.iter().map(|member| member.name.chars().count()).max().unwrap_or(0);
         for (address, is_needed) in needed {
-            let purpose = match is_needed {
-                _ if *address == self.signing.proposer => "the proposer",
-                true => "needed for the next block, or for blocks that DA has not included",
-                false => "not needed now (awaits a rotation, or was replaced)",
+            let purpose = if *address == self.signing.proposer {
+                "the proposer"
+            } else if is_needed {
+                "needed for the next block, or for blocks that DA has not included"
+            } else {
+                "not needed now (awaits a rotation, or was replaced)"
             };
             writeln!(f, "\nkey {}: {purpose}", hex::encode(&address.0))?;
             for member in self.members.iter().filter(|member| !member.is_keyless) {

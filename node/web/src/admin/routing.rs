@@ -141,9 +141,10 @@ impl AdminService {
             return self.execute(call.command).await;
         }
         let wants_leader = is_forwarded || call.command.route() == Route::Relayed;
-        match wants_leader && call.via.is_none() {
-            true => until_led(|| self.route_once(&call, true)).await,
-            false => self.route_once(&call, false).await,
+        if wants_leader && call.via.is_none() {
+            until_led(|| self.route_once(&call, true)).await
+        } else {
+            self.route_once(&call, false).await
         }
     }
 

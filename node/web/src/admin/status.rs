@@ -370,17 +370,21 @@ impl Line {
     /// Returns the reasons why the member cannot do its job in a takeover. A witness only has to vote.
     #[must_use]
     pub fn obstacles(&self) -> Option<String> {
-        match self.witness {
-            true => self.defect().cloned(),
-            false => (!self.reasons.is_empty()).then(|| self.reasons.join("; ")),
+        if self.witness {
+            self.defect().cloned()
+        } else {
+            (!self.reasons.is_empty()).then(|| self.reasons.join("; "))
         }
     }
 
     /// Returns a reason why the member cannot take over until something is repaired.
     pub(super) fn defect(&self) -> Option<&String> {
-        let is_defect = |kind: Kind| match self.witness {
-            true => kind.has(Effect::Votes),
-            false => matches!(kind.row().ends, Ends::OnRepair | Ends::OnRecovery),
+        let is_defect = |kind: Kind| {
+            if self.witness {
+                kind.has(Effect::Votes)
+            } else {
+                matches!(kind.row().ends, Ends::OnRepair | Ends::OnRecovery)
+            }
         };
         self.reasons.iter().find(|reason| is_defect(Kind::of(reason)))
     }

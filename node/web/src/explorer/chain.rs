@@ -121,9 +121,10 @@ impl Source {
                         block.as_ref().map_or_else(|| "?".to_owned(), |block| block.txs().len().to_string()),
                     ),
                     block.as_ref().map_or_else(Cell::default, |block| size(block.tx_bytes())),
-                    match height <= included {
-                        true => Cell::text("yes").state(State::Done),
-                        false => Cell::text("not yet").state(State::Waits),
+                    if height <= included {
+                        Cell::text("yes").state(State::Done)
+                    } else {
+                        Cell::text("not yet").state(State::Waits)
                     },
                 ]);
             }
@@ -179,9 +180,10 @@ impl Source {
         fields.push(field("Hash", Cell::code(found.hash.to_string())));
         fields.push(field(
             "Signed by",
-            match found.is_signed {
-                true => Cell::code(hex::encode(proposer_address)).state(State::Done),
-                false => Cell::text("not yet").state(State::Waits),
+            if found.is_signed {
+                Cell::code(hex::encode(proposer_address)).state(State::Done)
+            } else {
+                Cell::text("not yet").state(State::Waits)
             },
         ));
         fields.push(field("State root before it", Cell::code(hex::encode(app_hash))));
@@ -218,9 +220,12 @@ impl Source {
         let is_executed = executed.is_some_and(|executed| executed.height >= height);
         let is_included = height <= self.reader.da_progress().included;
         let result = if is_executed { self.result(tx.hash()).await } else { None };
-        let step = |is_done: bool, text: &str| match is_done {
-            true => Cell::text(text).state(State::Done),
-            false => Cell::text("not yet").state(State::Waits),
+        let step = |is_done: bool, text: &str| {
+            if is_done {
+                Cell::text(text).state(State::Done)
+            } else {
+                Cell::text("not yet").state(State::Waits)
+            }
         };
         let Part { mut fields, tables } = self.describe(height, &tx).await;
         let mut results = fields.iter().take_while(|(_, cell)| cell.state.is_some()).count();
@@ -259,15 +264,16 @@ impl Source {
         }
         let title = "Transaction".to_owned();
         let mut fields = vec![("Hash".to_owned(), Cell::code(hash.to_string()))];
-        fields.extend(match waits {
-            true => vec![
+        fields.extend(if waits {
+            vec![
                 ("Accepted".to_owned(), Cell::text("yes: it is stored here").state(State::Done)),
                 ("Committed".to_owned(), Cell::text("waiting for a block").state(State::Waits)),
-            ],
-            false => vec![
+            ]
+        } else {
+            vec![
                 ("Accepted".to_owned(), Cell::text("not found in this node's queue or the newest blocks")),
                 ("Older blocks".to_owned(), Cell::text("search them").to(format!("find/{hash}"))),
-            ],
+            ]
         });
         // A link can be opened before the transaction has reached this node.
         Sheet { title, live: true, fields, ..Sheet::default() }

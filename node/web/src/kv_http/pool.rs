@@ -62,9 +62,10 @@ impl Handler<PostTxs> for PoolIntake {
             }
             // One of these transactions may have been committed since the lookup above. That is harmless,
             // because the pool learns of the commit when the engine executes the block.
-            let pooled = match fresh.is_empty() {
-                true => vec![],
-                false => pool.send(SubmitTxs { txs: fresh }).await.map_err(gone)??,
+            let pooled = if fresh.is_empty() {
+                vec![]
+            } else {
+                pool.send(SubmitTxs { txs: fresh }).await.map_err(gone)??
             };
             let mut pooled = pooled.into_iter();
             let receipts = txs.iter().zip(found.places).filter_map(|(tx, place)| match place {

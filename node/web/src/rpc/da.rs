@@ -304,9 +304,10 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     fn posted(second: u64, is_success: bool) -> Posted {
-        let outcome = match is_success {
-            true => Outcome::Included { da_height: DaHeight(258), commitments: vec![Hash([9; 32])] },
-            false => Outcome::Failed { reason: "unknown".to_owned(), message: "away".to_owned() },
+        let outcome = if is_success {
+            Outcome::Included { da_height: DaHeight(258), commitments: vec![Hash([9; 32])] }
+        } else {
+            Outcome::Failed { reason: "unknown".to_owned(), message: "away".to_owned() }
         };
         let submission = Submission {
             time: Timestamp(second * SECOND),

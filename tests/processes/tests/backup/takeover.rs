@@ -70,9 +70,10 @@ async fn forced_txs_run_once(has_peer: bool) {
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &[&FAST[..2], &FORCED].concat()).await;
     full.start();
     full.execute(tip).await;
-    let node = match has_peer {
-        true => restore(&site, &["--p2p.peers", &full.peer_address()]).await,
-        false => finish(&site, restore(&site, &[]).await, tip).await,
+    let node = if has_peer {
+        restore(&site, &["--p2p.peers", &full.peer_address()]).await
+    } else {
+        finish(&site, restore(&site, &[]).await, tip).await
     };
     full.execute(tip + 5).await;
     site.until("the transactions of the outage", || site.kv_has("outage")).await;

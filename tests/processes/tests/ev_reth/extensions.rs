@@ -153,9 +153,10 @@ impl Draw {
             let address = self.one(&[MINT, chain::CLEARS_SLOT]);
             tx.access_list = AccessList(vec![AccessListItem { address, storage_keys: vec![B256::ZERO] }]);
         }
-        match count == 1 && self.0.random_bool(0.6) {
-            true => chain::as_eip1559(sender, &tx),
-            false => batch(sender, self.one(&[None, None, Some(1), Some(2), Some(sender)]), tx),
+        if count == 1 && self.0.random_bool(0.6) {
+            chain::as_eip1559(sender, &tx)
+        } else {
+            batch(sender, self.one(&[None, None, Some(1), Some(2), Some(sender)]), tx)
         }
     }
 

@@ -45,9 +45,10 @@ impl Workload {
 
     /// Returns the input of a call that begins behind the slots that `gas_before` can have reached.
     pub fn input(&self, gas_before: u64) -> Bytes {
-        match self.input.is_empty() {
-            true => B256::from(U256::from(gas_before / 2_100)).into(),
-            false => self.input.clone().into(),
+        if self.input.is_empty() {
+            B256::from(U256::from(gas_before / 2_100)).into()
+        } else {
+            self.input.clone().into()
         }
     }
 }

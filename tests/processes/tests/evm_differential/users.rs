@@ -211,9 +211,10 @@ impl Users {
     /// Draws a wallet's authorisation, which the wallet or the sponsor submits. Some have a wrong nonce.
     fn delegation(&mut self, wallet: usize, views: &[View]) -> Step {
         let user = self.choose(&[0, 0, wallet]);
-        let nonce = match user == wallet {
-            true => views[wallet].pending_nonce + 1,
-            false => self.choose(&[views[wallet].nonce, views[wallet].pending_nonce]),
+        let nonce = if user == wallet {
+            views[wallet].pending_nonce + 1
+        } else {
+            self.choose(&[views[wallet].nonce, views[wallet].pending_nonce])
         };
         let nonce = nonce + self.choose(&[0, 0, 0, 0, 7]);
         let code = self.choose(&[EthCluster::EMITTER, EthCluster::EMITTER, Address::ZERO]);

@@ -55,11 +55,10 @@ fn transaction(user: u64, nonce: u64) -> Bytes {
         value: U256::from(1),
         ..TxEip1559::default()
     };
-    Key::of(user).raw(match emits(user) {
-        true => {
-            TxEip1559 { to: TxKind::Call(EthCluster::EMITTER), input: EthCluster::emit(1, 0), ..transfer }
-        }
-        false => transfer,
+    Key::of(user).raw(if emits(user) {
+        TxEip1559 { to: TxKind::Call(EthCluster::EMITTER), input: EthCluster::emit(1, 0), ..transfer }
+    } else {
+        transfer
     })
 }
 
@@ -194,13 +193,10 @@ impl Users {
             let blocks = blocks_of.get(&hash).map_or(&[][..], Vec::as_slice);
             let evidence = || format!("nonce {nonce} of user {user}, {hash}, is in the blocks {blocks:?}");
             // One lost transaction holds back all later nonces. They are counted separately, to expose the loss.
-            match stuck.contains(&user) {
-                true => clients.checks.check(
-                    "no transaction waits behind a lost one",
-                    !blocks.is_empty(),
-                    evidence,
-                ),
-                false => clients.checks.check(MINED_ONCE, blocks.len() == 1, evidence),
+            if stuck.contains(&user) {
+                clients.checks.check("no transaction waits behind a lost one", !blocks.is_empty(), evidence);
+            } else {
+                clients.checks.check(MINED_ONCE, blocks.len() == 1, evidence);
             }
             match blocks.first() {
                 Some(block) if emits(user) => drop(emitted.insert(hash, *block)),

@@ -80,9 +80,10 @@ pub(super) fn check(
     }
     let machine = host.machine();
     progress.count += 1;
-    let keep = match progress.count.is_multiple_of(2) || epoch != progress.epoch {
-        true => Keep::All,
-        false => Keep::Prefix(progress.count / 2 % (machine.disk.unsynced() + 1)),
+    let keep = if progress.count.is_multiple_of(2) || epoch != progress.epoch {
+        Keep::All
+    } else {
+        Keep::Prefix(progress.count / 2 % (machine.disk.unsynced() + 1))
     };
     (progress.next_ms, progress.epoch) = (now_ms + INTERVAL_MS, epoch);
     let disk = machine.disk.after_crash(keep);

@@ -59,9 +59,12 @@ fn in_a_pause_no_block_is_built_but_existing_ones_are_signed() {
         let mut rig = Rig::new();
         let fails = Rc::new(Cell::new(true));
         let failing = fails.clone();
-        let (sign, signed) = probe(move |_: &SignHeader| match failing.get() {
-            true => Err(SignError::Guard("no space left".to_owned())),
-            false => Ok(Bytes::from(vec![9; 64])),
+        let (sign, signed) = probe(move |_: &SignHeader| {
+            if failing.get() {
+                Err(SignError::Guard("no space left".to_owned()))
+            } else {
+                Ok(Bytes::from(vec![9; 64]))
+            }
         });
         rig.links.sign = sign;
         let _executor = rig.start();
@@ -113,9 +116,12 @@ fn an_undecided_block_waits_out_a_pause_and_is_then_reproposed() {
         let mut rig = Rig::new();
         let (decided, stage) = (Rc::new(Cell::new(false)), rig.stage.clone());
         let known = decided.clone();
-        let (propose, proposed) = probe(move |asked: &ProposeBlock| match known.get() {
-            true => Ok(stage.committed(&asked.block)),
-            false => Err(ProposeError::Unknown("scripted".to_owned())),
+        let (propose, proposed) = probe(move |asked: &ProposeBlock| {
+            if known.get() {
+                Ok(stage.committed(&asked.block))
+            } else {
+                Err(ProposeError::Unknown("scripted".to_owned()))
+            }
         });
         rig.links.propose = propose;
         let number = Cell::new(0);

@@ -45,9 +45,10 @@ fn a_block_committed_with_a_lost_reply_is_in_the_chain_once() {
         let committing = rig.stage.clone();
         let (propose, proposed) = probe(move |proposal: &ProposeBlock| {
             let committed = committing.committed(&proposal.block);
-            match first.replace(false) {
-                true => Err(ProposeError::Unknown("the answer was lost".to_owned())),
-                false => Ok(committed),
+            if first.replace(false) {
+                Err(ProposeError::Unknown("the answer was lost".to_owned()))
+            } else {
+                Ok(committed)
             }
         });
         rig.links.propose = propose;
@@ -113,9 +114,8 @@ fn without_a_quorum_production_pauses_with_a_reason_and_resumes() {
         let mut rig = Rig::new();
         let (committing, quorum) = (rig.stage.clone(), Rc::new(Cell::new(false)));
         let there = quorum.clone();
-        let (propose, proposed) = probe(move |proposal: &ProposeBlock| match there.get() {
-            true => Ok(committing.committed(&proposal.block)),
-            false => Err(ProposeError::NoQuorum),
+        let (propose, proposed) = probe(move |proposal: &ProposeBlock| {
+            if there.get() { Ok(committing.committed(&proposal.block)) } else { Err(ProposeError::NoQuorum) }
         });
         rig.links.propose = propose;
         let _executor = rig.start();

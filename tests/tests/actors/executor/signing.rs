@@ -23,9 +23,12 @@ fn a_signer_that_fails_pauses_production_and_recovers() {
         let mut rig = Rig::new();
         let fails = Rc::new(Cell::new(true));
         let failing = fails.clone();
-        rig.links.sign = probe(move |_: &SignHeader| match failing.get() {
-            true => Err(SignError::Guard("no space left".to_owned())),
-            false => Ok(Bytes::from(vec![9; 64])),
+        rig.links.sign = probe(move |_: &SignHeader| {
+            if failing.get() {
+                Err(SignError::Guard("no space left".to_owned()))
+            } else {
+                Ok(Bytes::from(vec![9; 64]))
+            }
         })
         .0;
         let _executor = rig.start();

@@ -75,9 +75,12 @@ fn a_stop_waits_for_the_outcome_of_an_undecided_block() {
         let mut rig = Rig::new();
         let decided = Rc::new(Cell::new(false));
         let (committing, known) = (rig.stage.clone(), decided.clone());
-        let (propose, proposed) = probe(move |asked: &ProposeBlock| match known.get() {
-            true => Ok(committing.committed(&asked.block)),
-            false => Err(ProposeError::Unknown("scripted".to_owned())),
+        let (propose, proposed) = probe(move |asked: &ProposeBlock| {
+            if known.get() {
+                Ok(committing.committed(&asked.block))
+            } else {
+                Err(ProposeError::Unknown("scripted".to_owned()))
+            }
         });
         rig.links.propose = propose;
         let (executor, _child) = rig.start_at(clock_after_blocks(0));

@@ -224,12 +224,11 @@ impl Worker {
             Err(trouble) => {
                 self.metrics.record_failures.inc();
                 status.trouble = Some(trouble.clone());
-                match self.throttle.should_log(&trouble.to_string()) {
-                    true if trouble.is_permanent() => error!(address, %trouble, "the vote record is lost"),
-                    true => {
-                        warn!(address, %trouble, "cannot use the vote record: both machines must keep running")
-                    }
-                    false => {}
+                if !self.throttle.should_log(&trouble.to_string()) {
+                } else if trouble.is_permanent() {
+                    error!(address, %trouble, "the vote record is lost")
+                } else {
+                    warn!(address, %trouble, "cannot use the vote record: both machines must keep running")
                 }
             }
         }

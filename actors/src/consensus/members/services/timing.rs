@@ -41,9 +41,10 @@ async fn collect(services: &Services, duration: Duration) -> Result<Vec<MemberTi
     let (view, _permit) = begin(services, duration)?;
     let (shared, membership) = (&*services.cluster, view.membership_config.membership());
     let pending = membership.nodes().map(|(id, member)| async move {
-        let outcome = match *id == shared.id() {
-            true => Outcome::Measured(measure(shared, duration).await),
-            false => request(shared, *id, member, duration).await,
+        let outcome = if *id == shared.id() {
+            Outcome::Measured(measure(shared, duration).await)
+        } else {
+            request(shared, *id, member, duration).await
         };
         let voter = membership.voter_ids().any(|voter| voter == *id);
         MemberTiming { name: member.name.clone(), voter, outcome }

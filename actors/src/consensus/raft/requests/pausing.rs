@@ -53,9 +53,10 @@ pub(crate) async fn record(
     let refused = |refusal: Refusal| ChangeError::Refused(refusal.to_string());
     let (term, active) = (Term(view.current_term), shared.reader().command_version());
     // A new cluster activates its version only at the leader's next maintenance run. Do it now instead.
-    let supported = match active < PAUSE_VERSION {
-        true => supported_version(shared, &view).await.map_err(refused)?.max(active),
-        false => active,
+    let supported = if active < PAUSE_VERSION {
+        supported_version(shared, &view).await.map_err(refused)?.max(active)
+    } else {
+        active
     };
     check(reason.as_deref(), supported).map_err(refused)?;
     let resumes = reason.is_none() && shared.reader().pause().is_some();

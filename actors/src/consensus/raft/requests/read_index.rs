@@ -106,12 +106,13 @@ impl Raft {
         let has_room = Rc::strong_count(&token) <= 1 + MAX_CALLS_PER_MEMBER;
         let report = async move {
             let _token = has_room.then_some(token)?;
-            match id == shared.id() {
-                true => timeout(shared.times.election_max, report(&shared)).await.ok()?.ok(),
-                false => match member? {
+            if id == shared.id() {
+                timeout(shared.times.election_max, report(&shared)).await.ok()?.ok()
+            } else {
+                match member? {
                     record if record.is_record() => record_report(&shared, &record).await,
                     member => remote_report(&shared, member).await,
-                },
+                }
             }
         };
         report.map(move |report| (id, report)).boxed_local()

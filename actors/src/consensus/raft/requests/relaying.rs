@@ -141,9 +141,10 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
     // A new cluster would otherwise activate its version only at the leader's next heartbeat.
     if reader.command_version() < SHARED_VERSION {
         let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
-        let supported = match reader.voters_support_sharing() {
-            true => Ok(SHARED_VERSION),
-            false => supported_version(shared, &view).await,
+        let supported = if reader.voters_support_sharing() {
+            Ok(SHARED_VERSION)
+        } else {
+            supported_version(shared, &view).await
         };
         match supported {
             Ok(version) if version >= SHARED_VERSION => append(Command::Activate(version)).await?,

@@ -63,10 +63,7 @@ struct NotPosted {
 /// Returns an error if the range contains no such block.
 fn within(from: Height, to: Height, first: Height, on_da: Height) -> Result<(Height, Height), NotPosted> {
     let range = (from.max(first), to.min(on_da));
-    match range.0 <= range.1 {
-        true => Ok(range),
-        false => Err(NotPosted { from, to, first, on_da }),
-    }
+    if range.0 <= range.1 { Ok(range) } else { Err(NotPosted { from, to, first, on_da }) }
 }
 
 #[cfg(test)]

@@ -24,9 +24,10 @@ use crate::support::log_throttle::LogThrottle;
 #[must_use]
 pub fn describe(evidence: &Evidence, headers_only: bool) -> String {
     let height = evidence.height;
-    let consequence = match headers_only {
-        false => format!("on this node, no block from height {height} on becomes final"),
-        true => "this node accepts no further headers".to_owned(),
+    let consequence = if headers_only {
+        "this node accepts no further headers".to_owned()
+    } else {
+        format!("on this node, no block from height {height} on becomes final")
     };
     format!(
         "the proposer signed two chains, which fork at height {height}: {} ({}) and {} ({}) at heights {} and {}; \

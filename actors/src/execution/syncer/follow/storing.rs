@@ -204,10 +204,7 @@ impl Following {
         if self.record.signer.pub_key.is_empty() {
             self.record.signer = signer.clone();
         }
-        match self.record.signer == *signer {
-            true => Ok(()),
-            false => self.writer.note_signer(signer),
-        }
+        if self.record.signer == *signer { Ok(()) } else { self.writer.note_signer(signer) }
     }
 
     /// Records the DA heights of the header and data of a block that is being stored.
@@ -225,10 +222,11 @@ impl Following {
         let height = ready.signed.header.height;
         warn!(%wrong, height = height.0, from = %ready.data_from, "discarding data: it does not match its header");
         self.metrics.refuse("foreign");
-        match ready.data.txs.is_empty() {
+        if ready.data.txs.is_empty() {
             // Empty data is derived from the header, so the header is the invalid piece.
-            true => self.candidates.reject(height),
-            false => self.candidates.reject_data(height, &ready.data_from),
+            self.candidates.reject(height)
+        } else {
+            self.candidates.reject_data(height, &ready.data_from)
         }
     }
 

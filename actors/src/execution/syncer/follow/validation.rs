@@ -297,11 +297,12 @@ impl Following {
             && !links(&data, &self.last_data_hash()?)
         {
             self.metrics.refuse("foreign");
-            return Ok(match data.txs.is_empty() {
+            return Ok(if data.txs.is_empty() {
                 // Do not penalize the peer for empty data. Honest ev-node peers rebuild empty data from the
                 // header, and the result lacks the correct hash of the previous block's data.
-                true => PieceStatus::Ignored,
-                false => PieceStatus::Invalid(UNLINKED.to_owned()),
+                PieceStatus::Ignored
+            } else {
+                PieceStatus::Invalid(UNLINKED.to_owned())
             });
         }
         Ok(match self.candidates.data(tip, height, data, commitment, origin) {

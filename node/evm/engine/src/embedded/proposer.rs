@@ -36,9 +36,10 @@ impl Evm {
         }
         let named = self.proposer_after(self.backend.as_ref(), head)?;
         // A reopened store may have lost the block.
-        match head == number && self.backend.generation() == self.generation {
-            true => Ok(named),
-            false => Err(EngineError::Unavailable(format!("block {number} is not the engine's last block"))),
+        if head == number && self.backend.generation() == self.generation {
+            Ok(named)
+        } else {
+            Err(EngineError::Unavailable(format!("block {number} is not the engine's last block")))
         }
     }
 

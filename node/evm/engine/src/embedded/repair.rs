@@ -87,9 +87,10 @@ fn last_block_before(backend: &dyn Backend, time: u64, head: u64) -> Result<u64,
     let (mut before, mut after) = (first_block(backend)?.saturating_sub(1), head);
     while before + 1 < after {
         let middle = before.midpoint(after);
-        match block_record(backend, middle)?.is_none_or(|block| block.header.timestamp < time) {
-            true => before = middle,
-            false => after = middle,
+        if block_record(backend, middle)?.is_none_or(|block| block.header.timestamp < time) {
+            before = middle;
+        } else {
+            after = middle;
         }
     }
     Ok(before)

@@ -208,9 +208,10 @@ pub(crate) fn run_with(
         let mut outcome = Ok(0);
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
             let result = &ran.result.result;
-            outcome = match prague && !deposit::are_valid(chain, result.logs()) {
-                true => Err(Refusal::Deposit),
-                false => Ok(result.gas().tx_gas_used()),
+            outcome = if prague && !deposit::are_valid(chain, result.logs()) {
+                Err(Refusal::Deposit)
+            } else {
+                Ok(result.gas().tx_gas_used())
             };
             if can_rotate
                 && let Some(account) = ran.result.state.get(&proposer::PRECOMPILE)

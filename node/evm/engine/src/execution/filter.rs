@@ -190,9 +190,10 @@ impl<P: Borrow<PoolLink>> Filter<'_, P> {
             // Among transactions with the same nonce, keep the first. A later transaction replaces it only if
             // its fees are high enough.
             while let Some(other) = left.next_if(|other| other.tx.nonce == candidate.tx.nonce) {
-                let replaced = match other.tx.replaces(&candidate.tx) {
-                    true => std::mem::replace(&mut candidate, other),
-                    false => other,
+                let replaced = if other.tx.replaces(&candidate.tx) {
+                    std::mem::replace(&mut candidate, other)
+                } else {
+                    other
                 };
                 statuses[replaced.index] = FilterStatus::Remove;
             }

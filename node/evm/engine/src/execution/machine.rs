@@ -105,10 +105,8 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Evm for Machine<DB, I> {
         let number = self.revm.ctx.block.number.saturating_to();
         let mut handler = Extended::new(extensions, number, batch.as_deref());
         self.revm.ctx.tx = env;
-        let result = match self.is_inspected {
-            true => handler.inspect_run(&mut self.revm),
-            false => handler.run(&mut self.revm),
-        };
+        let result =
+            if self.is_inspected { handler.inspect_run(&mut self.revm) } else { handler.run(&mut self.revm) };
         // This clears the journal, so it must also follow an error.
         let state = self.revm.finalize();
         Ok(ResultAndState::new(result?, state))
@@ -120,9 +118,10 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Evm for Machine<DB, I> {
         contract: Address,
         data: Bytes,
     ) -> Result<ResultAndState, Self::Error> {
-        match self.is_inspected {
-            true => self.revm.inspect_system_call_with_caller(caller, contract, data),
-            false => self.revm.system_call_with_caller(caller, contract, data),
+        if self.is_inspected {
+            self.revm.inspect_system_call_with_caller(caller, contract, data)
+        } else {
+            self.revm.system_call_with_caller(caller, contract, data)
         }
     }
 

@@ -119,9 +119,10 @@ impl Index {
         if limit > 0 && sender.slots().len() >= limit {
             return Err(Refusal::SenderLimit(limit));
         }
-        match tx.nonce > next && sender.slots().range(next..).nth(MAX_GAPPED - 1).is_some() {
-            true => Err(Refusal::Full),
-            false => Ok(()),
+        if tx.nonce > next && sender.slots().range(next..).nth(MAX_GAPPED - 1).is_some() {
+            Err(Refusal::Full)
+        } else {
+            Ok(())
         }
     }
 

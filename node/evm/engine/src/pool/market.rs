@@ -27,18 +27,20 @@ impl Market {
     }
 
     pub(super) fn bid_of(self, tip: u128, bytes: usize) -> u128 {
-        match self.are_bytes_scarce {
+        if self.are_bytes_scarce {
             // The extra wei lets the size decide among free transactions.
-            true => tip.saturating_add(u128::from(self.base_fee) + 1).saturating_mul(gas_per_kib(bytes)),
-            false => tip,
+            tip.saturating_add(u128::from(self.base_fee) + 1).saturating_mul(gas_per_kib(bytes))
+        } else {
+            tip
         }
     }
 
     /// Returns the lowest tip with which a transaction of this size exceeds `bid`.
     pub(super) fn tip_above(self, bid: u128, bytes: usize) -> u128 {
-        match self.are_bytes_scarce {
-            true => (bid / gas_per_kib(bytes)).saturating_sub(self.base_fee.into()),
-            false => bid.saturating_add(1),
+        if self.are_bytes_scarce {
+            (bid / gas_per_kib(bytes)).saturating_sub(self.base_fee.into())
+        } else {
+            bid.saturating_add(1)
         }
     }
 }

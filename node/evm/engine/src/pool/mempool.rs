@@ -263,12 +263,11 @@ impl Mempool {
     /// reading began, so a lower head means a rollback.
     fn learn(&mut self, reading: &Reading, known: u64) {
         let number = reading.header.number;
-        let changed = match number < known || number < self.changes_known_to {
-            true => {
-                self.update(Index::unlearn);
-                None
-            }
-            false => self.ledger.changed(self.changes_known_to, number),
+        let changed = if number < known || number < self.changes_known_to {
+            self.update(Index::unlearn);
+            None
+        } else {
+            self.ledger.changed(self.changes_known_to, number)
         };
         self.changes_known_to = number;
         self.update(|index| {

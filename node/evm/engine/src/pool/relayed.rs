@@ -57,9 +57,10 @@ impl Intake {
         leads: bool,
     ) -> Vec<Result<(), Refusal>> {
         let mempool = self.mempool.clone();
-        let mut results = match leads {
-            true => self.submit(txs.clone(), Origin::Client, |stage| stage == Stage::Storing).await,
-            false => vec![Err(Refusal::Unavailable(String::new())); txs.len()],
+        let mut results = if leads {
+            self.submit(txs.clone(), Origin::Client, |stage| stage == Stage::Storing).await
+        } else {
+            vec![Err(Refusal::Unavailable(String::new())); txs.len()]
         };
         let open =
             txs.iter().zip(&mut results).filter(|(_, result)| matches!(result, Err(Refusal::Unavailable(_))));

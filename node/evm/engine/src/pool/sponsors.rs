@@ -96,9 +96,10 @@ impl Pledges {
         let freed = replaced.and_then(|old| old.sponsorship).filter(|old| old.sponsor == sponsor);
         let queued = self.0.get(&sponsor).map_or(U256::ZERO, |pledged| pledged.total)
             - freed.map_or(U256::ZERO, |old| old.cost);
-        match queued + cost > balance {
-            true => Err(Refusal::SponsorFunds { sponsor, balance, queued, cost }),
-            false => Ok(()),
+        if queued + cost > balance {
+            Err(Refusal::SponsorFunds { sponsor, balance, queued, cost })
+        } else {
+            Ok(())
         }
     }
 }

@@ -61,10 +61,8 @@ pub async fn read_with_code(
     let codes: Vec<Bytes> = eth.call_each("eth_getCode", &params).await?;
     let senders = addresses.iter().zip(codes).map(|(address, code)| {
         let account = accounts.get(address).copied().unwrap_or(Account::EMPTY);
-        let account = match code.is_empty() {
-            true => account,
-            false => Account { code_hash: keccak256(&code), ..account },
-        };
+        let account =
+            if code.is_empty() { account } else { Account { code_hash: keccak256(&code), ..account } };
         (*address, Sender { account, is_delegated: code.starts_with(&DELEGATED) })
     });
     Ok(senders.collect())

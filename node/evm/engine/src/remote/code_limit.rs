@@ -28,9 +28,10 @@ pub(super) async fn first_excess(
     let (mut low, mut high) = (0, sizes.len());
     while low < high {
         let middle = usize::midpoint(low, high);
-        match allows(eth, sizes[middle]).await? {
-            true => low = middle + 1,
-            false => high = middle,
+        if allows(eth, sizes[middle]).await? {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
     Ok(sizes.get(low).copied())

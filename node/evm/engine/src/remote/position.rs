@@ -107,9 +107,10 @@ impl Remote {
             (_, Some(record)) => record.engine,
             (_, None) => return Ok(None),
         };
-        let seen = match latest.header.number == number {
-            true => Some(latest.clone()),
-            false => self.driver.block(number).await?,
+        let seen = if latest.header.number == number {
+            Some(latest.clone())
+        } else {
+            self.driver.block(number).await?
         };
         Ok(seen.filter(|seen| seen.hash == ours).map(|seen| (seen, record)))
     }

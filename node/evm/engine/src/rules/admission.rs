@@ -39,9 +39,12 @@ pub fn read(senders: &Senders, raw: &Tx) -> Result<PendingTx, Refusal> {
 #[must_use]
 pub fn read_all(senders: &Senders, txs: &[&Tx]) -> Vec<Result<PendingTx, Refusal>> {
     let read = senders.read_all(txs).into_iter().zip(txs);
-    read.map(|(sent, raw)| match is_ev_tx(senders, raw) {
-        true => read_ev_tx(senders, (*raw).clone(), SignedEvTx::decode(&raw.0)?),
-        false => Ok(PendingTx::new((*raw).clone(), sent?)),
+    read.map(|(sent, raw)| {
+        if is_ev_tx(senders, raw) {
+            read_ev_tx(senders, (*raw).clone(), SignedEvTx::decode(&raw.0)?)
+        } else {
+            Ok(PendingTx::new((*raw).clone(), sent?))
+        }
     })
     .collect()
 }

@@ -215,9 +215,10 @@ pub fn is_ev_tx(raw: &[u8]) -> bool {
 /// Returns the hash under which an Ethereum client knows the transaction `raw`, of any type.
 #[must_use]
 pub fn hash_of(raw: &[u8]) -> B256 {
-    match is_ev_tx(raw) {
-        true => SignedEvTx::decode(raw).map_or_else(|_| keccak256(raw), |tx| tx.hash()),
-        false => keccak256(raw),
+    if is_ev_tx(raw) {
+        SignedEvTx::decode(raw).map_or_else(|_| keccak256(raw), |tx| tx.hash())
+    } else {
+        keccak256(raw)
     }
 }
 
@@ -256,9 +257,10 @@ impl SignedEvTx {
             ),
         };
         let signature = Signature::decode_rlp_vrs(fields, bool::decode)?;
-        match fields.is_empty() && list.is_empty() {
-            true => Ok(Self { tx, signature, sponsor_signature }),
-            false => Err(alloy_rlp::Error::UnexpectedLength),
+        if fields.is_empty() && list.is_empty() {
+            Ok(Self { tx, signature, sponsor_signature })
+        } else {
+            Err(alloy_rlp::Error::UnexpectedLength)
         }
     }
 

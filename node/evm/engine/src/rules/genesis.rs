@@ -27,14 +27,15 @@ impl FromStr for Fund {
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, ether) = text.split_once('=').unwrap_or((text, ""));
         let address = address.trim();
-        let known =
-            match address.strip_prefix("0x").is_some_and(|hex| hex.chars().any(|c| c.is_ascii_uppercase())) {
-                // A mixed-case address carries an EIP-55 checksum.
-                true if address.chars().any(|c| c.is_ascii_lowercase() && c != 'x') => {
-                    Address::parse_checksummed(address, None).map_err(|error| error.to_string())
-                }
-                _ => address.parse().map_err(|error: alloy_primitives::hex::FromHexError| error.to_string()),
-            };
+        // A mixed-case address carries an EIP-55 checksum.
+        let has_checksum =
+            address.strip_prefix("0x").is_some_and(|hex| hex.chars().any(|c| c.is_ascii_uppercase()))
+                && address.chars().any(|c| c.is_ascii_lowercase() && c != 'x');
+        let known = if has_checksum {
+            Address::parse_checksummed(address, None).map_err(|error| error.to_string())
+        } else {
+            address.parse().map_err(|error: alloy_primitives::hex::FromHexError| error.to_string())
+        };
         let address = known.map_err(|error| format!("{address:?} is no address: {error}"))?;
         let balance = match ether.trim() {
             "" => U256::from(DEFAULT_ETHER) * U256::from(10).pow(U256::from(18)),

@@ -50,9 +50,10 @@ impl StorageTries {
         let mut leaves = Vec::with_capacity(slots.len());
         for (slot, value) in slots {
             let key = Key::Slot(address, *slot).bytes();
-            match value.is_zero() {
-                true => batch.delete(Family::KvState, key),
-                false => batch.put(Family::KvState, key, tables::slot_bytes(*value)),
+            if value.is_zero() {
+                batch.delete(Family::KvState, key);
+            } else {
+                batch.put(Family::KvState, key, tables::slot_bytes(*value));
             }
             leaves.push((keccak256(slot.to_be_bytes::<32>()), (!value.is_zero()).then(|| slot_leaf(*value))));
         }

@@ -158,9 +158,12 @@ impl Account {
     /// Encodes the account for storage, omitting the hashes of empty storage and empty code.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
-        let hash = |hash: B256, empty: B256| match hash == empty {
-            true => Default::default(),
-            false => alloy_primitives::Bytes::copy_from_slice(hash.as_slice()),
+        let hash = |hash: B256, empty: B256| {
+            if hash == empty {
+                Default::default()
+            } else {
+                alloy_primitives::Bytes::copy_from_slice(hash.as_slice())
+            }
         };
         encode(&SlimAccount {
             nonce: self.nonce,

@@ -31,10 +31,7 @@ pub trait Nodes {
     /// Returns an error if the store cannot be read, or does not have that node.
     fn verified_node(&self, path: &Nibbles, hash: B256) -> Result<Bytes, StoreError> {
         let bytes = self.node(path)?.ok_or_else(|| damaged(path, &"missing"))?;
-        match keccak256(&bytes) == hash {
-            true => Ok(bytes),
-            false => Err(damaged(path, &format!("it is not {hash}"))),
-        }
+        if keccak256(&bytes) == hash { Ok(bytes) } else { Err(damaged(path, &format!("it is not {hash}"))) }
     }
 }
 
@@ -279,9 +276,10 @@ fn set(
         Node::Extension { rest, child } => {
             let common = rest.common_prefix_length(key);
             let left = rest.slice(common + 1..);
-            children[usize::from(rest.get_unchecked(common))] = Some(match left.is_empty() {
-                true => *child,
-                false => Link::changed(Node::Extension { rest: left, child }),
+            children[usize::from(rest.get_unchecked(common))] = Some(if left.is_empty() {
+                *child
+            } else {
+                Link::changed(Node::Extension { rest: left, child })
             });
             common
         }
@@ -419,9 +417,10 @@ fn commit(link: &mut Link, changes: &mut Changes, path: &Nibbles) -> RlpNode {
     let reference = encode(node, &mut encoded);
     // Nodes shorter than 32 bytes are inlined in their parent. The root has no parent, so it is stored at any
     // size.
-    match (reference.is_hash() || path.is_empty()) && !matches!(node, Node::Empty) {
-        true => changes.written.push((*path, encoded)),
-        false => changes.removed.push(*path),
+    if (reference.is_hash() || path.is_empty()) && !matches!(node, Node::Empty) {
+        changes.written.push((*path, encoded));
+    } else {
+        changes.removed.push(*path);
     }
     link.reference = Some(reference.clone());
     reference

@@ -49,9 +49,12 @@ fn draw(backend: &dyn Backend, [counter, factory]: [Address; 2], choices: &[u8])
 }
 
 fn fail_to_write(rig: &mut Rig, txs: Vec<Tx>, failing: Effect) {
-    rig.disk.set_hook(Some(Arc::new(move |effect: Effect| match effect == failing {
-        true => EffectOutcome::Fail(StoreError::Io("scripted".into())),
-        false => EffectOutcome::Continue,
+    rig.disk.set_hook(Some(Arc::new(move |effect: Effect| {
+        if effect == failing {
+            EffectOutcome::Fail(StoreError::Io("scripted".into()))
+        } else {
+            EffectOutcome::Continue
+        }
     })));
     let block = rig.block(txs);
     rig.blocks.push(Arc::clone(&block));

@@ -61,9 +61,8 @@ impl Upstream {
         let request =
             self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/json").body(request);
         let sent = request.header(FORWARDED, "1").send().await;
-        let mut response = sent.map_err(|error| match error.is_connect() {
-            true => NoAnswer::NotSent(error.without_url().to_string()),
-            false => lost(error),
+        let mut response = sent.map_err(|error| {
+            if error.is_connect() { NoAnswer::NotSent(error.without_url().to_string()) } else { lost(error) }
         })?;
         if !response.status().is_success() {
             return Err(NoAnswer::Lost(response.status().to_string()));

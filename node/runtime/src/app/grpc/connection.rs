@@ -61,9 +61,10 @@ impl FromStr for Address {
             return Err("no address is set");
         }
         if let Some(path) = text.strip_prefix("unix://") {
-            return match path.starts_with('/') && !path.ends_with('/') {
-                true => Ok(Self::Unix(path.into())),
-                false => Err("a socket needs an absolute path, like unix:///run/engine.sock"),
+            return if path.starts_with('/') && !path.ends_with('/') {
+                Ok(Self::Unix(path.into()))
+            } else {
+                Err("a socket needs an absolute path, like unix:///run/engine.sock")
             };
         }
         if text.starts_with("https://") {

@@ -266,9 +266,10 @@ impl Remote {
         if is_new {
             return Ok(session);
         }
-        let refreshed = match session.reports {
-            true => self.reported(&session.connection, &session.first_root).await,
-            false => execution_info(&session.connection).await.map(|_| Some(session.at.clone())),
+        let refreshed = if session.reports {
+            self.reported(&session.connection, &session.first_root).await
+        } else {
+            execution_info(&session.connection).await.map(|_| Some(session.at.clone()))
         };
         match refreshed {
             Ok(Some(at)) => {

@@ -111,12 +111,11 @@ async fn first_readable(
     let da_height = da_tail::first_whole_epoch(epochs, tail);
     // The grace of every skipped epoch ended while the chain was posting.
     let is_passed = reader.da_progress().da_height.0 >= da_height.0.saturating_add(epochs.size());
-    match is_passed
-        || config.da.start_height >= tail.0
-        || da_tail::has_expired(tail, head, config.da.block_time)
+    if is_passed || config.da.start_height >= tail.0 || da_tail::has_expired(tail, head, config.da.block_time)
     {
-        true => Ok(ForcedPosition { da_height, tx_index: 0 }),
-        false => Err(unreadable(pruned)),
+        Ok(ForcedPosition { da_height, tx_index: 0 })
+    } else {
+        Err(unreadable(pruned))
     }
 }
 

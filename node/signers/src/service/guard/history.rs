@@ -70,9 +70,10 @@ impl History {
 
     /// Checks that a chain whose next unsigned height is `next` has reached the floor.
     pub(in crate::service) fn check_reached(&self, next: Height) -> Result<(), GuardError> {
-        match next < self.floor {
-            true => Err(GuardError::BelowFloor { height: next, floor: self.floor }),
-            false => Ok(()),
+        if next < self.floor {
+            Err(GuardError::BelowFloor { height: next, floor: self.floor })
+        } else {
+            Ok(())
         }
     }
 

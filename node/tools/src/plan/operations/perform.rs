@@ -117,11 +117,10 @@ impl Run<'_> {
             if members.iter().filter(|line| line.voter).count() <= 1 {
                 return Ok(());
             }
-            let verdict = match seats::relies_on_stolen(&members, &self.plan.stolen, host) {
-                true => {
-                    Err(ExitError::usage(format!("the chain stops without {host}: add a host to the plan")))
-                }
-                false => self.wait(host, "--can-stop"),
+            let verdict = if seats::relies_on_stolen(&members, &self.plan.stolen, host) {
+                Err(ExitError::usage(format!("the chain stops without {host}: add a host to the plan")))
+            } else {
+                self.wait(host, "--can-stop")
             };
             verdict.map_err(|error| {
                 ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))

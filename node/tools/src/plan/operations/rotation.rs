@@ -178,9 +178,10 @@ impl Run<'_> {
             let status = self.survey()?;
             let needed: Vec<_> =
                 status.members.iter().flat_map(|it| &it.keys).filter(|key| key.needed).collect();
-            match !needed.is_empty() && needed.iter().all(|key| key.address.0 == new.0) {
-                true => Ok(()),
-                false => Err(ExitError::retry_later("DA has not included the old key's last blocks yet")),
+            if !needed.is_empty() && needed.iter().all(|key| key.address.0 == new.0) {
+                Ok(())
+            } else {
+                Err(ExitError::retry_later("DA has not included the old key's last blocks yet"))
             }
         })?;
         let is_old = |key: Hash| key != new && self.journal.earlier_keys.contains(&key.to_string());

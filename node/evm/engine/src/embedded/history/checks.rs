@@ -21,16 +21,11 @@ pub(crate) const fn require(holds: bool, violation: &'static str) -> Result<(), 
 pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'static str> {
     let (genesis, is_prague) = (chain.genesis(), chain.is_prague_active_at_timestamp(header.timestamp));
     // An admin's values are checked against the parent's announcement, in `succession`.
-    let (beneficiary, gas_limit, extra_data) = match chain.has_admin_at(header.number) {
-        true => {
-            require(Parameters::decode(&header.extra_data).is_some(), "it announces no valid parameters")?;
-            (
-                header.beneficiary,
-                header.gas_limit.clamp(MIN_GAS_LIMIT, MAX_GAS_LIMIT),
-                header.extra_data.clone(),
-            )
-        }
-        false => (chain.fee_recipient_at(header.number), genesis.gas_limit, Bytes::new()),
+    let (beneficiary, gas_limit, extra_data) = if chain.has_admin_at(header.number) {
+        require(Parameters::decode(&header.extra_data).is_some(), "it announces no valid parameters")?;
+        (header.beneficiary, header.gas_limit.clamp(MIN_GAS_LIMIT, MAX_GAS_LIMIT), header.extra_data.clone())
+    } else {
+        (chain.fee_recipient_at(header.number), genesis.gas_limit, Bytes::new())
     };
     let expected = Header {
         beneficiary,

@@ -42,9 +42,10 @@ fn invalid(refusal: Refusal) -> InvalidTransaction {
 }
 
 fn require_funds(balance: U256, needed: U256) -> Result<(), InvalidTransaction> {
-    match balance >= needed {
-        true => Ok(()),
-        false => Err(InvalidTransaction::LackOfFundForMaxFee { fee: needed.into(), balance: balance.into() }),
+    if balance >= needed {
+        Ok(())
+    } else {
+        Err(InvalidTransaction::LackOfFundForMaxFee { fee: needed.into(), balance: balance.into() })
     }
 }
 

@@ -63,9 +63,10 @@ pub(crate) fn check_call(input: &PrecompileInput<'_>, access: Access) -> Result<
     if !input.is_direct_call() {
         return Err(Failure::Halt("delegated call"));
     }
-    match access == Access::Write && input.is_static_call() {
-        true => Err(Failure::Halt("write in a static call")),
-        false => Ok(()),
+    if access == Access::Write && input.is_static_call() {
+        Err(Failure::Halt("write in a static call"))
+    } else {
+        Ok(())
     }
 }
 

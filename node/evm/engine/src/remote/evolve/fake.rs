@@ -127,10 +127,13 @@ impl Chain {
                 block["transactions"] = txs.iter().map(|tx| json!(keccak256(tx))).collect();
                 block
             })),
-            "evolve_getNextProposer" if !self.proposers.is_empty() => match number() < self.blocks.len() {
-                true => Ok(json!(self.proposers[number().min(self.proposers.len() - 1)])),
-                false => Err((-32603, "failed to load state")),
-            },
+            "evolve_getNextProposer" if !self.proposers.is_empty() => {
+                if number() < self.blocks.len() {
+                    Ok(json!(self.proposers[number().min(self.proposers.len() - 1)]))
+                } else {
+                    Err((-32603, "failed to load state"))
+                }
+            }
             "engine_forkchoiceUpdatedV3" => {
                 Ok(self.forkchoice(read(&params[0]["headBlockHash"]), &params[1]))
             }

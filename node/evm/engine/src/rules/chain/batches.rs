@@ -19,12 +19,12 @@ impl Chain {
             value: value.to_owned(),
             from: from.max(1),
         };
-        match switch.value {
-            false => vec![rule("off", switch.from)],
-            true if switch.from > extensions.from.max(1) => {
-                vec![rule("off", extensions.from), rule("on", switch.from)]
-            }
-            true => vec![],
+        if !switch.value {
+            vec![rule("off", switch.from)]
+        } else if switch.from > extensions.from.max(1) {
+            vec![rule("off", extensions.from), rule("on", switch.from)]
+        } else {
+            vec![]
         }
     }
 }

@@ -135,9 +135,10 @@ impl Extensions {
     /// Returns the account that receives the base fee in block `number`, which has this `beneficiary`.
     #[must_use]
     pub fn base_fee_recipient(&self, number: u64, beneficiary: Address) -> Option<Address> {
-        match active(&self.fee_rules, number).is_some_and(FeeRules::has_recipient) {
-            true => Some(beneficiary),
-            false => active(&self.base_fee_sink, number).copied(),
+        if active(&self.fee_rules, number).is_some_and(FeeRules::has_recipient) {
+            Some(beneficiary)
+        } else {
+            active(&self.base_fee_sink, number).copied()
         }
     }
 

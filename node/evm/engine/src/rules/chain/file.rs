@@ -141,9 +141,10 @@ fn chain_config(
 /// Refuses forks that geth would schedule and that the legacy reader disregards.
 fn refuse_unsupported(fields: &mut Object<'_>, timestamp: u64) -> Result<(), GenesisError> {
     let at_most = |limit: u64| {
-        move |field: &Field<'_>| match field.number::<u64>()? <= limit {
-            true => Ok(()),
-            false => {
+        move |field: &Field<'_>| {
+            if field.number::<u64>()? <= limit {
+                Ok(())
+            } else {
                 Err(field.invalid("it must be 0: every version of Baton applies this fork from block 0"))
             }
         }

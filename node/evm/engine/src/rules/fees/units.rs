@@ -46,9 +46,10 @@ pub fn parse_address(text: &str) -> Result<Address, String> {
     let is_mixed = |hex: &str| {
         hex.contains(|c: char| c.is_ascii_uppercase()) && hex.contains(|c: char| c.is_ascii_lowercase())
     };
-    let address = match text.strip_prefix("0x").is_some_and(is_mixed) {
-        true => Address::parse_checksummed(text, None).map_err(|error| error.to_string()),
-        false => text.parse::<Address>().map_err(|error| error.to_string()),
+    let address = if text.strip_prefix("0x").is_some_and(is_mixed) {
+        Address::parse_checksummed(text, None).map_err(|error| error.to_string())
+    } else {
+        text.parse::<Address>().map_err(|error| error.to_string())
     };
     address.map_err(|error| format!("{text:?} is no address: {error}"))
 }

@@ -142,9 +142,10 @@ impl<'a> Overlay<'a> {
         let (removed, kept): (Vec<_>, Vec<_>) = keys.iter().copied().partition(|(_, is_removed)| *is_removed);
         for (key, is_removed) in kept.into_iter().chain(removed) {
             self.nodes.loaded = Some(RefCell::default());
-            match is_removed {
-                true => self.set(key, None)?,
-                false => drop(self.prove(key)?),
+            if is_removed {
+                self.set(key, None)?;
+            } else {
+                drop(self.prove(key)?);
             }
             let loaded = self.nodes.loaded.take().unwrap_or_default().into_inner();
             charge(allow, loaded.len() * LOADED_BYTES)?;

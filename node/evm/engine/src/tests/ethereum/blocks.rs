@@ -167,9 +167,10 @@ fn take(rig: &mut Rig, parts: Parts) -> Result<(), String> {
 /// the engine must skip a transaction.
 fn refuse(rig: &mut Rig, parts: &Parts, exception: &str) -> Result<(), String> {
     let Ok(built) = build(rig, parts) else {
-        return match exception.contains("BlockException") {
-            true => Ok(()),
-            false => Err(format!("no block can be built because of {exception}")),
+        return if exception.contains("BlockException") {
+            Ok(())
+        } else {
+            Err(format!("no block can be built because of {exception}"))
         };
     };
     let refused = exception.contains("TransactionException") && built.ran.skipped.iter().any(Option::is_some);

@@ -134,9 +134,10 @@ impl Accounts {
                 let summary = self.summary(tx, Some(address)).await?;
                 rows.push([block_link(height.0)].into_iter().chain(summary).collect());
             }
-            next = match taken < left {
-                true => Cursor { below: height.next(), shown: next.shown + taken },
-                false => Cursor { below: height, shown: 0 },
+            next = if taken < left {
+                Cursor { below: height.next(), shown: next.shown + taken }
+            } else {
+                Cursor { below: height, shown: 0 }
             };
             if rows.len() == ROWS || Instant::now() >= until {
                 break;
