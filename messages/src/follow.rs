@@ -88,7 +88,7 @@ pub struct DaRead {
 
 /// Run the stateless checks on headers: structure, time and signature.
 ///
-/// Sent by the peer sync actor to the checker. The checker has its own thread, so signature verification runs
+/// Sent by the peer sync actor to the header verifier, which has its own thread, so signature verification runs
 /// in parallel with storing and executing blocks. The reply has one result per header, in order. A result is
 /// either a validation error or the header encoding that the signature covers.
 #[derive(Clone, Debug, Message)]

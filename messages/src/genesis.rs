@@ -189,9 +189,12 @@ fn broken_rule(name: &str, value: &Value) -> Option<Rule> {
 
 /// Formats a Unix timestamp as a time string. Small numbers are read as seconds, all others as nanoseconds.
 fn format_unix_time(number: i64) -> String {
-    let seconds = jiff::Timestamp::from_second(number).ok().filter(|_| number.unsigned_abs() < 1 << 40);
-    let time = seconds.unwrap_or_else(|| jiff::Timestamp::from_nanosecond(number.into()).unwrap_or_default());
-    time.to_string()
+    if number.unsigned_abs() < 1 << 40
+        && let Ok(time) = jiff::Timestamp::from_second(number)
+    {
+        return time.to_string();
+    }
+    jiff::Timestamp::from_nanosecond(number.into()).unwrap_or_default().to_string()
 }
 
 impl Genesis {

@@ -163,9 +163,9 @@ mutations! {
     NoSecondOpinion: "no second opinion on the time", "A19", "actors/src/leadership/timekeeper/inquiry.rs",
         "A node never compares its clock with the other members or the DA layer.";
     SkipAbovePruned: "skip above a pruned range", "P13", "actors/src/leadership/tip_verifier/sources.rs",
-        "After a pruned height, the lookout reads only the newest DA blocks.";
+        "After a pruned height, the tip verifier reads only the newest DA blocks.";
     GapStays: "a gap is never retried", "P7", "actors/src/leadership/tip_verifier/sources.rs",
-        "The lookout does not notice that a DA node has fetched a missing block.";
+        "The tip verifier does not notice that a DA node has fetched a missing block.";
     DeafToEvidence: "deaf to the members' evidence", "P13", "actors/src/leadership/tip_verifier/sources.rs",
         "A member ignores the headers that the DA nodes of other members have shown.";
     AdvancingIsCurrent: "an advancing DA node is current", "P13", "actors/src/leadership/tip_verifier/freshness.rs",

@@ -184,7 +184,9 @@ impl Kind {
     /// Returns whether a member with this reason is not eligible.
     #[must_use]
     pub fn is_obstacle(self) -> bool {
-        [Effect::Produces, Effect::TakesOver, Effect::Posts, Effect::Votes].into_iter().any(|it| self.has(it))
+        [Effect::Produces, Effect::TakesOver, Effect::Posts, Effect::Votes]
+            .into_iter()
+            .any(|effect| self.has(effect))
     }
 
     /// Returns whether an operator's hand-off to a member with this reason is refused, because the lead would

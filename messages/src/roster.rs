@@ -159,7 +159,8 @@ impl Roster {
     }
 
     fn admit(&mut self, word: &str) -> Result<(), String> {
-        let (member, priority) = word.split_once('=').map_or((word, None), |(name, it)| (name, Some(it)));
+        let (member, priority) =
+            word.split_once('=').map_or((word, None), |(name, number)| (name, Some(number)));
         let entry = self.members.entry(name(member)?).or_default();
         if let Some(priority) = priority {
             *entry = priority.parse().map_err(|_| format!("the priority of {member} must be 0 to 255"))?;

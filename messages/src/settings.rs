@@ -59,7 +59,10 @@ impl Rules {
         let time = |rules: &Self, name: &str| rules.forks.get(name).copied().flatten();
         let differing = self.forks.keys().chain(cluster.forks.keys()).filter_map(|name| {
             let (own, cluster) = (time(self, name), time(cluster, name));
-            let from = own.into_iter().chain(cluster).min().filter(|_| own != cluster)?;
+            if own == cluster {
+                return None;
+            }
+            let from = own.into_iter().chain(cluster).min()?;
             Some((from, name, own, cluster))
         });
         let (from, name, own, cluster) = differing.min()?;
@@ -90,7 +93,10 @@ impl Rules {
     /// Returns a difference from the `cluster`'s rules that affects the block with this height and timestamp.
     #[must_use]
     pub fn difference_at(&self, cluster: &Self, height: Height, time: Timestamp) -> Option<Difference> {
-        let by_time = self.conflict(cluster).filter(|it| it.affects(time)).map(|it| it.difference);
+        let by_time = self
+            .conflict(cluster)
+            .filter(|conflict| conflict.affects(time))
+            .map(|conflict| conflict.difference);
         by_time.or_else(|| Some(self.height_conflict(cluster).filter(|(from, _)| height >= *from)?.1))
     }
 
@@ -206,7 +212,10 @@ impl SettingsEntry {
     pub fn after(current: Option<&SettingsRecord>, settings: ClusterSettings) -> Self {
         let conflict = current.and_then(|current| settings.rules.conflict(&current.settings.rules));
         let revision = current.map_or(1, |current| current.revision.saturating_add(1));
-        Self { record: Arc::new(SettingsRecord { revision, settings }), before: conflict.map(|it| it.from) }
+        Self {
+            record: Arc::new(SettingsRecord { revision, settings }),
+            before: conflict.map(|conflict| conflict.from),
+        }
     }
 
     /// Creates the entry that replaces `current` by `settings`, for a log whose last block is `last`.
@@ -273,7 +282,8 @@ mod tests {
             (&fixed("id", "1"), &fixed("id", "2"), Some((0, "id is 1 instead of 2"))),
             (&fixed("id", "1"), &fixed("roots", "2"), None),
         ] {
-            let found = own.conflict(cluster).map(|it| (it.from.0, it.difference.to_string()));
+            let found =
+                own.conflict(cluster).map(|conflict| (conflict.from.0, conflict.difference.to_string()));
             assert_eq!(found, expected.map(|(from, text)| (from * NANOS_PER_SECOND, text.to_owned())));
         }
     }

@@ -62,6 +62,9 @@ impl NodeStatus {
     pub fn removal(&self) -> Option<&str> {
         let is_denied =
             Kind::all_of(&self.supervisor.as_ref()?.eligibility.reasons).any(|kind| kind == Kind::Vote);
-        self.cluster.as_ref()?.waits_for.as_deref().filter(|_| is_denied)
+        if !is_denied {
+            return None;
+        }
+        self.cluster.as_ref()?.waits_for.as_deref()
     }
 }

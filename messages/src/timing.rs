@@ -139,7 +139,11 @@ mod tests {
             [(0, None), (1, Some([1, 1, 1])), (3, Some([2, 3, 3])), (200, Some([100, 198, 200]))]
         {
             let latency = Latency::of((1..=count).rev().map(Duration::from_micros).collect(), 0);
-            assert_eq!(latency.map(|it| [it.median_us, it.p99_us, it.max_us]), expected, "{count} samples");
+            assert_eq!(
+                latency.map(|latency| [latency.median_us, latency.p99_us, latency.max_us]),
+                expected,
+                "{count} samples"
+            );
         }
     }
 }

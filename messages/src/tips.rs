@@ -23,7 +23,7 @@ pub struct TipReport {
 
 /// Compare another member's chain with this node's, and reply with the highest block that both may have.
 ///
-/// Sent by Raft to the lookout.
+/// Sent by Raft to the tip verifier.
 #[derive(Clone, Debug, Default, Message)]
 #[rtype(result = "TipReport")]
 #[non_exhaustive]
@@ -50,14 +50,14 @@ pub struct DaEvidence {
     pub is_pending: bool,
 }
 
-/// Return this node's evidence for another member. Sent by Raft to the lookout.
+/// Return this node's evidence for another member. Sent by Raft to the tip verifier.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "DaEvidence")]
 pub struct GetDaEvidence;
 
 /// Read DA anew for the leader's check of a resume, and return the evidence so far.
 ///
-/// Sent by Raft to a follower's lookout. The first request of a check starts the read. The evidence is pending until
+/// Sent by Raft to a follower's tip verifier. The first request of a check starts the read. The evidence is pending until
 /// that read has ended.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
@@ -66,7 +66,7 @@ pub struct GetFreshEvidence {
     pub check: Hash,
 }
 
-/// Have every other member read DA anew. Sent by the leader's lookout to Raft.
+/// Have every other member read DA anew. Sent by the leader's tip verifier to Raft.
 ///
 /// The reply omits the members that cannot be reached. Evidence that is not complete `within` this time is pending.
 #[doc(hidden)]
@@ -89,13 +89,13 @@ pub fn awaits_da(pause: &str) -> bool {
     pause.starts_with(RESUME_AWAITS_DA)
 }
 
-/// Repeat the check of a resume that waits for DA, and record its result. Sent by the leader's lookout to Raft.
+/// Repeat the check of a resume that waits for DA, and record its result. Sent by the leader's tip verifier to Raft.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), crate::cluster::ChangeError>")]
 pub struct FinishResume;
 
-/// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's lookout.
+/// Check that a paused chain has not continued elsewhere. Sent by Raft to the leader's tip verifier.
 ///
 /// The reply is `Refused` if a source contradicts the chain, and `Unconfirmed` if it needs DA, which is unavailable.
 #[derive(Clone, Copy, Debug, Message)]
@@ -105,7 +105,7 @@ pub struct CheckResume {
     pub within: Duration,
 }
 
-/// Exchange reports with the other members. Sent by the lookout to Raft, which replies `None` while it is stopped.
+/// Exchange reports with the other members. Sent by the tip verifier to Raft, which replies `None` while it is stopped.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Option<TipSurvey>")]
 #[non_exhaustive]
@@ -139,7 +139,7 @@ pub struct TipSurvey {
     pub removal: Option<String>,
 }
 
-/// Select the witnesses that may get this member's vote. Sent by the lookout to Raft.
+/// Select the witnesses that may get this member's vote. Sent by the tip verifier to Raft.
 ///
 /// A witness reads no DA. Elected with an old log, it would replace committed entries that only an absent member has.
 #[doc(hidden)]
@@ -153,7 +153,7 @@ pub enum SupportWitnesses {
     Only(Vec<String>),
 }
 
-/// A peer gossiped a second header for a height. Sent by the peer-to-peer actor to the lookout.
+/// A peer gossiped a second header for a height. Sent by the peer-to-peer actor to the tip verifier.
 #[derive(Clone, Debug, Default, Message)]
 #[rtype(result = "()")]
 #[non_exhaustive]
@@ -171,7 +171,7 @@ impl HeaderSeen {
     }
 }
 
-/// The doubt about this node's tip has changed. Sent by the lookout to the supervisor.
+/// The doubt about this node's tip has changed. Sent by the tip verifier to the supervisor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 #[non_exhaustive]

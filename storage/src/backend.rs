@@ -172,7 +172,9 @@ impl Downtime {
 
     fn of(error: &StoreError) -> Option<Self> {
         let StoreError::Io(encoded) = error else { return None };
-        [Self::Closed, Self::Reopening, Self::Reopened].into_iter().find(|it| it.encode() == encoded.as_str())
+        [Self::Closed, Self::Reopening, Self::Reopened]
+            .into_iter()
+            .find(|state| state.encode() == encoded.as_str())
     }
 
     fn error(self) -> StoreError {

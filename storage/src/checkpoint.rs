@@ -70,7 +70,7 @@ impl RestorePoint {
     /// flight when a pause begins.
     #[must_use]
     pub fn pause_at(&self, tip: Height) -> Option<String> {
-        self.pause.clone().filter(|_| tip <= self.height.next())
+        if tip <= self.height.next() { self.pause.clone() } else { None }
     }
 }
 

@@ -537,7 +537,10 @@ impl View for Frozen {
         range: (Bound<&[u8]>, Bound<&[u8]>),
         visit: &mut Visit<'_>,
     ) -> Result<(), StoreError> {
-        let Some(table) = self.tables.get(&family).filter(|_| !is_empty(&range)) else { return Ok(()) };
+        if is_empty(&range) {
+            return Ok(());
+        }
+        let Some(table) = self.tables.get(&family) else { return Ok(()) };
         for (key, value) in table.range::<[u8], _>(range) {
             if self.damaged.contains(&(family, key.clone())) {
                 return Err(StoreError::Corrupt(format!("a checksum in {} does not fit", family.name())));

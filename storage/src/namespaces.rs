@@ -96,7 +96,8 @@ impl Store {
         batch.put(Family::Meta, meta::DA_NOTES, encode(&notes));
         inner.jobs.run(Kind::Other, batch, true).await?;
         let mut chain = inner.chain.write().unwrap_or_else(PoisonError::into_inner);
-        (chain.follow, chain.da_notes) = (record, notes);
+        chain.follow = record;
+        chain.da_notes = notes;
         Ok(())
     }
 }

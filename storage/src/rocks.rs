@@ -353,7 +353,7 @@ impl Backend for Rocks {
         let _lock = self.incoming_lock.lock().unwrap_or_else(PoisonError::into_inner);
         // A crash may have left this name as a second link to a live table, which must not be overwritten.
         if let Some(error) =
-            std::fs::remove_file(&path).err().filter(|it| it.kind() != io::ErrorKind::NotFound)
+            std::fs::remove_file(&path).err().filter(|error| error.kind() != io::ErrorKind::NotFound)
         {
             return Err(StoreError::Io(format!("{}: {error}", path.display())));
         }
@@ -409,7 +409,8 @@ impl Backend for Rocks {
         is_ours(&|key| get(&opened, Family::Meta, key))?;
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         let (user, next_users) = mpsc::channel();
-        (*db, *users) = (Some(InUse { db: opened, user }), next_users);
+        *db = Some(InUse { db: opened, user });
+        *users = next_users;
         self.generation.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }

@@ -446,7 +446,10 @@ impl Writer {
         if !planted(Mutation::SnapshotOvertakes) {
             inner.jobs.run(Kind::Other, Batch::default(), false).await?;
         }
-        let shared_queue = head.shared_queue.take().filter(|_| !planted(Mutation::QueueLeftBehind));
+        let mut shared_queue = head.shared_queue.take();
+        if planted(Mutation::QueueLeftBehind) {
+            shared_queue = None;
+        }
         self.write_head(&head, shared_queue.as_ref())?;
         Ok(inner.make_head_durable().await?)
     }
@@ -580,7 +583,8 @@ impl Writer {
         batch.put(Family::Meta, meta::MISSING, encode(&missing));
         inner.jobs.run(Kind::Other, batch, false).await?;
         let mut chain = self.chain();
-        (chain.pruned, chain.missing) = (up_to, missing);
+        chain.pruned = up_to;
+        chain.missing = missing;
         Ok(up_to)
     }
 

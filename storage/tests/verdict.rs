@@ -258,7 +258,7 @@ fn log(steps: &[Step]) -> Vec<Entry> {
                 let parent = tip(*back);
                 let time = if parent.height == Height(0) { 1_000 } else { parent.time.0 + variant };
                 let block = block_at(&parent, Timestamp(time), &[b"tx"]);
-                let tail = chain.last().filter(|_| *tail).map(|(block, _)| signature(block));
+                let tail = if *tail { chain.last().map(|(block, _)| signature(block)) } else { None };
                 let good = *back == 0 && !stale_term && (*variant > 0 || chain.is_empty());
                 if good {
                     let place = tip_of(&block, term);

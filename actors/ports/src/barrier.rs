@@ -121,7 +121,10 @@ impl Reads {
     ///
     /// Returns an error if the node has not caught up in time. Its state may then be outdated.
     pub async fn wait(&self, stage: Stage) -> Result<(), ReadError> {
-        let Some(link) = self.0.as_ref().filter(|_| self.must_wait()) else { return Ok(()) };
+        if !self.must_wait() {
+            return Ok(());
+        }
+        let Some(link) = &self.0 else { return Ok(()) };
         let reply = link.barrier.send(AwaitFresh(stage)).timeout(link.reply_within);
         reply.await.unwrap_or(Err(ReadError::NoReply))
     }

@@ -111,11 +111,12 @@ pub fn read_public(path: &Path, limit: u64) -> Result<Vec<u8>, FileError> {
 
 fn open(path: &Path) -> Result<File, FileError> {
     let refused = |source: std::io::Error| {
-        let metadata = std::fs::metadata(path).ok();
-        match metadata.filter(|_| source.kind() == std::io::ErrorKind::PermissionDenied) {
-            Some(metadata) => owner_error(path, &Facts::at(path, &metadata), &Process::this()),
-            None => FileError::io("open", path, source),
+        if source.kind() == std::io::ErrorKind::PermissionDenied
+            && let Ok(metadata) = std::fs::metadata(path)
+        {
+            return owner_error(path, &Facts::at(path, &metadata), &Process::this());
         }
+        FileError::io("open", path, source)
     };
     File::open(path).map_err(refused)
 }

@@ -87,7 +87,8 @@ impl Header {
         ctx: DecodeContext,
     ) -> Result<(), DecodeError> {
         let before = buf.remaining();
-        match self.legacy_field(tag).filter(|_| wire_type == WireType::LengthDelimited) {
+        let legacy = if wire_type == WireType::LengthDelimited { self.legacy_field(tag) } else { None };
+        match legacy {
             Some(field) => {
                 encoding::bytes::merge(wire_type, field, buf, ctx)?;
                 if field.len() > MAX_LEGACY_FIELD {

@@ -25,7 +25,10 @@ pub(super) struct WriteCache {
 impl WriteCache {
     /// Returns the value of `key` in the state after block `after`, if it is cached.
     pub(super) fn get(&self, after: Option<Hash>, key: &[u8]) -> Option<&Bytes> {
-        self.values.get(key).filter(|_| self.after == after)
+        if self.after != after {
+            return None;
+        }
+        self.values.get(key)
     }
 
     /// Records all values that a block has changed.
