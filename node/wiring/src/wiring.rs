@@ -234,7 +234,7 @@ pub struct Wiring {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Extras {
-    /// With a lookout, the node produces only once its tip is confirmed (P13).
+    /// With a tip verifier, the node produces only once its tip is confirmed (P13).
     pub lookout: Option<tip_verifier::Setup>,
     #[doc(hidden)]
     pub archiver: Option<archiver::Setup>,

@@ -81,7 +81,7 @@ impl Wiring {
         self.start_with(None)
     }
 
-    /// Like [`Self::start`]. With a lookout, the node produces only once its tip is confirmed (P13).
+    /// Like [`Self::start`]. With a tip verifier, the node produces only once its tip is confirmed (P13).
     #[must_use]
     pub fn start_with(self, lookout: Option<tip_verifier::Setup>) -> Node {
         self.start_with_extras(Extras { lookout, ..Extras::default() }).0

@@ -38,7 +38,7 @@ pub(super) struct Builder {
     pub(super) worked: Option<Recipient<EngineWorked>>,
     /// The supervisor, on a member.
     pub(super) timed: Option<Recipient<StepTimed>>,
-    /// The lookout, on a member.
+    /// The tip verifier, on a member.
     pub(super) forks: Option<Recipient<HeaderSeen>>,
 }
 
