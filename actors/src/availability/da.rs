@@ -31,7 +31,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 pub use crate::availability::da_pace as pace;
-use crate::availability::da_pace::Pace;
+use crate::availability::da_pace::BlockTimeEstimator;
 use read_watch::ReadWatch;
 
 pub mod accounts;
@@ -118,7 +118,7 @@ pub struct Da {
     submits: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     heads: Arc<Semaphore>,
-    pace: Pace,
+    block_time_estimator: BlockTimeEstimator,
     read_watch: Option<ReadWatch>,
     /// Whether the warning about a wrong configured block time has been logged.
     warned_block_time: bool,
@@ -134,7 +134,7 @@ impl Da {
         let submits = Arc::new(Semaphore::new(config.submits_in_flight));
         let reads = Arc::new(Semaphore::new(config.reads_in_flight));
         let heads = Arc::new(Semaphore::new(MAX_HEAD_REQUESTS));
-        let (newest, pace) = (Term::default(), Pace::default());
+        let newest = Term::default();
         Self {
             layer,
             config,
@@ -143,7 +143,7 @@ impl Da {
             submits,
             reads,
             heads,
-            pace,
+            block_time_estimator: BlockTimeEstimator::default(),
             read_watch: None,
             warned_block_time: false,
         }
@@ -168,7 +168,7 @@ impl Da {
     /// Measures the DA block time, and warns once if the configured value is wrong. Inclusion timeouts and
     /// forced inclusion depend on that value.
     fn measure(&mut self, head: DaHead) {
-        let Some(measured) = self.pace.observe(head) else { return };
+        let Some(measured) = self.block_time_estimator.observe(head) else { return };
         self.metrics.block_time.set(measured.as_secs_f64());
         let configured = self.config.block_time;
         let is_off = measured * 2 > configured * 3 || configured * 2 > measured * 3;
@@ -248,7 +248,8 @@ impl Handler<GetBlobs> for Da {
         let watcher = (self.read_watch.is_some() && !message.namespaces.is_empty()).then(|| ctx.address());
         let layer = Rc::clone(&self.layer);
         let work = async move { layer.get_all(message.height, &message.namespaces).await };
-        let (began, read) = (Instant::now(), self.run("get_all", &self.reads, work));
+        let began = Instant::now();
+        let read = self.run("get_all", &self.reads, work);
         Box::pin(async move {
             let blobs = read.await;
             if let Some(watcher) = watcher {

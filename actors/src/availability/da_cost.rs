@@ -1,5 +1,8 @@
 //! Computes the DA cost and the fees of recent blocks from the store.
 //!
+//! [`Meter::advance`] measures each final block and adds it to a sliding window of one day. [`Meter::rates`] scales
+//! the totals of that window to daily rates.
+//!
 //! The log records the range of blocks in each submission. Every member therefore finds the same cost for a block,
 //! whichever member posted it, and a restart needs no stored counter.
 
@@ -15,7 +18,7 @@ use baton_storage::{Reader, StoreError};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// The granularity at which old blocks leave the window.
-const BUCKET: Duration = Duration::from_secs(600);
+const BUCKET_DURATION: Duration = Duration::from_secs(600);
 /// Number of earlier blocks that a new meter reads.
 const START_BLOCKS: u64 = 3_600;
 /// Lag at which the meter skips to recent blocks.
@@ -47,8 +50,11 @@ pub struct Rates {
 /// Totals of consecutive blocks.
 #[derive(Clone, Copy, Debug, Default)]
 struct Totals {
+    /// Production time, without outages.
     time: Duration,
+    /// DA cost.
     utia: f64,
+    /// Income, in whole coins of the chain.
     fees: f64,
 }
 
@@ -64,9 +70,11 @@ pub struct Meter {
     pricing: Pricing,
     block_interval: Duration,
     fees: Option<BlockFees>,
-    measured: Option<Height>,
+    /// The last block that `advance` has processed.
+    measured_to: Option<Height>,
     /// The first height of each lane's last counted submission.
     counted_submissions: BTreeMap<Lane, Height>,
+    /// The window, oldest bucket first.
     buckets: VecDeque<Totals>,
 }
 
@@ -74,8 +82,15 @@ impl Meter {
     /// Creates a meter. `block_interval` is the longest regular time between two blocks.
     #[must_use]
     pub fn new(reader: Reader, pricing: Pricing, block_interval: Duration, fees: Option<BlockFees>) -> Self {
-        let (counted_submissions, buckets) = Default::default();
-        Self { reader, pricing, block_interval, fees, measured: None, counted_submissions, buckets }
+        Self {
+            reader,
+            pricing,
+            block_interval,
+            fees,
+            measured_to: None,
+            counted_submissions: BTreeMap::new(),
+            buckets: VecDeque::new(),
+        }
     }
 
     /// Measures a limited number of further blocks that are included and not above `executed`. Blocks on disk reads.
@@ -84,18 +99,22 @@ impl Meter {
     ///
     /// Returns an error if the store cannot be read. The next call continues at the same block.
     pub fn advance(&mut self, executed: Height) -> Result<(), StoreError> {
-        let last = self.reader.da_progress().included.min(executed).0;
-        let recent = self.measured.filter(|measured| last.saturating_sub(measured.0) <= MAX_LAG_BLOCKS);
-        let done = recent.map_or(last.saturating_sub(START_BLOCKS), |measured| measured.0);
+        let final_height = self.reader.da_progress().included.min(executed).0;
+        let measured_to = match self.measured_to {
+            Some(Height(height)) if final_height.saturating_sub(height) <= MAX_LAG_BLOCKS => height,
+            // A new or lagging meter skips to recent blocks.
+            Some(_) | None => final_height.saturating_sub(START_BLOCKS),
+        };
+        let last = final_height.min(measured_to + MAX_BLOCKS_PER_PASS);
         let mut bytes = 0;
-        for height in (done + 1..=last.min(done + MAX_BLOCKS_PER_PASS)).map(Height) {
+        for height in (measured_to + 1..=last).map(Height) {
             if let Some(block) = self.reader.block(height)? {
                 bytes += block.tx_bytes();
                 if let Some(totals) = self.measure(&block)? {
                     self.add(totals);
                 }
             }
-            self.measured = Some(height);
+            self.measured_to = Some(height);
             if bytes >= MAX_BYTES_PER_PASS {
                 break;
             }
@@ -107,41 +126,58 @@ impl Meter {
     #[must_use]
     pub fn rates(&self) -> Option<Rates> {
         let Totals { time, utia, fees } = self.totals();
+        if time.is_zero() {
+            return None;
+        }
         let days = time.div_duration_f64(DAY);
-        let fees_per_day = self.fees.as_ref().map(|_| fees / days);
-        (!time.is_zero()).then_some(Rates {
+        Some(Rates {
             window: time,
             tia_per_day: utia / UTIA_PER_TIA / days,
-            fees_per_day,
+            fees_per_day: if self.fees.is_some() { Some(fees / days) } else { None },
         })
     }
 
-    /// Returns `None` if a record is missing, as below a snapshot. Neither the block nor its time then counts.
+    /// Returns the production time, the DA cost and the fees of one block.
+    ///
+    /// Returns `None` if a record is missing, as below a snapshot. The block is then left out of the window.
     fn measure(&mut self, block: &Block) -> Result<Option<Totals>, StoreError> {
-        let (header, height) = (block.header(), block.height());
-        let Some(parent) = self.reader.header(height.previous())? else { return Ok(None) };
-        let (mut blobs, mut fees) =
-            (vec![(Lane::Header, header.encode().len() + HEADER_OVERHEAD_BYTES)], Some(0.0));
-        if !block.txs().is_empty() {
-            let txs: usize = block.txs().iter().map(Tx::encoded_len).sum();
-            blobs.push((Lane::Data, txs + header.chain_id.len() + DATA_OVERHEAD_BYTES));
-            fees = self.fees.as_ref().map_or(Ok(fees), |earned| earned(block))?;
+        let Some(parent) = self.reader.header(block.height().previous())? else { return Ok(None) };
+        let Some(fees) = self.block_fees(block)? else { return Ok(None) };
+        let Some(utia) = self.charge_block(block)? else { return Ok(None) };
+        let since_parent = Duration::from_nanos(block.header().time.0.saturating_sub(parent.time.0));
+        let max_time = self.block_interval.saturating_add(MAX_BLOCK_DELAY);
+        Ok(Some(Totals { time: since_parent.min(max_time), utia, fees }))
+    }
+
+    /// Returns the fees that a block earned, or `None` if the engine lacks its records.
+    fn block_fees(&self, block: &Block) -> Result<Option<f64>, StoreError> {
+        match &self.fees {
+            Some(fees_of) if !block.txs().is_empty() => fees_of(block),
+            Some(_) | None => Ok(Some(0.0)),
         }
-        let Some(fees) = fees else { return Ok(None) };
+    }
+
+    /// Returns a block's DA cost in utia, or `None` if one of its submissions is not recorded.
+    ///
+    /// The first measured block of a submission also pays the submission's fixed cost.
+    fn charge_block(&mut self, block: &Block) -> Result<Option<f64>, StoreError> {
         let mut utia = 0.0;
-        for (lane, bytes) in blobs {
-            let Some(submission) = self.reader.range_begins(lane, height)? else { return Ok(None) };
-            if self.counted_submissions.insert(lane, submission) != Some(submission) {
+        for (lane, bytes) in blob_sizes(block) {
+            let Some(submission) = self.reader.range_begins(lane, block.height())? else { return Ok(None) };
+            let previous_submission = self.counted_submissions.insert(lane, submission);
+            if previous_submission != Some(submission) {
                 utia += self.pricing.utia(self.pricing.submission_gas());
             }
             utia += self.pricing.utia(self.pricing.blob_gas(bytes));
         }
-        let time = Duration::from_nanos(header.time.0.saturating_sub(parent.time.0));
-        Ok(Some(Totals { time: time.min(self.block_interval.saturating_add(MAX_BLOCK_DELAY)), utia, fees }))
+        Ok(Some(utia))
     }
 
+    /// Adds a block to the newest bucket. If that bucket is full, evicts expired buckets and starts a new one.
     fn add(&mut self, block: Totals) {
-        if let Some(bucket) = self.buckets.back_mut().filter(|bucket| bucket.time < BUCKET) {
+        if let Some(bucket) = self.buckets.back_mut()
+            && bucket.time < BUCKET_DURATION
+        {
             *bucket = bucket.plus(&block);
             return;
         }
@@ -156,6 +192,17 @@ impl Meter {
     }
 }
 
+/// Returns the lane and the size in bytes of each of a block's blobs. An empty block has no data blob.
+fn blob_sizes(block: &Block) -> Vec<(Lane, usize)> {
+    let header = block.header();
+    let mut sizes = vec![(Lane::Header, header.encode().len() + HEADER_OVERHEAD_BYTES)];
+    if !block.txs().is_empty() {
+        let tx_bytes: usize = block.txs().iter().map(Tx::encoded_len).sum();
+        sizes.push((Lane::Data, tx_bytes + header.chain_id.len() + DATA_OVERHEAD_BYTES));
+    }
+    sizes
+}
+
 #[cfg(test)]
 mod tests {
     use baton_storage::Completion;
@@ -165,11 +212,14 @@ mod tests {
 
     #[test]
     fn blocks_leave_the_window_after_a_day() {
-        let (chain, time) = (TestChain::new(Completion::Inline), Duration::from_secs(60));
+        let chain = TestChain::new(Completion::Inline);
+        let time = Duration::from_secs(60);
         let mut meter = Meter::new(chain.store.reader(), Pricing::default(), time, None);
         assert_eq!(meter.rates(), None);
         for tia in [5.0, 1.0] {
-            (0..1_440).for_each(|_| meter.add(Totals { time, utia: tia * UTIA_PER_TIA, fees: 0.0 }));
+            for _ in 0..1_440 {
+                meter.add(Totals { time, utia: tia * UTIA_PER_TIA, fees: 0.0 });
+            }
             assert_eq!(
                 meter.rates(),
                 Some(Rates { window: DAY, tia_per_day: tia * 1_440.0, fees_per_day: None })

@@ -1,7 +1,7 @@
 //! Keeps a node on the DA network that holds its chain (ADR 66).
 //!
 //! Every request to DA passes the [`Gate`], which makes a DA node on another network look unavailable. Posting,
-//! finality, forced inclusion and the lookout therefore need no check of their own.
+//! finality, forced inclusion and the tip verifier therefore need no check of their own.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -206,7 +206,9 @@ impl Gate {
         let kept = self.lookup.take().filter(|(of, lookup)| {
             *of == subject && lookup.peek().is_none_or(|(_, until)| Instant::now() < *until)
         });
-        let (layer, headers, began) = (self.layer.clone(), self.headers, Instant::now());
+        let layer = self.layer.clone();
+        let headers = self.headers;
+        let began = Instant::now();
         let read = async move {
             let holds = has_header(&*layer, headers, place, header).await;
             let backoff = if holds == Ok(None) { UNREADABLE_BACKOFF } else { 0 };
@@ -232,7 +234,9 @@ impl Gate {
         }
         let refusal = refusal(&seen, &reader);
         let waits = self.member.is_some() && seen.standing == Standing::Unknown;
-        if let Some(member) = self.member.as_ref().filter(|_| notifies || waits) {
+        if (notifies || waits)
+            && let Some(member) = &self.member
+        {
             member.reasons.do_send(Kind::DaNetwork.found(refusal.clone()));
             member.seen.do_send(seen);
         }
@@ -252,7 +256,8 @@ impl Gate {
 
     /// Sends an admitted request. Its reply is void if the network has changed meanwhile.
     async fn pass<T>(&self, request: impl Future<Output = Result<T, DaError>>) -> Result<T, DaError> {
-        let (before, reply) = (self.layer.network(), request.await);
+        let before = self.layer.network();
+        let reply = request.await;
         if self.layer.network() != before {
             return Err(DaError::Unavailable("its network changed during the request".to_owned()));
         }
@@ -291,7 +296,8 @@ impl DaLayer for Gate {
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         // Headers cannot wait for the record, because the first election may depend on them. Forced transactions do,
         // until the DA actor's timeout.
-        while self.admit(MAX_SILENCE).await? && namespaces.iter().any(|it| *it != self.headers) {
+        while self.admit(MAX_SILENCE).await? && namespaces.iter().any(|namespace| *namespace != self.headers)
+        {
             sleep(RECORD_POLL_INTERVAL * 5).await;
         }
         self.pass(self.layer.get_all(height, namespaces)).await

@@ -9,20 +9,26 @@ const MIN_SAMPLE_BLOCKS: u64 = 20;
 
 /// Block time estimator. Tolerates gaps between headers and headers that arrive out of order.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pace {
+pub struct BlockTimeEstimator {
     /// The header at which the current measurement began.
     from: Option<DaHead>,
     measured: Option<Duration>,
 }
 
-impl Pace {
+#[doc(hidden)]
+pub use self::BlockTimeEstimator as Pace;
+
+impl BlockTimeEstimator {
     /// Records a header. Returns the block time if the header completes a measurement.
     pub fn observe(&mut self, head: DaHead) -> Option<Duration> {
         // Restart the measurement if the header has no time, or if its height or time is below that of the
         // measurement's first header. This can happen after a switch to another chain or DA node.
-        let from = self.from.filter(|from| from.height <= head.height && from.time <= head.time);
-        let Some(from) = from.filter(|_| head.time.0 != 0) else {
-            self.from = Some(head).filter(|head| head.time.0 != 0);
+        if head.time.0 == 0 {
+            self.from = None;
+            return None;
+        }
+        let Some(from) = self.from.filter(|from| from.height <= head.height && from.time <= head.time) else {
+            self.from = Some(head);
             return None;
         };
         let blocks = head.height.0 - from.height.0;
@@ -31,7 +37,7 @@ impl Pace {
         }
         self.from = Some(head);
         let took = Duration::from_nanos((head.time.0 - from.time.0) / blocks);
-        self.measured = Some(took).filter(|took| !took.is_zero());
+        self.measured = if took.is_zero() { None } else { Some(took) };
         self.measured
     }
 
@@ -54,20 +60,20 @@ mod tests {
 
     #[test]
     fn da_block_time_is_measured_over_many_blocks_and_updated() {
-        let mut pace = Pace::default();
-        assert_eq!(pace.observe(head(100, 6_000)), None);
-        assert_eq!(pace.observe(head(110, 40_000)), None, "too few");
-        assert_eq!(pace.observe(head(120, 58_000)), Some(Duration::from_millis(2_600)));
-        assert_eq!(pace.observe(head(160, 298_000)), Some(Duration::from_secs(6)));
-        assert_eq!(pace.block_time(), Some(Duration::from_secs(6)));
+        let mut estimator = BlockTimeEstimator::default();
+        assert_eq!(estimator.observe(head(100, 6_000)), None);
+        assert_eq!(estimator.observe(head(110, 40_000)), None, "too few");
+        assert_eq!(estimator.observe(head(120, 58_000)), Some(Duration::from_millis(2_600)));
+        assert_eq!(estimator.observe(head(160, 298_000)), Some(Duration::from_secs(6)));
+        assert_eq!(estimator.block_time(), Some(Duration::from_secs(6)));
     }
 
     #[test]
     fn a_missing_time_or_a_lower_height_restarts_the_measurement() {
-        let mut pace = Pace::default();
-        assert_eq!((pace.observe(head(1, 0)), pace.observe(head(90, 0))), (None, None));
-        pace.observe(head(100, 1_000_000));
-        assert_eq!(pace.observe(head(5, 2_000_000)), None, "it begins anew");
-        assert_eq!(pace.observe(head(25, 2_020_000)), Some(Duration::from_secs(1)));
+        let mut estimator = BlockTimeEstimator::default();
+        assert_eq!((estimator.observe(head(1, 0)), estimator.observe(head(90, 0))), (None, None));
+        estimator.observe(head(100, 1_000_000));
+        assert_eq!(estimator.observe(head(5, 2_000_000)), None, "it begins anew");
+        assert_eq!(estimator.observe(head(25, 2_020_000)), Some(Duration::from_secs(1)));
     }
 }

@@ -105,7 +105,8 @@ impl<'a> DaReader<'a> {
     /// Returns whether a block that was [`DaError::Unavailable`] stays so while the DA node serves its header. A light
     /// node that cannot find a block times out, and only this distinguishes it from one that is away.
     pub(crate) async fn lacks(&self, height: DaHeight) -> bool {
-        let (probe, mut since) = (Self::of(self.source.clone(), &[], self.within), None);
+        let probe = Self::of(self.source.clone(), &[], self.within);
+        let mut since = None;
         while probe.request(height).await.is_ok() {
             if since.get_or_insert_with(Instant::now).elapsed() >= LACKING_AFTER {
                 return true;
@@ -183,22 +184,26 @@ impl Scan {
     }
 
     pub(crate) fn seek(&mut self, next: DaHeight) {
-        (self.next, self.ahead) = (next, None);
+        self.next = next;
+        self.ahead = None;
     }
 
     /// Returns the next block, or `None` at `end` or above `head`. The limits may change after that, a gap or a seek.
     pub(crate) async fn read(&mut self, end: u64, head: DaHeight) -> Option<Result<DaBlock, Gap>> {
-        let (next, end) = (self.next.0, end.min(head.0.saturating_add(1)));
+        let next = self.next.0;
+        let end = end.min(head.0.saturating_add(1));
         let in_flight = if self.serial.contains(&next) { 1 } else { self.in_flight };
         let mut ahead = self.ahead.take().unwrap_or_else(|| self.da.blocks(next..end, in_flight));
-        let ((height, blobs), serial_end) = (ahead.next().await?, next.saturating_add(SERIAL_BLOCKS));
+        let (height, blobs) = ahead.next().await?;
+        let serial_end = next.saturating_add(SERIAL_BLOCKS);
         Some(match blobs {
             Ok(blobs) => {
                 if blobs.iter().map(|blob| blob.data.len()).sum::<usize>() > LARGE_BLOCK_BYTES {
                     self.serial = next..serial_end;
                 }
                 self.ahead = (!self.serial.contains(&next)).then_some(ahead);
-                (self.next, self.failures) = (DaHeight(next + 1), 0);
+                self.next = DaHeight(next + 1);
+                self.failures = 0;
                 Ok((height, blobs))
             }
             Err(DaError::Pruned(_)) => {
@@ -265,9 +270,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_scan_stays_at_a_gap_and_backs_off_until_it_advances() {
         let test = async {
-            let (node, head) = (LightNode { requests: 0 }.start().recipient(), DaHeight(1_000));
+            let node = LightNode { requests: 0 }.start().recipient();
+            let head = DaHeight(1_000);
             let da = DaReader::new(&node, &[Namespace::of("headers")], Duration::from_secs(60));
-            let (mut scan, block_time) = (Scan::new(da, DaHeight(1), 1), Duration::from_millis(300));
+            let mut scan = Scan::new(da, DaHeight(1), 1);
+            let block_time = Duration::from_millis(300);
             assert_eq!(scan.read(151, head).await, Some(Err(Gap::Pruned(DaHeight(100)))));
             assert_eq!(scan.position(), DaHeight(1));
             scan.seek(DaHeight(149));

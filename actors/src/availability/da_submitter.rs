@@ -18,6 +18,7 @@ pub mod batching;
 mod blobs;
 mod lane;
 mod last_blob;
+mod loss_monitor;
 mod outage;
 pub mod posting;
 mod searching;
@@ -51,7 +52,7 @@ use crate::world::World;
 use batching::{Batching, PendingBlocks, Reason, Strategy};
 use lane::{LaneState, Step};
 use outage::Outage;
-use posting::{Error, Failed, Posted, Posting, Sent, Target};
+use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
 use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
@@ -141,10 +142,10 @@ crate::metrics! {
     }
 }
 
-/// Maximum number of blocks that one call of `waiting` reads to add up the sizes of pending blobs. The total
+/// Maximum number of blocks that one call of `pending_blocks` reads to add up the sizes of pending blobs. The total
 /// decides whether a batch is due. The limit keeps a long backlog from blocking the thread.
 const MAX_BLOCKS_PER_PASS: usize = 256;
-/// Number of bytes after which one call of `waiting` stops reading blocks, unless `max_bytes` is larger. The
+/// Number of bytes after which one call of `pending_blocks` stops reading blocks, unless `max_bytes` is larger. The
 /// other actors on this thread cannot run during these disk reads.
 const MAX_BYTES_PER_PASS: usize = 4 << 20;
 
@@ -170,10 +171,11 @@ pub struct DaSubmitter {
     reader: Reader,
     grant: Grant,
     lanes: BTreeMap<Lane, LaneState>,
-    trouble: Option<String>,
+    /// The DA error that was last published with `DaStateChanged`.
+    da_error: Option<String>,
     outage: Outage,
     /// Limit on the transaction bytes of new blocks. Set while DA refuses a block as too large.
-    max_block: Option<usize>,
+    max_block_bytes: Option<usize>,
     /// The last observed DA height, and the time of the observation.
     head: Option<(DaHeight, Instant)>,
     last_blob: last_blob::LastBlob,
@@ -197,11 +199,7 @@ impl DaSubmitter {
         reader: Reader,
         grant: Grant,
     ) -> Self {
-        let progress = |lane| LaneState::new(&config, &reader, lane);
-        let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, progress(lane)));
-        let lanes = BTreeMap::from(lanes);
-        let (trouble, max_block, head) = (None, None, None);
-        let (outage, last_blob, signatures) = Default::default();
+        let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, LaneState::new(&config, &reader, lane)));
         Self {
             config,
             links,
@@ -209,13 +207,13 @@ impl DaSubmitter {
             world,
             reader,
             grant,
-            lanes,
-            trouble,
-            outage,
-            max_block,
-            head,
-            last_blob,
-            signatures,
+            lanes: BTreeMap::from(lanes),
+            da_error: None,
+            outage: Outage::default(),
+            max_block_bytes: None,
+            head: None,
+            last_blob: last_blob::LastBlob::default(),
+            signatures: blobs::SignatureCache::default(),
             patience: Patience::default(),
             mempool: None,
             has_mempool: false,
@@ -251,7 +249,7 @@ impl DaSubmitter {
         ctx.spawn(limit.map(|limit, this, _| this.limit = limit.ok().flatten()));
     }
 
-    fn look_for_work(&mut self, ctx: &mut Context<Self>) {
+    fn poll_lanes(&mut self, ctx: &mut Context<Self>) {
         let tip = self.reader.tip().height.0;
         let progress = self.reader.da_progress();
         let pending = tip.saturating_sub(progress.headers.0) + tip.saturating_sub(progress.data.0);
@@ -265,19 +263,13 @@ impl DaSubmitter {
         self.lanes.get_mut(&lane).expect("both lanes are there from the beginning")
     }
 
-    /// Returns the lane's highest block on DA.
-    fn done(&self, lane: Lane) -> Height {
-        let progress = self.reader.da_progress();
-        if lane == Lane::Header { progress.headers } else { progress.data }
-    }
-
     /// Returns whether the lane should post now. The batching strategy decides; a batch that became due stays
     /// due until all of it is posted.
     fn is_due(&mut self, lane: Lane) -> Result<bool, StoreError> {
-        if self.lane(lane).due {
+        if self.lane(lane).batch_due {
             return Ok(true);
         }
-        let waiting = self.waiting(lane)?;
+        let waiting = self.pending_blocks(lane)?;
         let limited =
             (self.limit.is_some() && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
         let Some(reason) = self.config.batching.verdict(&waiting).or(limited) else { return Ok(false) };
@@ -285,22 +277,23 @@ impl DaSubmitter {
         if reason != Reason::Immediate {
             self.metrics.batches.get_or_create(&BatchLabel { reason: reason.name() }).inc();
         }
-        self.lane(lane).due = true;
+        self.lane(lane).batch_due = true;
         Ok(true)
     }
 
     /// Returns the number and total size of the lane's pending blobs. Sizes are cached, and each call reads
     /// only a limited number of new blocks.
-    fn waiting(&mut self, lane: Lane) -> Result<PendingBlocks, StoreError> {
+    fn pending_blocks(&mut self, lane: Lane) -> Result<PendingBlocks, StoreError> {
         let before_first = self.reader.initial_height().previous();
         let progress = self.reader.da_progress();
-        let (done, other) = match lane {
+        let (posted_to, other_posted_to) = match lane {
             Lane::Header => (progress.headers, progress.data),
             Lane::Data => (progress.data, progress.headers),
         };
-        let (done, tip) = (done.max(before_first), self.reader.tip().height);
-        let mut pile = std::mem::take(&mut self.lane(lane).pile);
-        let mut height = pile.settle(done);
+        let posted_to = posted_to.max(before_first);
+        let tip = self.reader.tip().height;
+        let mut pending_sizes = std::mem::take(&mut self.lane(lane).pending_sizes);
+        let mut height = pending_sizes.settle(posted_to);
         // With `Immediate`, only the number of blobs matters. Every block has a header blob, so the header
         // lane knows that number without reading the blocks.
         if self.config.batching.strategy != Strategy::Immediate || lane == Lane::Data {
@@ -318,47 +311,48 @@ impl DaSubmitter {
                         .and_then(|block| (!block.txs().is_empty()).then(|| block.tx_bytes())),
                 };
                 room = room.saturating_sub(size.unwrap_or(0));
-                pile.count(height, size);
+                pending_sizes.count(height, size);
                 height = height.next();
             }
         }
         let (blobs, bytes) = match (self.config.batching.strategy, lane) {
             (Strategy::Immediate, Lane::Header) => {
-                (usize::try_from(tip.0.saturating_sub(done.0)).unwrap_or(usize::MAX), 0)
+                (usize::try_from(tip.0.saturating_sub(posted_to.0)).unwrap_or(usize::MAX), 0)
             }
-            _ => pile.waiting(),
+            _ => pending_sizes.waiting(),
         };
-        self.lane(lane).pile = pile;
-        let since_last = self.lane(lane).last.map(|last| last.elapsed());
-        let heights = tip.0.saturating_sub(done.0);
+        self.lane(lane).pending_sizes = pending_sizes;
+        let since_last = self.lane(lane).last_posted_at.map(|last| last.elapsed());
+        let heights = tip.0.saturating_sub(posted_to.0);
         let paused = self.reader.pause().is_some();
-        Ok(PendingBlocks { heights, blobs, bytes, since_last, behind: other > done, paused })
+        Ok(PendingBlocks { heights, blobs, bytes, since_last, behind: other_posted_to > posted_to, paused })
     }
 
     fn begin_posting(&mut self, lane: Lane, ctx: &mut Context<Self>) {
         if self.lane(lane).busy {
             return;
         }
-        let gone = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
-        let lost = self.reader.da_notes(lane).lost.into_iter().find(|(_, to)| *to > gone);
-        let done = self.done(lane);
-        let progress = self.lane(lane);
-        let (what, step) = (progress.what(lost), progress.step(done));
-        if (what, step) == (Target::Next, Step::Post) {
+        let pruned_to = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
+        let lost = self.reader.da_notes(lane).lost.into_iter().find(|(_, to)| *to > pruned_to);
+        let posted_to = posted_height(&self.reader, lane);
+        let state = self.lane(lane);
+        let target = state.next_target(lost);
+        let step = state.next_step(posted_to);
+        if target == Target::Next && step == Step::Post {
             match self.is_due(lane) {
                 Ok(true) => {}
                 Ok(false) => {
                     // Nothing is due, for example because a search found the blobs on DA. Earlier failures
                     // therefore no longer matter.
                     self.lane(lane).failures = 0;
-                    return self.clear_trouble();
+                    return self.clear_da_error();
                 }
-                Err(error) => return self.end_in_failure(lane, what, &error.into(), ctx),
+                Err(error) => return self.end_in_failure(lane, target, &error.into(), ctx),
             }
         }
-        let LaneState { max_blobs, max_bytes, searched, failures, .. } = *self.lane(lane);
+        let LaneState { max_blobs, max_bytes, searched_to, failures, .. } = *self.lane(lane);
         let max_bytes = match self.limit {
-            Some(limit) if (lane, step) == (Lane::Data, Step::Post) => max_bytes.min(limit.submission_bytes),
+            Some(limit) if lane == Lane::Data && step == Step::Post => max_bytes.min(limit.submission_bytes),
             Some(_) | None => max_bytes,
         };
         self.lane(lane).busy = true;
@@ -370,7 +364,7 @@ impl DaSubmitter {
             reader: self.reader.clone(),
             grant: self.grant,
             lane,
-            what,
+            target,
             max_blobs,
             max_bytes,
             head: head.map(|(height, _)| height),
@@ -379,46 +373,50 @@ impl DaSubmitter {
             has_failed: failures > 0,
             patience: self.patience.clone(),
         };
-        self.lane(lane).began = Instant::now();
-        let (mempool, within) = (self.mempool.clone(), self.config.reply_within);
+        self.lane(lane).step_started_at = Instant::now();
+        let mempool = self.mempool.clone();
+        let reply_timeout = self.config.reply_within;
         let posted = async move {
             let posted = match step {
-                Step::Search(began) => posting.search(began, searched).await,
+                Step::Search(began) => posting.search(began, searched_to).await,
                 Step::Verify(check) => posting.verify(check).await,
                 Step::Post => posting.post().await,
             };
-            match mempool.filter(|_| matches!(posted, Ok(Posted::Searched { missing: true, .. }))) {
-                Some(mempool) => (posted, mempool.send(HasMempool).timeout(within).await.ok()),
-                None => (posted, None),
+            if let Ok(Posted::Searched { missing: true, .. }) = posted
+                && let Some(mempool) = mempool
+            {
+                (posted, mempool.send(HasMempool).timeout(reply_timeout).await.ok())
+            } else {
+                (posted, None)
             }
         };
         ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
             this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
-            this.end_posting(lane, what, posted, ctx);
+            this.end_posting(lane, target, posted, ctx);
         }));
     }
 
     fn end_posting(
         &mut self,
         lane: Lane,
-        what: Target,
+        target: Target,
         posted: Result<Posted, Failed>,
         ctx: &mut Context<Self>,
     ) {
         match posted {
             Ok(Posted::Nothing) => {
-                let progress = self.lane(lane);
-                progress.busy = false;
-                if what != Target::Next {
-                    progress.repost_suspended = true;
-                    warn!(%lane, ?what, "cannot post blocks again that DA has lost: their signatures are missing here");
+                let state = self.lane(lane);
+                state.busy = false;
+                if target != Target::Next {
+                    state.repost_suspended = true;
+                    warn!(%lane, what = ?target, "cannot post blocks again that DA has lost: their signatures are missing here");
                     return self.begin_posting(lane, ctx);
                 }
-                progress.due = false;
+                state.batch_due = false;
                 // Nothing is left to post, for example because a search found the blobs on DA. Earlier
                 // failures therefore no longer matter.
-                progress.failures = 0;
-                self.clear_trouble();
+                state.failures = 0;
+                self.clear_da_error();
             }
             Ok(Posted::Searched { found, to, head, missing }) => {
                 if found > 0 {
@@ -426,16 +424,18 @@ impl DaSubmitter {
                     self.metrics.found.inc_by(found);
                 }
                 self.head = Some((head, Instant::now()));
-                let (block_time, has_mempool) = (self.config.da_block_time, self.has_mempool);
-                let progress = self.lane(lane);
-                let has_advanced = to > std::mem::replace(&mut progress.searched, to);
-                if let Some(open) = progress.open.as_mut().filter(|_| missing) {
-                    let longest = progress.copies.longest(head, block_time);
-                    let is_new = open.is_new();
+                let block_time = self.config.da_block_time;
+                let has_mempool = self.has_mempool;
+                let state = self.lane(lane);
+                let has_advanced = to > state.searched_to;
+                state.searched_to = to;
+                if missing && let Some(unconfirmed) = &mut state.unconfirmed {
+                    let stall_timeout = state.resubmissions.stall_timeout(head, block_time);
+                    let is_new = unconfirmed.is_new();
                     if has_mempool {
-                        open.in_mempool(head);
+                        unconfirmed.in_mempool(head);
                     }
-                    if !open.is_over(head, to, longest, block_time) {
+                    if !unconfirmed.has_expired(head, to, stall_timeout, block_time) {
                         if is_new {
                             info!(%lane, da_height = head.0,
                                 "a submission may still be in DA's mempool: waiting up to da.mempool_ttl DA blocks before repeating it");
@@ -446,9 +446,10 @@ impl DaSubmitter {
                         let pause = if to < head && has_advanced { Duration::ZERO } else { block_time / 4 };
                         return self.resume_after(pause, lane, ctx);
                     }
-                    progress.copies.count += 1;
+                    state.resubmissions.count += 1;
                 }
-                (progress.busy, progress.open) = (false, None);
+                state.busy = false;
+                state.unconfirmed = None;
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Verified { lost }) => {
@@ -457,18 +458,18 @@ impl DaSubmitter {
                         "DA has lost blocks that it had accepted: posting them again");
                 }
                 let block_time = self.config.da_block_time;
-                let progress = self.lane(lane);
-                progress.busy = false;
-                progress.loss_monitor.check_completed(block_time);
+                let state = self.lane(lane);
+                state.busy = false;
+                state.loss_monitor.check_completed(block_time);
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Unverified(error)) => {
                 // A failed check must not prevent new blocks from being posted.
                 debug!(%lane, %error, "cannot check whether DA still has the accepted blocks");
                 let block_time = self.config.da_block_time;
-                let progress = self.lane(lane);
-                progress.busy = false;
-                progress.loss_monitor.check_failed(block_time);
+                let state = self.lane(lane);
+                state.busy = false;
+                state.loss_monitor.check_failed(block_time);
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Range { range, blobs, bytes, commitments, full, went_back }) => {
@@ -479,19 +480,21 @@ impl DaSubmitter {
                 if blobs > 0 {
                     self.head = Some((range.da_height, Instant::now()));
                 }
-                let most = self.config.max_blobs;
-                let progress = self.lane(lane);
-                progress.busy = false;
-                progress.failures = 0;
-                progress.due = full;
-                progress.last = Some(Instant::now());
-                progress.max_blobs = (progress.max_blobs * 2).min(most);
-                let was = went_back.filter(|_| what == Target::Next);
-                if was.is_some_and(|was| progress.loss_monitor.went_back(range.from.previous(), was)) {
+                let max_blobs = self.config.max_blobs;
+                let state = self.lane(lane);
+                state.busy = false;
+                state.failures = 0;
+                state.batch_due = full;
+                state.last_posted_at = Some(Instant::now());
+                state.max_blobs = (state.max_blobs * 2).min(max_blobs);
+                if target == Target::Next
+                    && let Some(previous_da_height) = went_back
+                    && state.loss_monitor.on_rollback(range.from.previous(), previous_da_height)
+                {
                     let da_height = range.da_height.0;
                     warn!(%lane, da_height, "the DA height went back: checking which blocks DA still has");
                 }
-                self.clear_trouble();
+                self.clear_da_error();
                 // A data range of empty blocks needs no submission, so there is nothing to report.
                 if blobs > 0 {
                     let outcome = Outcome::Included { da_height: range.da_height, commitments };
@@ -500,69 +503,73 @@ impl DaSubmitter {
                 // If DA replies long before its next block, throttle the lane so that it sends fewer, larger
                 // submissions.
                 let pause = (self.config.da_block_time / SUBMISSIONS_PER_DA_BLOCK)
-                    .saturating_sub(self.lane(lane).began.elapsed());
+                    .saturating_sub(self.lane(lane).step_started_at.elapsed());
                 if blobs == 0 || full || pause.is_zero() {
                     return self.begin_posting(lane, ctx);
                 }
                 self.lane(lane).busy = true;
                 self.resume_after(pause, lane, ctx);
             }
-            Err(failed) => self.end_in_failure(lane, what, &failed, ctx),
+            Err(failed) => self.end_in_failure(lane, target, &failed, ctx),
         }
     }
 
-    fn end_in_failure(&mut self, lane: Lane, what: Target, failed: &Failed, ctx: &mut Context<Self>) {
+    fn end_in_failure(&mut self, lane: Lane, target: Target, failed: &Failed, ctx: &mut Context<Self>) {
         let Failed { error, sent } = failed;
         let label = FailureLabel { reason: error.reason() };
         self.metrics.failures.get_or_create(&label).inc();
         let seconds = i64::try_from(self.world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
         self.metrics.last_failure.get_or_create(&label).set(seconds);
         self.metrics.resends.inc();
-        let is_of_da = matches!(error, Error::Da(_) | Error::NoReply { callee: Error::DA_LAYER, .. });
-        let (shortest, longest) = (Duration::from_millis(100), self.config.da_block_time);
-        if is_of_da {
+        let is_da_error = matches!(error, Error::Da(_) | Error::NoReply { callee: Error::DA_LAYER, .. });
+        let min_backoff = Duration::from_millis(100);
+        let max_backoff = self.config.da_block_time;
+        if is_da_error {
             self.report_failure(lane, error, *sent);
-            let done = self.done(lane);
-            self.lane(lane).loss_monitor.went_away(done, longest);
+            let posted_to = posted_height(&self.reader, lane);
+            let block_time = self.config.da_block_time;
+            self.lane(lane).loss_monitor.on_outage(posted_to, block_time);
         }
         let pool_blocks = self.config.pool_blocks;
-        let progress = self.lane(lane);
-        progress.busy = true;
-        progress.failures += 1;
-        let mut pause = (shortest * 2u32.pow(progress.failures.min(16) - 1)).min(longest.max(shortest));
-        let opened = match (error, sent) {
+        let state = self.lane(lane);
+        state.busy = true;
+        state.failures += 1;
+        let mut pause =
+            (min_backoff * 2u32.pow(state.failures.min(16) - 1)).min(max_backoff.max(min_backoff));
+        let unconfirmed = match (error, sent) {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) if sent.blobs > 1 => {
-                progress.max_blobs = (sent.blobs / 2).max(1);
+                state.max_blobs = (sent.blobs / 2).max(1);
                 if let Some(limit) = error.limit().filter(|limit| *limit < sent.bytes) {
-                    progress.max_bytes = limit - limit / 16;
+                    state.max_bytes = limit - limit / 16;
                 }
                 pause = Duration::ZERO;
                 None
             }
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
-                return self.end_too_big(lane, what, *sent, error.limit(), ctx);
+                return self.end_too_big(lane, target, *sent, error.limit(), ctx);
             }
             // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for the
             // blobs once, without waiting for the submission to expire from DA's mempool.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {
-                Some(Unconfirmed::new(what, sent.since, 0))
+                Some(Unconfirmed::new(target, sent.since, 0))
             }
             (Error::Da(DaError::StaleGrant(_) | DaError::NotSent(_)), _) | (_, None) => None,
             (error, Some(sent)) => {
                 if let Error::Da(DaError::AlreadyInMempool(_) | DaError::NotIncluded(_)) = error {
-                    pause = longest;
+                    pause = max_backoff;
                 }
-                Some(Unconfirmed::new(what, sent.since, pool_blocks))
+                Some(Unconfirmed::new(target, sent.since, pool_blocks))
             }
         };
-        if let Some(opened) = opened {
-            (progress.open, progress.searched) = (Some(opened), DaHeight(0));
+        if let Some(unconfirmed) = unconfirmed {
+            state.unconfirmed = Some(unconfirmed);
+            state.searched_to = DaHeight(0);
         }
         let waiting = self.reader.tip().height.0.saturating_sub(self.reader.da_progress().included.0);
         self.outage.failed(error, waiting, pause);
         // Report only failures of the DA layer. Other components report their own.
-        if is_of_da {
-            self.set_trouble(Some(outage::reason(error)));
+        if is_da_error {
+            self.set_da_error(Some(outage::reason(error)));
         }
         self.resume_after(pause, lane, ctx);
     }
@@ -575,12 +582,12 @@ impl DaSubmitter {
     fn end_too_big(
         &mut self,
         lane: Lane,
-        what: Target,
+        target: Target,
         sent: Sent,
         limit: Option<usize>,
         ctx: &mut Context<Self>,
     ) {
-        if what != Target::Next {
+        if target != Target::Next {
             warn!(%lane, block = sent.first.0, bytes = sent.bytes,
                 "DA has lost a block and now rejects it as too large: trying again later");
             self.lane(lane).repost_suspended = true;
@@ -590,19 +597,20 @@ impl DaSubmitter {
         // that is slightly smaller than the limit.
         let limit = limit.filter(|limit| *limit < sent.bytes + BLOB_OVERHEAD);
         let room = limit.map_or(sent.bytes / 2, |limit| limit - limit / 16);
-        let max_block = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);
-        self.max_block = Some(self.max_block.map_or(max_block, |before| before.min(max_block)));
-        let takes = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
-        let trouble = format!(
-            "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{takes}: it and all later blocks cannot \
-             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block} bytes; set \
+        let max_block_bytes = room.saturating_sub(BLOB_OVERHEAD).max(MIN_BLOCK_LIMIT);
+        self.max_block_bytes =
+            Some(self.max_block_bytes.map_or(max_block_bytes, |before| before.min(max_block_bytes)));
+        let limit_text = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
+        let da_error = format!(
+            "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{limit_text}: it and all later blocks cannot \
+             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block_bytes} bytes; set \
              block.max_bytes to that",
             sent.first, sent.bytes
         );
-        if self.trouble.as_ref() != Some(&trouble) {
-            error!("{trouble}");
+        if self.da_error.as_ref() != Some(&da_error) {
+            error!("{da_error}");
         }
-        self.set_trouble(Some(trouble));
+        self.set_da_error(Some(da_error));
         self.resume_after(self.config.da_block_time * TOO_BIG_RETRY_BLOCKS, lane, ctx);
     }
 
@@ -614,32 +622,37 @@ impl DaSubmitter {
         });
     }
 
-    fn clear_trouble(&mut self) {
-        if self.lanes.values().all(|progress| progress.failures == 0) {
+    fn clear_da_error(&mut self) {
+        if self.lanes.values().all(|state| state.failures == 0) {
             self.outage.ended();
             // Lanes post in order, so DA has accepted any block that it had refused as too large.
-            self.max_block = None;
-            self.set_trouble(None);
+            self.max_block_bytes = None;
+            self.set_da_error(None);
         }
     }
 
-    fn set_trouble(&mut self, trouble: Option<String>) {
-        if self.trouble != trouble {
-            debug!(?trouble, "DA status changed");
-            self.trouble = trouble;
+    fn set_da_error(&mut self, da_error: Option<String>) {
+        if self.da_error != da_error {
+            debug!(trouble = ?da_error, "DA status changed");
+            self.da_error = da_error;
             self.publish_state();
         }
     }
 
     fn publish_state(&self) {
-        let (trouble, included) = (self.trouble.clone(), self.reader.da_progress().included);
-        self.links.state.do_send(DaStateChanged { trouble, included, max_block_bytes: self.max_block });
+        let da_error = self.da_error.clone();
+        let included = self.reader.da_progress().included;
+        self.links.state.do_send(DaStateChanged {
+            trouble: da_error,
+            included,
+            max_block_bytes: self.max_block_bytes,
+        });
         self.report(None);
     }
 
     fn report_failure(&self, lane: Lane, error: &Error, sent: Option<Sent>) {
-        let done = self.done(lane);
-        let next = done.next();
+        let posted_to = posted_height(&self.reader, lane);
+        let next = posted_to.next();
         let heights = sent.map_or((next, next), |sent| (sent.first, sent.last));
         let size = sent.map_or((0, 0), |sent| (sent.blobs, sent.bytes));
         let outcome = Outcome::Failed { reason: error.reason().to_owned(), message: error.to_string() };
@@ -653,14 +666,16 @@ impl DaSubmitter {
         (blobs, bytes): (usize, usize),
         outcome: Outcome,
     ) {
-        let (time, gas_price) = (self.world.now(), self.config.gas_price.clone());
-        let (blobs, bytes) = (blobs as u64, bytes as u64);
+        let time = self.world.now();
+        let gas_price = self.config.gas_price.clone();
+        let blobs = blobs as u64;
+        let bytes = bytes as u64;
         self.report(Some(Submission { time, lane, from, to, blobs, bytes, gas_price, outcome }));
     }
 
     fn report(&self, submission: Option<Submission>) {
         if let Some(link) = &self.links.report {
-            let mut report = DaReport { trouble: self.trouble.clone(), submission };
+            let mut report = DaReport { trouble: self.da_error.clone(), submission };
             report.shorten();
             link.do_send(report);
         }
@@ -674,11 +689,11 @@ impl Actor for DaSubmitter {
         // Clear any DA problem that an earlier submitter reported.
         self.publish_state();
         self.begin_limit_check(ctx);
-        self.look_for_work(ctx);
+        self.poll_lanes(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
             this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
             this.begin_limit_check(ctx);
-            this.look_for_work(ctx);
+            this.poll_lanes(ctx);
         });
     }
 }
@@ -687,6 +702,6 @@ impl Handler<Applied> for DaSubmitter {
     type Result = ();
 
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
-        self.look_for_work(ctx);
+        self.poll_lanes(ctx);
     }
 }

@@ -47,7 +47,8 @@ pub struct Config {
 
 impl Config {
     fn bounds(&self) -> Bounds {
-        let (block_time, da_block_time) = (self.block_time.as_secs_f64(), self.da_block_time.as_secs_f64());
+        let block_time = self.block_time.as_secs_f64();
+        let da_block_time = self.da_block_time.as_secs_f64();
         let or_unlimited = |limit: f64| if limit > 0.0 { limit } else { f64::INFINITY };
         let deadline = or_unlimited(self.forced_epoch.unwrap_or(0) as f64 * da_block_time);
         Bounds {
@@ -102,7 +103,8 @@ pub struct DaMeter {
 impl DaMeter {
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
-        let (rule, began) = (Rule::new(config.bounds()), Instant::now());
+        let rule = Rule::new(config.bounds());
+        let began = Instant::now();
         let counted = reader.initial_height().previous();
         Self {
             config,
@@ -133,8 +135,12 @@ impl DaMeter {
     /// node lacks counts as empty.
     fn scan(&self, heights: impl Iterator<Item = u64>) -> Vec<(u64, Timestamp, usize)> {
         let read = |total: &mut usize, height| {
-            let block = (*total < SCAN_BYTES).then(|| self.reader.block(Height(height)).ok().flatten())?;
-            let (time, bytes) = block.map_or((Timestamp(0), 0), |it| (it.header().time, it.tx_bytes()));
+            if *total >= SCAN_BYTES {
+                return None;
+            }
+            let block = self.reader.block(Height(height)).ok().flatten();
+            let (time, bytes) =
+                block.map_or((Timestamp(0), 0), |block| (block.header().time, block.tx_bytes()));
             *total += bytes;
             Some((height, time, bytes))
         };
@@ -143,7 +149,8 @@ impl DaMeter {
 
     /// Passes the log's new events to the rule.
     fn read_log(&mut self) {
-        let (done, tip) = (self.reader.da_progress().data, self.reader.tip());
+        let done = self.reader.da_progress().data;
+        let tip = self.reader.tip();
         self.rule.advance(self.began.elapsed().as_secs_f64());
         for (height, time, bytes) in self.scan(self.counted.max(done).next().0..=tip.height.0) {
             self.counted = Height(height);
@@ -183,7 +190,9 @@ impl DaMeter {
 
     fn review(&mut self, ctx: &mut Context<Self>) -> Option<DaLimit> {
         let limit = self.limit();
-        if let Some(DaLimit { bytes_per_second, .. }) = limit.filter(|_| !self.is_reporting) {
+        if !self.is_reporting
+            && let Some(DaLimit { bytes_per_second, .. }) = limit
+        {
             info!(bytes_per_second, "{WARNING}");
             self.links.reasons.do_send(Kind::DaLimit.found([WARNING.to_owned()]));
             self.report(ctx);
@@ -211,7 +220,9 @@ impl DaMeter {
     fn report(&mut self, ctx: &mut Context<Self>) {
         let limit = self.limit();
         self.is_reporting = limit.is_some();
-        self.metrics.rate.set(limit.map_or(0, |it| i64::try_from(it.bytes_per_second).unwrap_or(i64::MAX)));
+        self.metrics
+            .rate
+            .set(limit.map_or(0, |limit| i64::try_from(limit.bytes_per_second).unwrap_or(i64::MAX)));
         if let Some(pool) = &self.links.changed {
             pool.do_send(DaLimitChanged(limit));
         }

@@ -54,8 +54,8 @@ use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 use crate::support::timer::Timer;
 use crate::world::World;
-use backlog::Backlog;
-use budget::Budget;
+use backlog::ForcedBacklog;
+use budget::ExecutionBudget;
 use building::BlockBuilder;
 use link_budget::LinkBudget;
 pub use links::{Inbox, Links, Publish};
@@ -107,8 +107,10 @@ pub fn signs_ahead(block_time: Duration) -> bool {
     block_time < MAX_SIGNATURE_WAIT
 }
 
-/// Maximum number of blocks, and of bytes, that one round reads to measure the DA backlog.
-const BACKLOG_SCAN_LIMIT: (usize, usize) = (256, 8 << 20);
+/// Maximum number of blocks that one round reads to measure the DA backlog.
+const BACKLOG_SCAN_BLOCKS: usize = 256;
+/// Number of transaction bytes after which a round stops reading those blocks.
+const BACKLOG_SCAN_BYTES: usize = 8 << 20;
 
 /// Maximum time that a due block waits for its parent's signature. If the signature arrives in time, the
 /// block's log entry carries it, which saves a separate entry.
@@ -171,7 +173,7 @@ struct Proposal {
     block: Arc<Block>,
     forced: ForcedPosition,
     /// The backlog of forced transactions after this block.
-    backlog: Option<Backlog>,
+    backlog: Option<ForcedBacklog>,
 }
 
 pub struct Executor {
@@ -203,39 +205,40 @@ pub struct Executor {
     slot: Instant,
     round_began: Instant,
     /// Tracing span of the current round, with the block's height and term.
-    round: Span,
+    round_span: Span,
     /// Tracing span of the failover that led to this grant. The first block's span is its child, so one trace
     /// covers the whole failover. Later blocks link to it with `follows_from`.
-    failover: Span,
+    failover_span: Span,
     last_block_at: Option<Instant>,
     /// The tip at which lazy mode last waited for transactions.
     waited_at: Option<Height>,
     /// The app's pool, if it can report a backlog that waits for empty blocks.
     check_backlog: Option<Recipient<CheckBacklog>>,
     /// The last tip at which the pool reported such a backlog.
-    backlog_at: Option<Height>,
-    pause: Option<String>,
+    pool_backlog_at: Option<Height>,
+    /// The reason why production is paused, as reported to the supervisor.
+    pause_reason: Option<String>,
     /// Whether a block is due, as reported to the supervisor. The value is false during a pause that would
     /// also stop any other leader. The supervisor then attempts no hand-off, which would be useless.
     due: bool,
     /// Whether an `AwaitForced` request to the inbox is in flight.
     awaits_forced: bool,
     /// Reply channels of pending `StopProducing` requests.
-    stopping: Vec<oneshot::Sender<()>>,
+    stop_requests: Vec<oneshot::Sender<()>>,
     /// Signed blocks that wait for execution before they are published.
     publish_queue: PublishQueue,
     /// Running count of the blocks and bytes that wait for DA.
-    pile: PendingSizes,
+    da_pending_sizes: PendingSizes,
     /// Current limit on transaction bytes per block. It is lower than the configured limit if DA has refused
     /// a block as too large.
     max_bytes: usize,
-    budget: Budget,
+    budget: ExecutionBudget,
     da_limit: Option<Recipient<GetDaLimit>>,
     /// The time until which blocks are built without a request to `da_limit`.
     unlimited_until: Instant,
     patience: Patience,
     info: Option<Recipient<GetExecutionInfo>>,
-    backlog: Option<Backlog>,
+    backlog: Option<ForcedBacklog>,
     key_limits: KeyLimits,
 }
 
@@ -255,7 +258,7 @@ impl Executor {
         Self {
             max_bytes,
             link_budget: LinkBudget::new(config.block_time),
-            budget: Budget::new(config.block_time),
+            budget: ExecutionBudget::new(config.block_time),
             da_limit: None,
             unlimited_until: Instant::now(),
             config,
@@ -276,18 +279,18 @@ impl Executor {
             signatures: Signatures::new(),
             slot: Instant::now(),
             round_began: Instant::now(),
-            round: Span::none(),
-            failover: Span::current(),
+            round_span: Span::none(),
+            failover_span: Span::current(),
             last_block_at: None,
             waited_at: None,
             check_backlog: None,
-            backlog_at: None,
-            pause: None,
+            pool_backlog_at: None,
+            pause_reason: None,
             due: true,
             awaits_forced: false,
-            stopping: Vec::new(),
+            stop_requests: Vec::new(),
             publish_queue: PublishQueue::default(),
-            pile: PendingSizes::default(),
+            da_pending_sizes: PendingSizes::default(),
             patience: Patience::default(),
             info: None,
             key_limits: KeyLimits::default(),
@@ -316,7 +319,7 @@ impl Executor {
             Ok(()) => this.begin_guard_check(ctx),
             Err(error) => {
                 warn!(%error, "waiting for raft to decide an earlier proposal");
-                this.pause(Some(format!("waiting for an earlier proposal: {error}")), true);
+                this.set_pause(Some(format!("waiting for an earlier proposal: {error}")), true);
                 ctx.run_later(this.config.retry_after, Self::begin_settling);
             }
         }));
@@ -341,7 +344,7 @@ impl Executor {
         }
         wait = wait.max(self.until_later_second());
         self.slot = Instant::now() + wait;
-        if wait.is_zero() && self.stopping.is_empty() {
+        if wait.is_zero() && self.stop_requests.is_empty() {
             self.begin_round(ctx)
         } else {
             self.schedule_round(wait, ctx)
@@ -354,25 +357,25 @@ impl Executor {
     /// unknown outcome.
     fn schedule_round(&mut self, pause: Duration, ctx: &mut Context<Self>) {
         self.phase.enter(Phase::Scheduled);
-        if !self.stopping.is_empty() && self.in_doubt.is_none() {
+        if !self.stop_requests.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
         if pause.is_zero() {
             // A zero-length timer would wait until the next millisecond, so yield instead.
-            let others_first = tokio::task::yield_now().into_actor(self);
-            ctx.spawn(others_first.map(|(), this, ctx| this.begin_round(ctx)));
+            let yielded = tokio::task::yield_now().into_actor(self);
+            ctx.spawn(yielded.map(|(), this, ctx| this.begin_round(ctx)));
         } else {
             ctx.run_later(pause, Self::begin_round);
         }
     }
 
     /// Ends a round that could not proceed. The next round starts when `check_again` is called, or when
-    /// `longest` has elapsed.
-    fn wait(&mut self, longest: Duration, ctx: &mut Context<Self>) {
-        if !self.stopping.is_empty() && self.in_doubt.is_none() {
+    /// `timeout` has elapsed.
+    fn wait(&mut self, timeout: Duration, ctx: &mut Context<Self>) {
+        if !self.stop_requests.is_empty() && self.in_doubt.is_none() {
             return self.close();
         }
-        self.phase.enter(Phase::Waiting(Timer::start(ctx, longest, Self::begin_round)));
+        self.phase.enter(Phase::Waiting(Timer::start(ctx, timeout, Self::begin_round)));
     }
 
     /// Starts the next round if it is waiting for an event.
@@ -385,7 +388,7 @@ impl Executor {
 
     fn close(&mut self) {
         self.phase = Phase::Closed;
-        for stopped in self.stopping.drain(..) {
+        for stopped in self.stop_requests.drain(..) {
             let _ = stopped.send(());
         }
     }
@@ -406,11 +409,13 @@ impl Executor {
             // Do not report a short wait for the signer as a pause. Production simply runs at the signer's
             // pace.
             if !due || self.slot.elapsed() >= self.config.retry_after {
-                self.pause(Some(reason), due);
+                self.set_pause(Some(reason), due);
             }
             return self.wait(self.config.retry_after, ctx);
         }
-        if let Some(left) = self.awaits_signature().filter(|_| self.stopping.is_empty()) {
+        if let Some(left) = self.remaining_signature_wait()
+            && self.stop_requests.is_empty()
+        {
             return self.wait(left, ctx);
         }
         self.begin_metering(ctx);
@@ -437,14 +442,16 @@ impl Executor {
             may_be_empty: self.may_be_empty(),
         };
         let height = self.reader.tip().height.next().max(self.reader.initial_height());
-        self.round = match self.last_block_at {
-            None => info_span!(parent: &self.failover, "block", height = height.0, term = self.grant.term.0),
+        self.round_span = match self.last_block_at {
+            None => {
+                info_span!(parent: &self.failover_span, "block", height = height.0, term = self.grant.term.0)
+            }
             Some(_) => info_span!(parent: None, "block", height = height.0, term = self.grant.term.0),
         };
         if self.last_block_at.is_some() {
-            self.round.follows_from(&self.failover);
+            self.round_span.follows_from(&self.failover_span);
         }
-        let building = building.next_block().instrument(self.round.clone()).into_actor(self);
+        let building = building.next_block().instrument(self.round_span.clone()).into_actor(self);
         ctx.spawn(building.map(|built, this, ctx| this.end_building(built, ctx)));
     }
 
@@ -465,7 +472,8 @@ impl Executor {
             let reason = format!("{backlog} blocks wait for the DA layer, the limit is {limit}");
             return Some((reason, false));
         }
-        let (bytes, limit) = (self.da_backlog_bytes(), self.config.max_da_bytes);
+        let bytes = self.da_backlog_bytes();
+        let limit = self.config.max_da_bytes;
         if bytes > limit {
             let reason = format!(
                 "{bytes} bytes of transactions wait for the DA layer, the limit with forced inclusion is {limit}"
@@ -486,19 +494,22 @@ impl Executor {
         if self.config.max_da_bytes == 0 {
             return 0;
         }
-        let done = self.reader.da_progress().data.max(self.reader.initial_height().previous());
-        let (mut height, mut turn) = (self.pile.settle(done), (0, 0));
+        let posted_to = self.reader.da_progress().data.max(self.reader.initial_height().previous());
+        let mut height = self.da_pending_sizes.settle(posted_to);
+        let mut scanned_blocks = 0;
+        let mut scanned_bytes = 0;
         while height <= self.reader.tip().height
-            && turn.0 < BACKLOG_SCAN_LIMIT.0
-            && turn.1 < BACKLOG_SCAN_LIMIT.1
+            && scanned_blocks < BACKLOG_SCAN_BLOCKS
+            && scanned_bytes < BACKLOG_SCAN_BYTES
         {
             // An unreadable block is retried in the next round.
             let Ok(Some(block)) = self.reader.block(height) else { break };
-            turn = (turn.0 + 1, turn.1 + block.tx_bytes());
-            self.pile.count(height, Some(block.tx_bytes()));
+            scanned_blocks += 1;
+            scanned_bytes += block.tx_bytes();
+            self.da_pending_sizes.count(height, Some(block.tx_bytes()));
             height = height.next();
         }
-        self.pile.waiting().1
+        self.da_pending_sizes.waiting().1
     }
 
     fn idle_for(&self) -> Duration {
@@ -506,7 +517,7 @@ impl Executor {
     }
 
     fn end_building(&mut self, built: Result<Option<Proposal>, Error>, ctx: &mut Context<Self>) {
-        let _in_round = self.round.clone().entered();
+        let _in_round = self.round_span.clone().entered();
         if let Some(reason) = self.reader.pause() {
             // The pause began while the block was being built. Discarding the block is safe, because its
             // transactions are still queued.
@@ -519,7 +530,7 @@ impl Executor {
                     [Trace::Block(proposal.block.height())],
                     self.round_began.elapsed()
                 );
-                self.pause(self.pause.clone(), true);
+                self.set_pause(self.pause_reason.clone(), true);
                 if self.round_began.saturating_duration_since(self.slot)
                     > self.config.block_time + MAX_TIMER_SLIP
                 {
@@ -531,21 +542,21 @@ impl Executor {
             }
             Ok(None) => {
                 self.backlog = None;
-                self.pause(None, false);
+                self.set_pause(None, false);
                 self.begin_waiting(ctx);
             }
             // The sequencer has not processed the tip yet. Usually its `Applied` message is still in flight,
             // so retry soon. After a restart, the sequencer may first have to read the whole replay window.
             Err(error @ Error::SequencerBehind(_)) => {
                 if self.slot.elapsed() >= self.config.retry_after {
-                    self.pause(Some(error.to_string()), true);
+                    self.set_pause(Some(error.to_string()), true);
                 }
                 self.schedule_round(Duration::from_millis(1), ctx);
             }
             // Report the block as not due, because a hand-off would not help: another leader would read the
             // same DA layer.
             Err(error @ Error::ForcedInclusion(_)) => {
-                self.pause(Some(error.to_string()), false);
+                self.set_pause(Some(error.to_string()), false);
                 self.wait(self.config.retry_after, ctx);
                 self.begin_waiting_for_forced(ctx);
             }
@@ -554,7 +565,10 @@ impl Executor {
     }
 
     fn begin_waiting_for_forced(&mut self, ctx: &mut Context<Self>) {
-        let Some(inbox) = self.links.inbox.as_ref().filter(|_| !self.awaits_forced) else { return };
+        if self.awaits_forced {
+            return;
+        }
+        let Some(inbox) = &self.links.inbox else { return };
         let read = inbox.read.send(AwaitForced).timeout(self.config.reply_within).into_actor(self);
         self.awaits_forced = true;
         ctx.spawn(read.map(|read, this, ctx| {
@@ -600,7 +614,7 @@ impl Executor {
             } else {
                 debug!(%error, "failed to produce a block");
             }
-            self.pause(Some(reason), true);
+            self.set_pause(Some(reason), true);
         }
         match error {
             // Nothing was appended and a retry is cheap, so let `check_again` start the next round early.
@@ -612,9 +626,9 @@ impl Executor {
     }
 
     /// Logs and reports a change of the reason why production pauses.
-    fn pause(&mut self, pause: Option<String>, due: bool) {
+    fn set_pause(&mut self, pause: Option<String>, due: bool) {
         match &pause {
-            _ if self.pause == pause => {}
+            _ if self.pause_reason == pause => {}
             Some(reason) if self.pause_log.should_log(reason) => warn!(%reason, "block production pauses"),
             Some(reason) => debug!(%reason, "block production still pauses"),
             None => {
@@ -627,10 +641,10 @@ impl Executor {
 
     /// Reports a pause to the supervisor without logging it.
     fn report_pause(&mut self, pause: Option<String>, due: bool) {
-        if self.pause == pause && self.due == due {
+        if self.pause_reason == pause && self.due == due {
             return;
         }
-        self.pause.clone_from(&pause);
+        self.pause_reason.clone_from(&pause);
         self.due = due;
         self.links.production.do_send(ProductionChanged { term: self.grant.term, pause, due });
     }
@@ -657,12 +671,15 @@ impl Handler<StopProducing> for Executor {
     fn handle(&mut self, message: StopProducing, _: &mut Context<Self>) -> Self::Result {
         debug!(reason = %message.reason, "finishing the last block");
         let (stopped, done) = oneshot::channel();
-        self.stopping.push(stopped);
+        self.stop_requests.push(stopped);
         let until_next = self.slot.saturating_duration_since(Instant::now());
-        let enough = (self.config.block_time / 2).min(HAND_OFF_ALLOWANCE);
-        let waits = matches!(self.phase, Phase::Waiting(_)) && self.awaits_signature().is_none();
-        let early = until_next >= enough || waits || self.pause.is_some() || !self.due;
-        if self.phase.is_closed() || (self.phase.is_between_rounds() && self.in_doubt.is_none() && early) {
+        let hand_off_time = (self.config.block_time / 2).min(HAND_OFF_ALLOWANCE);
+        let is_blocked = matches!(self.phase, Phase::Waiting(_)) && self.remaining_signature_wait().is_none();
+        let can_stop_now =
+            until_next >= hand_off_time || is_blocked || self.pause_reason.is_some() || !self.due;
+        if self.phase.is_closed()
+            || (self.phase.is_between_rounds() && self.in_doubt.is_none() && can_stop_now)
+        {
             self.close();
         }
         Box::pin(async move {

@@ -34,7 +34,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::availability::da_pace::Pace;
+use crate::availability::da_pace::BlockTimeEstimator;
 use crate::availability::da_reader::{self, DaBlock, DaReader, Gap, Scan};
 use crate::world::World;
 use stream::Stream;
@@ -126,14 +126,14 @@ pub struct Inbox {
     switched_at: DaHeight,
     owed: owed::Owed,
     head: Option<Head>,
-    pace: Pace,
+    block_time_estimator: BlockTimeEstimator,
     /// Upper bound on how far the local clock is ahead of the DA layer's clock. Whenever a DA head arrives,
     /// its age is measured with the local clock. The bound is the smallest such age.
     clock_lead: Duration,
     /// Reply channels of requests that wait until all due epochs are read.
     waiting: Vec<oneshot::Sender<()>>,
     /// The last DA error, while reads are failing.
-    trouble: Option<String>,
+    da_error: Option<String>,
     /// Dropping it ends the pause before the next round.
     pause: Option<oneshot::Sender<()>>,
 }
@@ -157,10 +157,10 @@ impl Inbox {
             switched_at: DaHeight(0),
             owed: owed::Owed::default(),
             head: None,
-            pace: Pace::default(),
+            block_time_estimator: BlockTimeEstimator::default(),
             clock_lead: MAX_CLOCK_LEAD,
             waiting: vec![],
-            trouble: None,
+            da_error: None,
             pause: None,
             reader,
         }
@@ -189,7 +189,8 @@ impl Inbox {
     fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
         self.follow_log();
         scan.seek(self.stream.next());
-        let (link, Config { max_bytes, reply_within, .. }) = (self.links.head.clone(), self.config.clone());
+        let link = self.links.head.clone();
+        let Config { max_bytes, reply_within, .. } = self.config.clone();
         if let Some(head) = self.to_read() {
             ctx.spawn(read(scan, head, max_bytes).into_actor(self).map(|(scan, read, gap), this, ctx| {
                 read.into_iter().for_each(|(height, blobs)| this.buffer_blobs(height, blobs));
@@ -208,13 +209,13 @@ impl Inbox {
     fn end_round(&mut self, error: Option<DaError>, mut scan: Scan, ctx: &mut Context<Self>) {
         self.metrics.failures.inc_by(u64::from(error.is_some()));
         let next = self.stream.next().0;
-        match (std::mem::replace(&mut self.trouble, error.map(|error| error.to_string())), &self.trouble) {
+        match (std::mem::replace(&mut self.da_error, error.map(|error| error.to_string())), &self.da_error) {
             (None, Some(error)) => warn!(%error, next, "cannot read forced transactions: retrying"),
             (Some(_), None) => info!("forced transactions are readable again"),
             _ => {}
         }
         let pause = match self.to_read() {
-            _ if self.trouble.is_some() => scan.back_off(self.config.da_block_time),
+            _ if self.da_error.is_some() => scan.back_off(self.config.da_block_time),
             Some(_) => Duration::ZERO,
             None => self.config.da_block_time,
         };
@@ -247,7 +248,7 @@ impl Inbox {
         if self.head.is_none() {
             self.skip_unforced(height);
         }
-        self.pace.observe(DaHead { height, time });
+        self.block_time_estimator.observe(DaHead { height, time });
         let at = Instant::now();
         let since = self.head.filter(|head| head.height == height).map_or(at, |head| head.since);
         self.head = Some(Head { height, time, at, since });
@@ -273,7 +274,7 @@ impl Inbox {
             Timestamp(0) => head.at.elapsed(),
             time => (self.age(time).saturating_sub(self.clock_lead)).max(head.since.elapsed()),
         };
-        let block_time = self.pace.block_time().unwrap_or(self.config.da_block_time);
+        let block_time = self.block_time_estimator.block_time().unwrap_or(self.config.da_block_time);
         let passed = age.as_nanos() / block_time.as_nanos().max(1);
         let estimated = head.height.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX));
         // Ignore the DA height in the log while the reported head is recent. The height in the log may be too
@@ -287,7 +288,8 @@ impl Inbox {
         if height != self.stream.next() {
             return;
         }
-        let (count, skipped) = (blobs.len(), self.stream.push(blobs.into_iter().map(|blob| blob.data)));
+        let count = blobs.len();
+        let skipped = self.stream.push(blobs.into_iter().map(|blob| blob.data));
         if count > 0 {
             info!(da_height = height.0, blobs = count, "read forced transactions");
             self.owed.add(self.epochs.at(height).end);
@@ -305,7 +307,7 @@ impl Inbox {
     /// Returns a description of the problem if this node has not read an epoch that may be due. Uses the
     /// estimated DA height to decide whether the epoch is due.
     fn behind(&self) -> Option<String> {
-        let detail = self.trouble.as_deref().map_or_else(String::new, |trouble| format!(" ({trouble})"));
+        let detail = self.da_error.as_deref().map_or_else(String::new, |error| format!(" ({error})"));
         let Some(head) = self.head else {
             return Some(format!("the DA layer has not reported its height yet{detail}"));
         };
@@ -329,7 +331,8 @@ impl Inbox {
         self.metrics.head.set(whole(self.head.map_or(0, |head| head.height.0)));
         self.metrics.waiting.set(whole(self.stream.len() as u64));
         self.metrics.waiting_bytes.set(whole(self.stream.bytes() as u64));
-        let (position, included) = (self.position().da_height, self.reader.da_progress().included);
+        let position = self.position().da_height;
+        let included = self.reader.da_progress().included;
         let oldest = self.owed.oldest(position, self.reader.tip().height, included).zip(self.head);
         let late = oldest.map_or(0, |(end, head)| head.height.0.saturating_sub(end.0));
         self.metrics.grace_used.set(whole(late.saturating_mul(100) / self.epochs.size().max(1)));
@@ -360,7 +363,7 @@ impl Handler<NextForced> for Inbox {
         }
         self.shown = forced.end;
         // Consumed transactions may have freed buffer space.
-        if self.trouble.is_none() && self.to_read().is_some() {
+        if self.da_error.is_none() && self.to_read().is_some() {
             self.pause.take();
         }
         self.update_metrics();
@@ -390,7 +393,9 @@ impl Handler<AwaitForced> for Inbox {
 
 /// Reads the next DA heights, and stops early at a gap or at the byte limit.
 async fn read(mut scan: Scan, head: DaHeight, max_bytes: usize) -> (Scan, Vec<DaBlock>, Option<Gap>) {
-    let (end, mut read, mut bytes) = (scan.position().0.saturating_add(HEIGHTS_PER_ROUND), vec![], 0);
+    let end = scan.position().0.saturating_add(HEIGHTS_PER_ROUND);
+    let mut read = vec![];
+    let mut bytes = 0;
     while bytes < max_bytes
         && let Some(block) = scan.read(end, head).await
     {

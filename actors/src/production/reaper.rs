@@ -53,11 +53,11 @@ crate::metrics! {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no reply from the engine: {0}")]
-    NoEngine(MailboxError),
+    NoEngineReply(MailboxError),
     #[error(transparent)]
     Engine(#[from] EngineError),
     #[error("no reply from the sequencer to {count} transactions: {source}")]
-    NoSequencer { count: usize, source: MailboxError },
+    NoSequencerReply { count: usize, source: MailboxError },
     #[error(transparent)]
     Refused(#[from] SubmitError),
 }
@@ -85,7 +85,7 @@ impl Reaper {
     }
 
     fn end_round(&mut self, moved: Result<Vec<Receipt>, Error>, ctx: &mut Context<Self>) {
-        let pause = match moved {
+        let delay = match moved {
             Ok(receipts) => {
                 let count = receipts.len();
                 debug!(count, "moved transactions from the engine's pool to the queue");
@@ -105,7 +105,7 @@ impl Reaper {
                 backoff(&self.config, self.failures)
             }
         };
-        ctx.run_later(pause, Self::begin_round);
+        ctx.run_later(delay, Self::begin_round);
     }
 }
 
@@ -120,13 +120,13 @@ impl Actor for Reaper {
 /// Submits the pool's pending transactions to the sequencer and returns the receipts.
 async fn reap(links: Links, config: Config, in_chain: Vec<(Hash, Place)>) -> Result<Vec<Receipt>, Error> {
     let pending = links.pending_txs.send(PendingTxs { max_bytes: config.max_bytes, in_chain });
-    let txs = pending.timeout(config.reply_within).await.map_err(Error::NoEngine)??;
+    let txs = pending.timeout(config.reply_within).await.map_err(Error::NoEngineReply)??;
     if txs.is_empty() {
         return Ok(vec![]);
     }
     let count = txs.len();
     let submit = links.submit_txs.send(SubmitTxs { txs }).timeout(config.reply_within);
-    Ok(submit.await.map_err(|source| Error::NoSequencer { count, source })??)
+    Ok(submit.await.map_err(|source| Error::NoSequencerReply { count, source })??)
 }
 
 /// Returns the delay after consecutive failures: `interval * 2^min(failures, 5)`, capped at `longest_pause`.

@@ -128,7 +128,7 @@ pub struct Relay {
     /// Whether this node's own intake has answered a batch since the start.
     has_answered_locally: bool,
     is_stranger: bool,
-    has_disk_trouble: bool,
+    has_disk_error: bool,
     /// Signals applied entries.
     applied: watch::Sender<()>,
     /// Reply channels of pending shutdown requests. `Some` once shutdown has begun.
@@ -157,7 +157,7 @@ impl Relay {
             leadership: None,
             has_answered_locally: false,
             is_stranger: false,
-            has_disk_trouble: false,
+            has_disk_error: false,
             applied: watch::Sender::new(()),
             leaving: None,
         }
@@ -166,7 +166,7 @@ impl Relay {
     /// Returns whether this node's own intake answers posts: the node is alone, or must refuse them for a reason
     /// that the sequencer reports.
     fn answers_locally(&self) -> bool {
-        self.is_stranger || self.has_disk_trouble || !self.reader.has_other_members()
+        self.is_stranger || self.has_disk_error || !self.reader.has_other_members()
     }
 
     fn relay(
@@ -175,12 +175,14 @@ impl Relay {
         is_retry: bool,
         ctx: &mut Context<Self>,
     ) -> ResponseFuture<PostResults> {
-        let (checked, deadline) = (self.tip_or_start(), Instant::now() + self.config.within);
+        let checked = self.tip_or_start();
+        let deadline = Instant::now() + self.config.within;
         let mut results = Vec::with_capacity(posts.len());
         for post in posts {
             let (reply, result) = oneshot::channel();
             results.push(result);
-            let (txs, bytes) = (self.waiting.len() + self.confirming, self.waiting_bytes);
+            let txs = self.waiting.len() + self.confirming;
+            let bytes = self.waiting_bytes;
             // The receiver is still alive in `results`.
             if self.leaving.is_some() {
                 let _ = reply.send(Err(stopping()));
@@ -241,7 +243,8 @@ impl Relay {
     }
 
     fn next_batch(&self) -> AdmitPosts {
-        let (mut txs, mut bytes) = (0, 0);
+        let mut txs = 0;
+        let mut bytes = 0;
         let has_room = |waiting: &&Waiting| {
             let is_first = txs == 0;
             txs += waiting.post.txs.len().max(1);
@@ -265,14 +268,16 @@ impl Relay {
     }
 
     fn begin_send(&mut self, deadline: Instant, ctx: &mut Context<Self>) {
-        let (batch, links, now) = (self.next_batch(), self.links.clone(), Instant::now());
+        let batch = self.next_batch();
+        let links = self.links.clone();
+        let now = Instant::now();
         let is_active = self.reader.voters_support_sharing();
-        let until = self
-            .local_first
-            .as_mut()
-            .filter(|_| is_active)
-            .map(|until| *until.get_or_insert(now + self.config.within / 2));
-        let (posts, waits_for_local) = (batch.posts.len(), until.is_some_and(|until| now < until));
+        let posts = batch.posts.len();
+        let waits_for_local = if is_active && let Some(until) = &mut self.local_first {
+            now < *until.get_or_insert(now + self.config.within / 2)
+        } else {
+            false
+        };
         // The leader may have activated the shared queue before this node has applied that.
         let stays_local = !is_active && self.has_answered_locally && self.local_first.is_some();
         let sent = async move {
@@ -328,9 +333,11 @@ impl Relay {
     fn begin_local(&mut self, ctx: &mut Context<Self>) {
         let batch = self.next_batch();
         let is_retry = self.waiting.iter().take(batch.posts.len()).any(|waiting| waiting.is_retry);
-        let results = self.admit_here(AdmitPosts { checked: batch.checked.filter(|_| is_retry), ..batch });
+        let checked = if is_retry { batch.checked } else { None };
+        let results = self.admit_here(AdmitPosts { checked, ..batch });
         self.local_first = self.links.pool.is_none().then_some(None);
-        (self.phase, self.has_answered_locally) = (Phase::Local, true);
+        self.phase = Phase::Local;
+        self.has_answered_locally = true;
         ctx.spawn(results.into_actor(self).map(|results, this, ctx| {
             // The sequencer refuses the posts if the shared queue was activated meanwhile.
             let is_active = this.reader.voters_support_sharing() && !this.answers_locally();
@@ -345,7 +352,9 @@ impl Relay {
         may_retry: bool,
         ctx: &mut Context<Self>,
     ) {
-        let (mut done, mut again, mut failure) = (Vec::with_capacity(results.len()), Vec::new(), None);
+        let mut done = Vec::with_capacity(results.len());
+        let mut again = Vec::new();
+        let mut failure = None;
         for (waiting, result) in self.take_front(results.len()).into_iter().zip(results) {
             baton_ports::step!(
                 "tx.relay",

@@ -179,9 +179,9 @@ pub struct Sequencer {
     /// Store generation from which the queue was loaded, or `None` before the first load.
     generation: Option<u64>,
     /// Error from the last attempt to read the queue or the chain.
-    trouble: Option<String>,
+    read_error: Option<String>,
     /// Problem reported by the disk monitor.
-    disk_trouble: Option<String>,
+    disk_error: Option<String>,
     /// The reason why this store may be outdated, and may be discarded.
     doubt: Option<String>,
     /// Name of a member that considers this node removed from the cluster. While this is set, new
@@ -242,8 +242,8 @@ impl Sequencer {
             forward_at: None,
             next_scan_step: None,
             generation: None,
-            trouble: None,
-            disk_trouble: None,
+            read_error: None,
+            disk_error: None,
             doubt: None,
             stranger_to: None,
             leaving: None,
@@ -292,7 +292,9 @@ impl Sequencer {
             return Ok(false);
         }
         let checked = self.store.checked()?;
-        let (now, mut queue, mut obsolete) = (Instant::now(), Queue::default(), Vec::new());
+        let now = Instant::now();
+        let mut queue = Queue::default();
+        let mut obsolete = Vec::new();
         for (order, tx) in self.store.load()?.into_iter().take_while(|(order, _)| *order < FIRST_SHARED) {
             if !queue.insert(order, tx.hash(), tx, now) {
                 obsolete.push(order);
@@ -389,7 +391,8 @@ impl Sequencer {
             let concerns_pool = !done.is_empty() || !self.dropping.is_empty();
             self.scanned_shared(&hashes, &done);
             if !self.waiters.is_empty() {
-                let (height, header_hash) = (block.height(), block.hash());
+                let height = block.height();
+                let header_hash = block.hash();
                 for (index, hash) in (0..).zip(&hashes) {
                     self.waiters.committed(hash, Place { height, index, header_hash });
                 }
@@ -423,13 +426,14 @@ impl Sequencer {
     /// An append that reported failure may still have reached the disk. Its transactions must count towards
     /// the queue's limits before another transaction is admitted (P9).
     fn reload_if_reopened(&mut self, ctx: &mut Context<Self>) {
-        if self.trouble.is_none() && self.generation != Some(self.store.generation()) {
+        if self.read_error.is_none() && self.generation != Some(self.store.generation()) {
             self.catch_up_or_report(ctx);
         }
     }
 
     fn catch_up_or_report(&mut self, ctx: &mut Context<Self>) {
-        let (loaded_generation, scanned) = (self.generation, self.scanned);
+        let loaded_generation = self.generation;
+        let scanned = self.scanned;
         let caught_up = self.catch_up();
         // A loaded queue lacks the transactions of all blocks up to the tip, so the pool sees false nonce gaps. The
         // first report after a load gives it the height at which they close.
@@ -445,7 +449,7 @@ impl Sequencer {
                     // The reloaded queue may contain transactions that the leader has never received.
                     self.begin_forward(ctx);
                 }
-                if self.trouble.take().is_some() {
+                if self.read_error.take().is_some() {
                     info!("reading queue and chain again");
                 }
                 if more && self.next_scan_step.is_none() {
@@ -459,7 +463,7 @@ impl Sequencer {
             }
             Err(error) => {
                 error!(%error, "cannot read queue and chain");
-                self.trouble = Some(error.to_string());
+                self.read_error = Some(error.to_string());
             }
         }
     }
@@ -473,7 +477,7 @@ impl Sequencer {
         self.begin_append(ctx);
         self.waiters.forget_absent();
         // A snapshot removes shared transactions without reporting what became of them.
-        if self.trouble.is_none() && self.scanned >= self.reader.tip().height {
+        if self.read_error.is_none() && self.scanned >= self.reader.tip().height {
             self.waiters.fail_unless(|hash| self.queue.contains(hash) || self.dropping.contains_key(hash));
         }
         self.review_leaving();

@@ -93,9 +93,10 @@ impl KeyTracker {
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
-        let (reader, within) = (self.store.reader(), self.config.reply_within);
+        let reader = self.store.reader();
+        let within = self.config.reply_within;
         let after = reader.tip().height;
-        let engine = self.links.next_proposer.clone().filter(|_| after >= reader.initial_height());
+        let engine = if after >= reader.initial_height() { self.links.next_proposer.clone() } else { None };
         let next = async move { engine?.send(GetNextProposer { after }).timeout(within).await.ok()?.ok()? };
         ctx.spawn(next.into_actor(self).map(move |next, this, ctx| {
             this.follow(after, next);
@@ -245,7 +246,8 @@ impl Handler<GetSignerView> for KeyTracker {
         if tip > self.followed {
             self.follow(tip, None);
         }
-        let (needed, next) = (self.needed(), tip.next());
+        let needed = self.needed();
+        let next = tip.next();
         let Config { usable_from, stored, .. } = self.config.clone();
         Box::pin(async move {
             match view.await {

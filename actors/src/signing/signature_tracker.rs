@@ -1,10 +1,10 @@
-//! The notary actor, which advances this node's guard to the signatures made by other members.
+//! The signature tracker advances this node's guard to the signatures made by other members.
 //!
-//! A follower signs nothing, so without the notary its guard falls behind the chain. The notary periodically
+//! A follower signs nothing, so without the tracker its guard falls behind the chain. The tracker periodically
 //! reads the newest signed header from the store and sends it to the signer. The signer verifies the header
 //! and advances the guard.
 //!
-//! On a sole voter, the notary skips the blocks signed since the node became the sole voter. The node signed
+//! On a sole voter, the tracker skips the blocks signed since the node became the sole voter. The node signed
 //! those blocks itself, so its guard must already have recorded them. If the guard lacks them, the guard file
 //! is an old copy and must not be advanced (`docs/adr/0007-double-sign-guard.md`).
 
@@ -35,7 +35,7 @@ impl Default for Config {
     }
 }
 
-/// Recipients of the notary's outgoing messages.
+/// Recipients of the tracker's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
     /// Verifies a signed header and advances the guard.
@@ -50,7 +50,7 @@ pub struct SignatureTracker {
     links: Links,
     reader: Reader,
     signer: Signer,
-    /// Height of the last header that the signer accepted from the notary.
+    /// Height of the last header that the signer accepted from the tracker.
     noted: Height,
     busy: bool,
     /// The last logged failure, used to suppress repeated log lines.
@@ -58,7 +58,7 @@ pub struct SignatureTracker {
 }
 
 impl SignatureTracker {
-    /// Creates a notary for the chain signed by `signer`.
+    /// Creates a signature tracker for the chain signed by `signer`.
     #[must_use]
     pub const fn new(config: Config, links: Links, reader: Reader, signer: Signer) -> Self {
         Self { config, links, reader, signer, noted: Height(0), busy: false, failed: None }

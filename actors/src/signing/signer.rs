@@ -85,7 +85,7 @@ pub struct Signer {
     /// The reason why the guard check failed. Nothing is signed while this is set.
     refusal: Option<String>,
     /// The last failure of the guard storage, the audit log or a local key. It may be transient.
-    trouble: Option<String>,
+    last_error: Option<String>,
     /// Whether the refusal may be temporary. There are three such causes: an I/O error, a guard that is
     /// behind the chain, and a store that is behind the guard.
     recoverable: bool,
@@ -122,7 +122,7 @@ impl Signer {
             timed: None,
             guard: None,
             refusal: None,
-            trouble: None,
+            last_error: None,
             recoverable: false,
             is_new: false,
             progress: *progress,
@@ -174,7 +174,7 @@ impl Signer {
         if checked.is_ok() {
             self.refusal = None;
         }
-        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.trouble.is_some()));
+        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.last_error.is_some()));
         checked
     }
 
@@ -214,7 +214,9 @@ impl Signer {
     }
 
     fn approve_header(&mut self, grant: Grant, block: &Arc<Block>) -> Result<Approved, SignError> {
-        let (header, height, hash) = (block.header(), block.height(), block.hash());
+        let header = block.header();
+        let height = block.height();
+        let hash = block.hash();
         let key = self.key_for(header)?;
         if header.hash() != hash {
             return Err(SignError::Invalid(format!("the header of block {hash} has another hash")));
@@ -249,7 +251,9 @@ impl Signer {
         late: Option<Box<Record>>,
         signature: &Bytes,
     ) -> Result<(), SignError> {
-        let (header, height, hash) = (block.header(), block.height(), block.hash());
+        let header = block.header();
+        let height = block.height();
+        let hash = block.hash();
         // An external key can reply after the term has ended (I5).
         self.guard()?.check_grant(grant)?;
         if late.is_none() && self.guard()?.guarded() != Some((height, hash)) {
@@ -288,7 +292,8 @@ impl Signer {
     }
 
     fn note_signed(&mut self, signed: &SignedHeader, last_block: Height) -> Result<(), SignError> {
-        let (height, hash) = (signed.header.height, signed.header.hash());
+        let height = signed.header.height;
+        let hash = signed.header.hash();
         self.expect_signed(signed)?;
         if self.refusal.is_some() && self.recoverable {
             // The chain is now known to reach at least this header, so repeat the failed guard check. Pass no
@@ -309,7 +314,8 @@ impl Signer {
     /// This cannot double-sign. The child is the guarded header or one of its committed ancestors, so it is
     /// part of the chain. Its parent hash identifies the only header that can be signed here.
     fn approve_again(&mut self, header: &Header, child: &SignedHeader) -> Result<Approved, SignError> {
-        let (height, hash) = (header.height, header.hash());
+        let height = header.height;
+        let hash = header.hash();
         let key = self.key_for(header)?;
         self.expect_signed(child)?;
         if child.header.height != height.next() || *child.header.last_header_hash != hash.0 {
@@ -334,7 +340,8 @@ impl Signer {
     }
 
     fn approve_data(&mut self, block: &Block) -> Result<Approved, SignError> {
-        let (header, data) = (block.header(), block.data());
+        let header = block.header();
+        let data = block.data();
         let key = self.key_for(header)?;
         if header.data_hash != block.commitment().0.as_slice() {
             return Err(SignError::Invalid(format!("the data does not match header {}", block.hash())));
@@ -351,7 +358,8 @@ impl Signer {
 
     fn expect_own_chain(&self, header: &Header) -> Result<(), SignError> {
         if header.chain_id != self.config.chain.name {
-            let (theirs, ours) = (&header.chain_id, &self.config.chain.name);
+            let theirs = &header.chain_id;
+            let ours = &self.config.chain.name;
             return Err(SignError::Invalid(format!("the header is of chain {theirs:?}, not {ours:?}")));
         }
         Ok(())
@@ -413,12 +421,12 @@ impl Signer {
         hash: Hash,
         answer: Result<T, SignError>,
     ) -> Result<T, SignError> {
-        self.trouble = match &answer {
+        self.last_error = match &answer {
             Err(error @ (SignError::Guard(_) | SignError::Key(_))) => Some(error.to_string()),
             Ok(_) => None,
-            Err(_) => self.trouble.take(),
+            Err(_) => self.last_error.take(),
         };
-        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.trouble.is_some()));
+        self.metrics.refusing.set(i64::from(self.refusal.is_some() || self.last_error.is_some()));
         let Err(reason) = &answer else {
             self.last_refused = None;
             return answer;
@@ -449,7 +457,7 @@ impl Signer {
             signer: self.keys[0].identity.clone(),
             keys: self.keys.iter().map(HeldKey::view).collect(),
             guarded,
-            refusal: self.refusal.clone().or_else(|| self.trouble.clone()),
+            refusal: self.refusal.clone().or_else(|| self.last_error.clone()),
         }
     }
 }

@@ -263,14 +263,16 @@ mod tests {
 
     #[test]
     fn accounts_take_turns() {
-        let (mut accounts, now) = (three(), Instant::now());
+        let mut accounts = three();
+        let now = Instant::now();
         let turns: Vec<String> = (0..4).map(|_| used(&mut accounts, now, Outcome::Taken)).collect();
         assert_eq!(turns, ["a", "b", "c", "a"]);
     }
 
     #[test]
     fn concurrent_submissions_per_account_are_limited() {
-        let (mut accounts, now) = (three(), Instant::now());
+        let mut accounts = three();
+        let now = Instant::now();
         let taken: Vec<usize> = (0..3).map(|_| accounts.take(now).unwrap()).collect();
         assert_eq!((taken, accounts.take(now)), (vec![0, 1, 2], None));
         accounts.give_back(1, Outcome::Taken, now);
@@ -281,7 +283,8 @@ mod tests {
 
     #[test]
     fn a_refused_account_backs_off_exponentially_while_others_are_used() {
-        let (mut accounts, now) = (three(), Instant::now());
+        let mut accounts = three();
+        let now = Instant::now();
         assert_eq!(used(&mut accounts, now, Outcome::Refused), "a");
         let turns: Vec<String> = (0..4).map(|_| used(&mut accounts, now, Outcome::Taken)).collect();
         assert_eq!(turns, ["b", "c", "b", "c"]);
@@ -297,7 +300,8 @@ mod tests {
 
     #[test]
     fn if_all_accounts_back_off_the_earliest_to_finish_is_used() {
-        let (mut accounts, now) = (three(), Instant::now());
+        let mut accounts = three();
+        let now = Instant::now();
         for millis in [30, 10, 20] {
             used(&mut accounts, now + Duration::from_millis(millis), Outcome::Refused);
         }
@@ -306,7 +310,8 @@ mod tests {
 
     #[test]
     fn an_unknown_outcome_causes_a_short_backoff() {
-        let (mut accounts, now) = (three(), Instant::now());
+        let mut accounts = three();
+        let now = Instant::now();
         assert_eq!(used(&mut accounts, now, Outcome::Unknown), "a");
         assert_eq!(used(&mut accounts, now, Outcome::Taken), "b");
         assert_eq!(used(&mut accounts, now, Outcome::Failed), "c");

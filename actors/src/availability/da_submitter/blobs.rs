@@ -48,7 +48,10 @@ impl Posting {
             .0
             .borrow_mut()
             .retain(|(lane, height), _| *lane != self.lane || reachable.contains(&height.0));
-        let (mut height, mut items, mut blobs, mut bytes) = (first, Vec::new(), 0, 0);
+        let mut height = first;
+        let mut items = Vec::new();
+        let mut blobs = 0;
+        let mut bytes = 0;
         while height <= last {
             let room = (self.max_blobs - blobs).min(MAX_HEIGHTS - items.len());
             if room == 0 {
@@ -76,7 +79,8 @@ impl Posting {
 
     /// Reads up to `count` consecutive blocks, until one lacks its signature or its proposer's public key.
     fn window(&self, first: Height, last: Height, count: usize) -> Result<Vec<Unsigned>, StoreError> {
-        let (mut window, mut bytes) = (Vec::new(), 0);
+        let mut window = Vec::new();
+        let mut bytes = 0;
         for height in (first.0..=last.0).take(count).map(Height) {
             let signed = self.reader.signed_header(height, &self.config.signer)?;
             let Some(signed) = signed.filter(|signed| !signed.signer.pub_key.is_empty()) else { break };
@@ -98,11 +102,15 @@ impl Posting {
 
     /// Signs and encodes a blob. An empty block has no data blob.
     async fn blob(&self, unsigned: Unsigned) -> Result<Option<Bytes>, Error> {
-        let within = self.config.reply_within;
+        let reply_timeout = self.config.reply_within;
         let encoded = match unsigned {
             Unsigned::Header(signed) => {
-                let request =
-                    || self.links.sign_envelope.send(SignEnvelope { signed: signed.clone() }).timeout(within);
+                let request = || {
+                    self.links
+                        .sign_envelope
+                        .send(SignEnvelope { signed: signed.clone() })
+                        .timeout(reply_timeout)
+                };
                 let envelope_signature = self.signature(signed.header.height, request).await?;
                 DaHeaderEnvelope { signed: Arc::unwrap_or_clone(signed), envelope_signature }.encode()
             }
@@ -120,7 +128,8 @@ impl Posting {
                 blocking(self.reader.completion(), sign).await
             }
             Unsigned::Data(block, signer) => {
-                let request = || self.links.sign_data.send(SignData { block: block.clone() }).timeout(within);
+                let request =
+                    || self.links.sign_data.send(SignData { block: block.clone() }).timeout(reply_timeout);
                 let signature = self.signature(block.height(), request).await?;
                 SignedData { data: block.data().clone(), signature, signer }.encode()
             }

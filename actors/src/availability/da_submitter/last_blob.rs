@@ -26,7 +26,9 @@ impl LastBlob {
         reader: &Reader,
         heights: RangeInclusive<Height>,
     ) -> Result<Option<Height>, StoreError> {
-        let ((lowest, highest), known, store) = (heights.into_inner(), self.0.get(), reader.clone());
+        let (lowest, highest) = heights.into_inner();
+        let known = self.0.get();
+        let store = reader.clone();
         let search = move || {
             let Some((first, last)) = known else { return store.last_with_txs(lowest..=highest) };
             match store.last_with_txs(lowest.max(last.next())..=highest)? {
@@ -69,11 +71,13 @@ mod tests {
 
     #[tokio::test]
     async fn the_cache_does_not_change_search_results() {
-        let (reader, mut random) = (chain().store.reader(), StdRng::seed_from_u64(1));
+        let reader = chain().store.reader();
+        let mut random = StdRng::seed_from_u64(1);
         for _ in 0..40 {
             let search = LastBlob::default();
             for _ in 0..5 {
-                let (lowest, highest) = (random.random_range(1..500), random.random_range(1..=900));
+                let lowest = random.random_range(1..500);
+                let highest = random.random_range(1..=900);
                 let expected = FULL.into_iter().rfind(|height| (lowest..=highest).contains(height));
                 assert_eq!(
                     search.within(&reader, Height(lowest)..=Height(highest)).await,
@@ -87,7 +91,8 @@ mod tests {
     /// s.
     #[tokio::test]
     async fn empty_blocks_are_read_once() {
-        let (chain, search) = (chain(), LastBlob::default());
+        let chain = chain();
+        let search = LastBlob::default();
         let reader = chain.store.reader();
         assert_eq!(search.within(&reader, Height(1)..=Height(800)).await, Ok(Some(Height(620))));
         chain.disk.damage_record(Family::Headers, 700_u64.to_be_bytes().to_vec());

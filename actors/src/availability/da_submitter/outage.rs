@@ -17,15 +17,15 @@ const WARN_AFTER: Duration = Duration::from_secs(30);
 /// The kind of line to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LogLine {
-    Begins,
-    Lasts(Duration),
+    Started,
+    Ongoing(Duration),
 }
 
 /// The logging state of the current outage.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
     since: Option<Instant>,
-    quiet: LogThrottle,
+    throttle: LogThrottle,
 }
 
 impl Outage {
@@ -33,14 +33,14 @@ impl Outage {
     /// until the next attempt.
     pub(super) fn failed(&mut self, error: &Error, waiting: u64, pause: Duration) {
         let reason = reason(error);
-        if !is_of_da(error) {
+        if !is_da_error(error) {
             // The error needs no warning here. If another component failed, that component logs the error
             // itself. If another member has become leader, the error is expected.
             return debug!("not posted to DA: {reason}");
         }
-        match self.news(Instant::now(), &reason) {
-            Some(LogLine::Begins) => info!("{reason}: {waiting} blocks are waiting, retrying in {pause:?}"),
-            Some(LogLine::Lasts(since)) => {
+        match self.next_log_line(Instant::now(), &reason) {
+            Some(LogLine::Started) => info!("{reason}: {waiting} blocks are waiting, retrying in {pause:?}"),
+            Some(LogLine::Ongoing(since)) => {
                 warn!(
                     "{reason} (for {} s): {waiting} blocks are waiting, retrying in {pause:?}",
                     since.as_secs()
@@ -53,23 +53,23 @@ impl Outage {
     /// Logs the end of the outage, if there was one.
     pub(super) fn ended(&mut self) {
         if let Some(since) = self.since.take() {
-            self.quiet.is_over();
+            self.throttle.is_over();
             info!(seconds = since.elapsed().as_secs(), "DA accepts blocks again");
         }
     }
 
-    fn news(&mut self, now: Instant, reason: &str) -> Option<LogLine> {
+    fn next_log_line(&mut self, now: Instant, reason: &str) -> Option<LogLine> {
         let Some(since) = self.since else {
             self.since = Some(now);
-            return Some(LogLine::Begins);
+            return Some(LogLine::Started);
         };
         let lasted = now.duration_since(since);
-        (lasted >= WARN_AFTER && self.quiet.should_log(reason)).then_some(LogLine::Lasts(lasted))
+        (lasted >= WARN_AFTER && self.throttle.should_log(reason)).then_some(LogLine::Ongoing(lasted))
     }
 }
 
 /// Returns whether the DA layer caused the error.
-fn is_of_da(error: &Error) -> bool {
+fn is_da_error(error: &Error) -> bool {
     match error {
         Error::Da(error) => !matches!(error, DaError::StaleGrant(_)),
         Error::NoReply { callee, .. } => *callee == Error::DA_LAYER,
@@ -96,17 +96,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_outage_warns_after_30_seconds_and_then_once_a_minute() {
         let mut outage = Outage::default();
-        let mut news = vec![];
+        let mut lines = vec![];
         for second in 0..150 {
-            if let Some(line) = outage.news(Instant::now(), "DA refuses connections") {
-                news.push((second, line));
+            if let Some(line) = outage.next_log_line(Instant::now(), "DA refuses connections") {
+                lines.push((second, line));
             }
             tokio::time::advance(Duration::from_secs(1)).await;
         }
-        let lasts = |seconds| (seconds, LogLine::Lasts(Duration::from_secs(seconds)));
-        assert_eq!(news, [(0, LogLine::Begins), lasts(30), lasts(90)]);
+        let ongoing = |seconds| (seconds, LogLine::Ongoing(Duration::from_secs(seconds)));
+        assert_eq!(lines, [(0, LogLine::Started), ongoing(30), ongoing(90)]);
         outage.ended();
-        assert_eq!(outage.news(Instant::now(), "DA refuses connections"), Some(LogLine::Begins));
+        assert_eq!(outage.next_log_line(Instant::now(), "DA refuses connections"), Some(LogLine::Started));
     }
 
     #[test]

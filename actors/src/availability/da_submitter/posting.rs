@@ -162,7 +162,7 @@ pub struct Posting {
     pub(super) reader: Reader,
     pub(super) grant: Grant,
     pub(super) lane: Lane,
-    pub(super) what: Target,
+    pub(super) target: Target,
     pub(super) max_blobs: usize,
     pub(super) max_bytes: usize,
     /// The DA head, if it was observed recently.
@@ -191,7 +191,8 @@ impl Posting {
             self.include().await?;
             return Ok(Posted::Nothing);
         };
-        let (from, to) = (first.0, last.0);
+        let from = first.0;
+        let to = last.0;
         let first = items.iter().find(|(_, blob)| blob.is_some()).map_or(from, |(height, _)| *height);
         let blobs: Vec<Blob> = items
             .into_iter()
@@ -200,25 +201,25 @@ impl Posting {
         let count = blobs.len();
         let bytes = blobs.iter().map(|blob| blob.data.len()).sum();
         let commitments = if self.links.report.is_some() { commitments(&blobs) } else { vec![] };
-        let before = self.reader.da_height(self.lane, self.done())?;
+        let before = self.reader.da_height(self.lane, self.posted_height())?;
         let began = tokio::time::Instant::now();
         let mut sent = None;
         let da_height = if blobs.is_empty() {
             self.reader.da_progress().da_height
         } else {
-            let since = self.announce(self.head).await?;
+            let since = self.record_start(self.head).await?;
             sent = Some(Sent { since, first, last: to, blobs: count, bytes });
             let failed = |error| Failed { error, sent };
             let submit = SubmitBlobs { grant: self.grant, blobs };
             fail::fail_point!("da.before_submit");
-            let taken = self.links.submit.send(submit).timeout(self.config.submit_within).await;
-            let taken = taken.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
-            if let (Err(DaError::Rejected(_)), Some(since)) = (&taken, since) {
+            let reply = self.links.submit.send(submit).timeout(self.config.submit_within).await;
+            let reply = reply.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
+            if let (Err(DaError::Rejected(_)), Some(since)) = (&reply, since) {
                 // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
                 let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
-                self.announce(Some(DaHeight(expired))).await.map_err(failed)?;
+                self.record_start(Some(DaHeight(expired))).await.map_err(failed)?;
             }
-            taken.map_err(|error| failed(Error::Da(error)))?
+            reply.map_err(|error| failed(Error::Da(error)))?
         };
         fail::fail_point!("da.after_submit");
         let range = Submitted { lane: self.lane, from, to, da_height };
@@ -245,17 +246,17 @@ impl Posting {
     /// The start of a lane's first submission cannot be recorded. The log entry must refer to a block that is
     /// already recorded as posted, and no such block exists yet. To be safe, a new leader assumes that a
     /// submission is in flight if the log has no entry for the lane.
-    async fn announce(&self, head: Option<DaHeight>) -> Result<Option<DaHeight>, Error> {
-        let done = self.done();
-        if self.what == Target::Next && done < self.reader.initial_height() {
+    async fn record_start(&self, head: Option<DaHeight>) -> Result<Option<DaHeight>, Error> {
+        let posted_to = self.posted_height();
+        if self.target == Target::Next && posted_to < self.reader.initial_height() {
             return Ok(head);
         }
         let since = match head {
             Some(head) => head,
             None => self.head().await?.height,
         };
-        let (heights, note) = match self.what {
-            Target::Next => ((done, done), DaNote::Submitting(since)),
+        let (heights, note) = match self.target {
+            Target::Next => ((posted_to, posted_to), DaNote::Submitting(since)),
             Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
         };
         self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await?;
@@ -274,12 +275,8 @@ impl Posting {
         }
     }
 
-    pub(super) fn done(&self) -> Height {
-        let progress = self.reader.da_progress();
-        match self.lane {
-            Lane::Header => progress.headers,
-            Lane::Data => progress.data,
-        }
+    pub(super) fn posted_height(&self) -> Height {
+        posted_height(&self.reader, self.lane)
     }
 
     /// Builds the blobs of the next executed and signed blocks, up to the limits of one submission. Also
@@ -295,8 +292,10 @@ impl Posting {
         };
         let executed =
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };
-        let (height, last) = match self.what {
-            Target::Next => (self.done().max(self.reader.initial_height().previous()).next(), executed),
+        let (height, last) = match self.target {
+            Target::Next => {
+                (self.posted_height().max(self.reader.initial_height().previous()).next(), executed)
+            }
             // The data of pruned blocks cannot be posted again.
             Target::Lost(from, to) if self.lane == Lane::Data => {
                 (from.max(self.reader.pruned().next()), to.min(executed))
@@ -325,6 +324,15 @@ impl Posting {
             super::spans::included(progress.included.next(), both);
         }
         Ok(())
+    }
+}
+
+/// Returns the lane's highest block on DA.
+pub(super) fn posted_height(reader: &Reader, lane: Lane) -> Height {
+    let progress = reader.da_progress();
+    match lane {
+        Lane::Header => progress.headers,
+        Lane::Data => progress.data,
     }
 }
 

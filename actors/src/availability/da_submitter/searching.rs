@@ -10,7 +10,7 @@ use baton_messages::types::{DaHeight, Height};
 use bytes::Bytes;
 use tracing::{debug, warn};
 
-use super::lane::LossCheck;
+use super::loss_monitor::LossCheck;
 use super::posting::{Error, Failed, Item, Posted, Posting};
 use crate::availability::da_reader::{DaReader, Gap, Scan};
 
@@ -42,7 +42,8 @@ impl Posting {
         let mut on_da: BTreeMap<Bytes, DaHeight> = BTreeMap::new();
         let from = self.search_from(began)?.max(searched);
         debug!(lane = %self.lane, from = from.0, to = head.0, "searching DA for unconfirmed blobs");
-        let (mut scan, mut start) = (Scan::new(self.da(), from, IN_FLIGHT), from);
+        let mut scan = Scan::new(self.da(), from, IN_FLIGHT);
+        let mut start = from;
         let max_blocks = if began.is_some() { MAX_SEARCH_BLOCKS_FROM_START } else { MAX_SEARCH_BLOCKS };
         while let Some(block) = scan.read(start.0.saturating_add(max_blocks), head).await {
             match block {
@@ -88,7 +89,7 @@ impl Posting {
     fn search_from(&self, began: Option<DaHeight>) -> Result<DaHeight, Error> {
         let known = match began {
             Some(began) => Some(began),
-            None => self.reader.da_height(self.lane, self.done())?,
+            None => self.reader.da_height(self.lane, self.posted_height())?,
         };
         Ok(known.unwrap_or(self.reader.genesis().da_start_height).max(DaHeight(1)))
     }
@@ -104,7 +105,7 @@ impl Posting {
     /// can therefore find the first lost blob.
     ///
     /// A blob counts as lost only if two reads in a row return its DA block without the blob. A failed read
-    /// proves nothing. If `went_back` is set, a blob also counts as lost if its recorded DA height is above
+    /// proves nothing. If `after_rollback` is set, a blob also counts as lost if its recorded DA height is above
     /// the current DA head.
     ///
     /// # Errors
@@ -123,36 +124,37 @@ impl Posting {
     }
 
     async fn find_lost(&self, check: LossCheck) -> Result<Option<(Height, Height)>, Error> {
-        let LossCheck { up_to, went_back } = check;
+        let LossCheck { up_to, after_rollback } = check;
         let first = self.reader.initial_height();
         for attempt in 0..2 {
-            if up_to < first || self.is_there(up_to, first, went_back).await? != Some(false) {
+            if up_to < first || self.is_on_da(up_to, first, after_rollback).await? != Some(false) {
                 return Ok(None);
             }
             if attempt == 0 {
                 tokio::time::sleep(self.config.da_block_time).await;
             }
         }
-        let (mut there, mut gone) = (first.previous(), up_to);
-        while there.next() < gone {
-            let middle = Height(there.0 + (gone.0 - there.0) / 2);
-            match self.is_there(middle, there.next(), went_back).await? {
-                Some(false) => gone = middle,
-                Some(true) | None => there = middle,
+        let mut last_present = first.previous();
+        let mut first_lost = up_to;
+        while last_present.next() < first_lost {
+            let middle = Height(last_present.0 + (first_lost.0 - last_present.0) / 2);
+            match self.is_on_da(middle, last_present.next(), after_rollback).await? {
+                Some(false) => first_lost = middle,
+                Some(true) | None => last_present = middle,
             }
         }
-        Ok(Some((self.reader.range_begins(self.lane, gone)?.unwrap_or(gone), up_to)))
+        Ok(Some((self.reader.range_begins(self.lane, first_lost)?.unwrap_or(first_lost), up_to)))
     }
 
     /// Returns whether DA still has one of the lane's blobs, at the DA height recorded in the log.
     ///
     /// Searches down from `height` for a block that has a blob, and checks that blob. Returns `None` if there
     /// is no such block, or if the check is inconclusive.
-    async fn is_there(
+    async fn is_on_da(
         &self,
         mut height: Height,
         lowest: Height,
-        went_back: bool,
+        after_rollback: bool,
     ) -> Result<Option<bool>, Error> {
         if self.lane == Lane::Data {
             let lowest = lowest.max(self.reader.first_height_with_body());
@@ -161,18 +163,20 @@ impl Posting {
             };
             height = last;
         }
-        let place = self.reader.da_height(self.lane, height)?.filter(|place| place.0 > 0);
-        let (Some(place), Some(header)) = (place, self.reader.header(height)?) else { return Ok(None) };
-        match self.da().without_retries().block(place).await {
-            Ok(blobs) => Ok(Some(blobs.iter().any(|blob| holds(self.lane, &header, &blob.data)))),
-            Err(DaError::FromTheFuture(_)) if went_back => Ok(Some(false)),
+        let da_height = self.reader.da_height(self.lane, height)?.filter(|da_height| da_height.0 > 0);
+        let (Some(da_height), Some(header)) = (da_height, self.reader.header(height)?) else {
+            return Ok(None);
+        };
+        match self.da().without_retries().block(da_height).await {
+            Ok(blobs) => Ok(Some(blobs.iter().any(|blob| matches_block(self.lane, &header, &blob.data)))),
+            Err(DaError::FromTheFuture(_)) if after_rollback => Ok(Some(false)),
             // The next submission could land above that height, and hide a reset.
             Err(error @ DaError::FromTheFuture(_))
-                if place.0 <= self.head().await?.height.0.saturating_add(self.config.pool_blocks) =>
+                if da_height.0 <= self.head().await?.height.0.saturating_add(self.config.pool_blocks) =>
             {
                 Err(Error::Da(error))
             }
-            Err(DaError::Unavailable(_)) if self.da().lacks(place).await => Ok(None),
+            Err(DaError::Unavailable(_)) if self.da().lacks(da_height).await => Ok(None),
             Err(error @ (DaError::Unavailable(_) | DaError::NotSent(_))) => Err(Error::Da(error)),
             Err(_) => Ok(None),
         }
@@ -181,7 +185,7 @@ impl Posting {
 
 /// Returns whether a blob is this block's header or data. Compares hashes, so the blob's poster and encoding
 /// version do not matter.
-fn holds(lane: Lane, header: &Header, blob: &[u8]) -> bool {
+fn matches_block(lane: Lane, header: &Header, blob: &[u8]) -> bool {
     match lane {
         Lane::Header => crate::availability::da_network::is_header(blob, header),
         Lane::Data => SignedData::decode(blob)

@@ -14,33 +14,33 @@ use super::posting::Target;
 /// which stops finality on those nodes (hazard D1).
 #[derive(Debug)]
 pub(super) struct Unconfirmed {
-    pub(super) what: Target,
+    pub(super) target: Target,
     /// The DA height when the submission began, if known.
     pub(super) began: Option<DaHeight>,
     /// Number of DA blocks for which the mempool keeps a submission.
     pool_blocks: u64,
     /// The DA height at which the submission expires from the mempool. If the search reaches this height
     /// without finding the blobs, the submission will never be included.
-    over_at: Option<DaHeight>,
+    expires_at: Option<DaHeight>,
     /// The latest DA head, and the time when it was first observed.
     head: Option<(DaHeight, Instant)>,
     expires_by_height: bool,
 }
 
 impl Unconfirmed {
-    pub(super) fn new(what: Target, began: Option<DaHeight>, pool_blocks: u64) -> Self {
-        let over_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
-        Self { what, began, pool_blocks, over_at, head: None, expires_by_height: false }
+    pub(super) fn new(target: Target, began: Option<DaHeight>, pool_blocks: u64) -> Self {
+        let expires_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
+        Self { target, began, pool_blocks, expires_at, head: None, expires_by_height: false }
     }
 
     /// Records that the layer has a mempool, which keeps the submission through a halt of any length.
     pub(super) fn in_mempool(&mut self, head: DaHeight) {
         // Until the request ends, celestia-node broadcasts an evicted transaction again.
         if !std::mem::replace(&mut self.expires_by_height, true)
-            && let Some(over_at) = &mut self.over_at
+            && let Some(expires_at) = &mut self.expires_at
         {
-            let latest = over_at.0.saturating_add(self.pool_blocks);
-            over_at.0 = head.0.saturating_add(self.pool_blocks).clamp(over_at.0, latest);
+            let latest = expires_at.0.saturating_add(self.pool_blocks);
+            expires_at.0 = head.0.saturating_add(self.pool_blocks).clamp(expires_at.0, latest);
         }
     }
 
@@ -52,15 +52,15 @@ impl Unconfirmed {
     /// Returns whether the wait is over, because the submission can no longer be included.
     ///
     /// A DA layer without a mempool may make no empty blocks, and never reach the expiry height. There the wait also
-    /// ends if the DA head has not changed for the duration `longest`.
-    pub(super) fn is_over(
+    /// ends if the DA head has not changed for the duration `stall_timeout`.
+    pub(super) fn has_expired(
         &mut self,
         head: DaHeight,
         searched: DaHeight,
-        longest: Duration,
+        stall_timeout: Duration,
         block_time: Duration,
     ) -> bool {
-        let over_at = *self.over_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
+        let expires_at = *self.expires_at.get_or_insert(DaHeight(head.0.saturating_add(self.pool_blocks)));
         // A head below `began` suggests that DA was reset. DA may then need years to reach the expiry height,
         // so only the timeout can end the wait. The timeout counts from `since`. Therefore keep `since`
         // unchanged while the head advances below `began`.
@@ -72,9 +72,9 @@ impl Unconfirmed {
         };
         self.head = Some((head, since));
         let pool = block_time * u32::try_from(self.pool_blocks).unwrap_or(u32::MAX);
-        let longest = if below(head) { longest.max(pool) } else { longest };
+        let stall_timeout = if below(head) { stall_timeout.max(pool) } else { stall_timeout };
         let times_out = below(head) || !self.expires_by_height;
-        searched >= over_at || (times_out && searched >= head && since.elapsed() >= longest)
+        searched >= expires_at || (times_out && searched >= head && since.elapsed() >= stall_timeout)
     }
 }
 
@@ -89,14 +89,14 @@ const MAX_DOUBLINGS: u32 = 6;
 /// The mempool may keep every copy, and each one costs a fee when DA resumes. The wait therefore doubles with
 /// each copy.
 #[derive(Debug, Default)]
-pub(super) struct Copies {
+pub(super) struct Resubmissions {
     at: DaHeight,
     pub(super) count: u32,
 }
 
-impl Copies {
+impl Resubmissions {
     /// Returns how long to wait for a submission while the DA head does not advance.
-    pub(super) fn longest(&mut self, head: DaHeight, block_time: Duration) -> Duration {
+    pub(super) fn stall_timeout(&mut self, head: DaHeight, block_time: Duration) -> Duration {
         if head != self.at {
             *self = Self { at: head, count: 0 };
         }
@@ -116,57 +116,61 @@ mod tests {
         let at = DaHeight;
         let mut known = Unconfirmed::new(Target::Next, Some(at(100)), 36);
         assert!(known.is_new());
-        assert!(!known.is_over(at(135), at(135), LONG, BLOCK));
+        assert!(!known.has_expired(at(135), at(135), LONG, BLOCK));
         assert!(!known.is_new());
-        assert!(!known.is_over(at(900), at(120), LONG, BLOCK), "not searched yet");
-        assert!(known.is_over(at(900), at(136), LONG, BLOCK), "the rest need not be searched");
+        assert!(!known.has_expired(at(900), at(120), LONG, BLOCK), "not searched yet");
+        assert!(known.has_expired(at(900), at(136), LONG, BLOCK), "the rest need not be searched");
         let mut unknown = Unconfirmed::new(Target::Next, None, 36);
-        assert!(!unknown.is_over(at(500), at(500), LONG, BLOCK));
-        assert!(!unknown.is_over(at(535), at(535), LONG, BLOCK));
-        assert!(unknown.is_over(at(536), at(536), LONG, BLOCK));
+        assert!(!unknown.has_expired(at(500), at(500), LONG, BLOCK));
+        assert!(!unknown.has_expired(at(535), at(535), LONG, BLOCK));
+        assert!(unknown.has_expired(at(536), at(536), LONG, BLOCK));
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_wait_times_out_if_the_da_head_does_not_advance() {
-        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(7)), 36);
-        assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
+        let mut unconfirmed = Unconfirmed::new(Target::Next, Some(DaHeight(7)), 36);
+        assert!(!unconfirmed.has_expired(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(LONG - Duration::from_secs(1)).await;
-        assert!(!open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
+        assert!(!unconfirmed.has_expired(DaHeight(7), DaHeight(7), LONG, BLOCK));
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(open.is_over(DaHeight(7), DaHeight(7), LONG, BLOCK));
+        assert!(unconfirmed.has_expired(DaHeight(7), DaHeight(7), LONG, BLOCK));
     }
 
     #[tokio::test(start_paused = true)]
     async fn with_a_mempool_only_a_reset_ends_the_wait_by_time() {
-        for (head, is_over) in [(1_000, false), (998, false), (3, true)] {
-            let (mut open, head) =
-                (Unconfirmed::new(Target::Next, Some(DaHeight(1_000)), 36), DaHeight(head));
-            open.in_mempool(head);
-            assert!(!open.is_over(head, head, LONG, BLOCK));
+        for (head, has_expired) in [(1_000, false), (998, false), (3, true)] {
+            let mut unconfirmed = Unconfirmed::new(Target::Next, Some(DaHeight(1_000)), 36);
+            let head = DaHeight(head);
+            unconfirmed.in_mempool(head);
+            assert!(!unconfirmed.has_expired(head, head, LONG, BLOCK));
             tokio::time::advance(LONG * 1_000).await;
-            assert_eq!(open.is_over(head, head, LONG, BLOCK), is_over, "{head}");
+            assert_eq!(unconfirmed.has_expired(head, head, LONG, BLOCK), has_expired, "{head}");
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_mempool_counts_from_the_end_of_the_request() {
-        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(100)), 36);
-        for (head, is_over) in [(123, false), (158, false), (159, true)] {
-            open.in_mempool(DaHeight(head));
-            assert_eq!(open.is_over(DaHeight(head), DaHeight(head), LONG, BLOCK), is_over, "{head}");
+        let mut unconfirmed = Unconfirmed::new(Target::Next, Some(DaHeight(100)), 36);
+        for (head, has_expired) in [(123, false), (158, false), (159, true)] {
+            unconfirmed.in_mempool(DaHeight(head));
+            assert_eq!(
+                unconfirmed.has_expired(DaHeight(head), DaHeight(head), LONG, BLOCK),
+                has_expired,
+                "{head}"
+            );
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn after_a_da_reset_submission_does_not_wait_for_the_old_height() {
-        let mut open = Unconfirmed::new(Target::Next, Some(DaHeight(1_000_000)), 36);
+        let mut unconfirmed = Unconfirmed::new(Target::Next, Some(DaHeight(1_000_000)), 36);
         for head in 1..=36 {
             assert!(
-                !open.is_over(DaHeight(head), DaHeight(999_999), LONG, BLOCK),
+                !unconfirmed.has_expired(DaHeight(head), DaHeight(999_999), LONG, BLOCK),
                 "it may be a node that lags"
             );
             tokio::time::advance(BLOCK).await;
         }
-        assert!(open.is_over(DaHeight(37), DaHeight(999_999), LONG, BLOCK));
+        assert!(unconfirmed.has_expired(DaHeight(37), DaHeight(999_999), LONG, BLOCK));
     }
 }

@@ -188,7 +188,8 @@ impl Rule {
         limit.slack += if is_saturated && !has_surge_ended { -passed } else { passed };
         // While the rate still rises, DA has room because of the budget, and not for lack of demand.
         if limit.slack <= 0.0 || limit.rate > 1.1 * limit.tight_rate {
-            (limit.slack, limit.tight_rate) = (0.0, limit.rate);
+            limit.slack = 0.0;
+            limit.tight_rate = limit.rate;
         }
         self.limit = (limit.slack < 3.0 * self.period).then_some(limit);
     }
@@ -210,7 +211,9 @@ impl Rule {
         if self.flight.is_none() && !self.blocks.is_empty() {
             self.flight = Some(self.new_flight());
             if self.now - self.busy.1 > self.period / PERIOD_DA_BLOCKS {
-                (self.busy.0, self.saturated, self.growing) = (self.now, 0, 0);
+                self.busy.0 = self.now;
+                self.saturated = 0;
+                self.growing = 0;
             }
         }
     }
@@ -232,7 +235,8 @@ impl Rule {
         self.samples.truncate(MAX_SAMPLES - 1);
         self.samples.push_front(Sample { bytes, took: (self.now - flight.began).max(0.001) });
         self.fit_period();
-        let (rate, growth) = (self.measured_rate(), self.pending - flight.pending);
+        let rate = self.measured_rate();
+        let growth = self.pending - flight.pending;
         let is_saturated = self.is_saturated(self.pending, rate) && growth > -bytes / 2.0;
         self.saturated = if is_saturated { self.saturated + 1 } else { 0 };
         self.growing = if is_saturated && growth > 0.0 { self.growing + 1 } else { 0 };
@@ -285,10 +289,12 @@ impl Rule {
     /// Returns the rate of the latest submissions that together took half a period. They are at least two, because a
     /// large and a small one can alternate, and each would then reinforce the pattern.
     fn measured_rate(&self) -> f64 {
-        let (mut bytes, mut took) = (0.0, 0.0);
+        let mut bytes = 0.0;
+        let mut took = 0.0;
         for (index, sample) in self.samples.iter().enumerate() {
             if index < 2 || took < self.period / 2.0 {
-                (bytes, took) = (bytes + sample.bytes, took + sample.took);
+                bytes += sample.bytes;
+                took += sample.took;
             }
         }
         if took > 0.0 { bytes / took } else { ASSUMED_RATE }

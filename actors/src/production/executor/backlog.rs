@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 /// A run of blocks that forced transactions have crowded.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Backlog {
+pub(super) struct ForcedBacklog {
     /// The time and the DA height from which the surplus is shed. The earlier one counts.
     shed_from: (Instant, DaHeight),
     /// Whether the last block belonged to the queue.
@@ -26,7 +26,7 @@ pub(super) struct Backlog {
     spared: Option<ForcedPosition>,
 }
 
-impl Backlog {
+impl ForcedBacklog {
     /// Begins a backlog. `epoch` is a number of DA blocks.
     pub(super) fn new(began: Instant, da_height: DaHeight, epoch: u64, da_block_time: Duration) -> Self {
         let quarter = u16::try_from(epoch / 4).unwrap_or(u16::MAX);
@@ -35,13 +35,13 @@ impl Backlog {
         Self { shed_from, has_yielded: false, consumed: (DaHeight(0), 0), spared: None }
     }
 
-    pub(super) fn sheds(&self, da_height: DaHeight) -> bool {
+    pub(super) fn should_shed(&self, da_height: DaHeight) -> bool {
         (Instant::now() >= self.shed_from.0 || da_height >= self.shed_from.1)
             && !planted(Mutation::NoShedding)
     }
 
     /// Returns the backlog after a block of the queue, if the next block is the queue's.
-    pub(super) fn yielding(self) -> Option<Self> {
+    pub(super) fn yield_to_queue(self) -> Option<Self> {
         (!self.has_yielded && !planted(Mutation::NoTurns)).then_some(Self { has_yielded: true, ..self })
     }
 
@@ -57,7 +57,12 @@ impl Backlog {
 
     /// Returns whether shedding waits, because a block that consumes `consumed` of an epoch's transactions leaves
     /// leading owed ones. They need several blocks if the gas limit is below the filter's.
-    pub(super) fn spares(&mut self, epoch: &[ForcedTx], owed: &[FilterStatus], consumed: usize) -> bool {
+    pub(super) fn defers_shedding(
+        &mut self,
+        epoch: &[ForcedTx],
+        owed: &[FilterStatus],
+        consumed: usize,
+    ) -> bool {
         let Some(next) = epoch.get(consumed).map(|forced| forced.after) else { return false };
         if self.spared.is_none_or(|spared| spared.da_height != next.da_height) {
             let leading = epoch.iter().zip(owed).take_while(|(_, status)| **status != FilterStatus::Postpone);
@@ -140,9 +145,9 @@ mod tests {
     fn owed_transactions_get_their_blocks_before_the_surplus_is_shed() {
         let at = |tx_index| ForcedPosition { da_height: DaHeight(10), tx_index };
         let txs = [1, 2, 3, 4].map(|index| ForcedTx { tx: Tx(vec![0; 8].into()), after: at(index) });
-        let mut backlog = Backlog::new(Instant::now(), DaHeight(0), 10, Duration::ZERO);
-        assert!(backlog.spares(&txs, &[Ok, Ok, Postpone, Postpone], 1));
-        assert!(!backlog.spares(&txs[1..], &[Ok, Ok, Postpone], 1), "the third was never owed");
+        let mut backlog = ForcedBacklog::new(Instant::now(), DaHeight(0), 10, Duration::ZERO);
+        assert!(backlog.defers_shedding(&txs, &[Ok, Ok, Postpone, Postpone], 1));
+        assert!(!backlog.defers_shedding(&txs[1..], &[Ok, Ok, Postpone], 1), "the third was never owed");
         assert_eq!([0, 19, 20, 99].map(|bytes| fitting(&txs, bytes)), [1, 1, 2, 4]);
     }
 
@@ -152,7 +157,7 @@ mod tests {
         let tx = |after, bytes| ForcedTx { tx: Tx(vec![0; bytes].into()), after };
         let txs = vec![tx(at(10, 4), 1), tx(at(20, 1), 1)];
         let mut forced = Forced { from: at(10, 3), txs, end: at(30, 0), behind: None };
-        let backlog = Backlog::new(Instant::now(), DaHeight(0), 10, Duration::ZERO);
+        let backlog = ForcedBacklog::new(Instant::now(), DaHeight(0), 10, Duration::ZERO);
         let backlog =
             backlog.after(&[tx(at(0, 1), 9), tx(at(10, 1), OWED_BYTES + 1), tx(at(10, 2), OWED_BYTES - 1)]);
         assert_eq!(backlog.shed_by_bytes(&mut forced), 0);

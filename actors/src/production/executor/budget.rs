@@ -16,14 +16,14 @@ const TARGET_SHARE: f64 = 0.85;
 const BACKOFF_ROUNDS: u32 = 16;
 
 #[derive(Debug)]
-pub(super) struct Budget {
+pub(super) struct ExecutionBudget {
     block_time: Duration,
     /// The budget, as a share of the block time.
     share: f64,
     backoff_rounds: u32,
 }
 
-impl Budget {
+impl ExecutionBudget {
     const MIN_SHARE: f64 = 0.5;
 
     /// The EVM may take a third more than its budget to finish a block, which then still fits the block time.
@@ -69,7 +69,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     /// Runs rounds that take `rest` longer than their budget. Returns the budget, rounded to milliseconds.
-    fn overload(budget: &mut Budget, rounds: u32, rest: Duration) -> u128 {
+    fn overload(budget: &mut ExecutionBudget, rounds: u32, rest: Duration) -> u128 {
         for _ in 0..rounds {
             budget.round_ended(budget.get() + rest);
         }
@@ -87,14 +87,14 @@ mod tests {
             (5, 1, 10),
             (9_000, 1, 1_000),
         ] {
-            let mut budget = Budget::new(MS * block_time);
+            let mut budget = ExecutionBudget::new(MS * block_time);
             assert_eq!(overload(&mut budget, 30, MS * rest), expected, "{rest} of {block_time} ms");
         }
     }
 
     #[test]
     fn a_late_block_suspends_the_growth() {
-        let mut budget = Budget::new(MS * 100);
+        let mut budget = ExecutionBudget::new(MS * 100);
         overload(&mut budget, 30, MS);
         assert_eq!(overload(&mut budget, 1, MS * 40), 50);
         assert_eq!(overload(&mut budget, BACKOFF_ROUNDS, MS), 50);
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_burst_after_light_blocks_starts_with_half_a_block_time() {
-        let mut budget = Budget::new(MS * 100);
+        let mut budget = ExecutionBudget::new(MS * 100);
         overload(&mut budget, 30, MS);
         (0..10).for_each(|_| budget.round_ended(Duration::ZERO));
         assert_eq!(budget.get().as_millis(), 50);

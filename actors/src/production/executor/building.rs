@@ -21,7 +21,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::backlog::{self, Backlog};
+use super::backlog::{self, ForcedBacklog};
 use super::{Config, Error, Links, Metrics, Proposal, build, signable};
 use crate::support::patience::Patience;
 use crate::world::World;
@@ -50,7 +50,7 @@ pub(super) struct BlockBuilder {
     pub(super) may_be_empty: bool,
     pub(super) patience: Patience,
     pub(super) info: Option<Recipient<GetExecutionInfo>>,
-    pub(super) backlog: Option<Backlog>,
+    pub(super) backlog: Option<ForcedBacklog>,
     pub(super) key_limits: signable::KeyLimits,
 }
 
@@ -98,7 +98,9 @@ impl BlockBuilder {
         };
         if let Some((parent, engine)) = parent.zip(self.links.next_proposer.as_ref()) {
             let next = self.reply(engine.send(GetNextProposer { after: parent.height() })).await?;
-            if let Some(next) = next.filter(|_| !planted(Mutation::OldKeyAfterRotation)) {
+            if let Some(next) = next
+                && !planted(Mutation::OldKeyAfterRotation)
+            {
                 proposer = next.to_bytes();
             }
         }
@@ -144,12 +146,12 @@ impl BlockBuilder {
         let began = Instant::now();
         let mut forced = self.forced().await?;
         signable::shorten(&mut forced, room);
-        let made_way = self.make_way(height, &mut forced).await?;
-        let made_way = made_way.or(self.narrow(&mut forced).await?);
+        let trimmed_backlog = self.shed_or_yield(height, &mut forced).await?;
+        let trimmed_backlog = trimmed_backlog.or(self.trim_to_block(&mut forced).await?);
         // A backlog outlasts a block that happens to be small, or its sender could restart the time for the surplus.
         let is_in_epoch = forced.end.tx_index > 0;
-        let lasting = made_way.or(self.backlog.filter(|_| is_in_epoch));
-        let reply_within = self.config.reply_within;
+        let carried_backlog = if is_in_epoch { trimmed_backlog.or(self.backlog) } else { trimmed_backlog };
+        let reply_timeout = self.config.reply_within;
         let bytes: usize = forced.txs.iter().map(|forced| forced.tx.encoded_len()).sum();
         let mut max_bytes = self.max_bytes.min(room).max(bytes);
         // While an overdraft is repaid, a pool offers the small transactions behind the large ones.
@@ -165,7 +167,10 @@ impl BlockBuilder {
             batch = self.next_queued(height, max_bytes).await?;
             batch.txs.truncate(1);
         }
-        if let (Some(reason), true) = (&forced.behind, forced.txs.is_empty() && made_way.is_none()) {
+        if let Some(reason) = &forced.behind
+            && forced.txs.is_empty()
+            && trimmed_backlog.is_none()
+        {
             return Err(Error::ForcedInclusion(reason.clone()));
         }
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
@@ -174,7 +179,9 @@ impl BlockBuilder {
         }
         queued.truncate(MAX_TXS.saturating_sub(forced.txs.len()));
         queued.truncate(signable::fitting(queued.iter(), room.saturating_sub(bytes)));
-        if let Some(limit) = self.da_limit.filter(|_| self.has_ethereum_pool) {
+        if self.has_ethereum_pool
+            && let Some(limit) = self.da_limit
+        {
             max_bytes = max_bytes.min(bytes.saturating_add(limit.room(queued.iter().map(Tx::encoded_len))));
         }
         let txs = build::batch(&forced, queued);
@@ -185,7 +192,7 @@ impl BlockBuilder {
                 forced: forced.end,
                 advances_forced: false,
                 time: None,
-                backlog: lasting,
+                backlog: carried_backlog,
             });
         }
         let began = Instant::now();
@@ -195,7 +202,8 @@ impl BlockBuilder {
         let is_crowded = backlog::consumed(&built.statuses, forced.txs.len()) < forced.txs.len()
             || bytes > self.max_bytes / 2
             || (is_in_epoch && bytes > 0);
-        let backlog = if is_crowded { self.crowded(began, &forced, &mut built).await? } else { lasting };
+        let backlog =
+            if is_crowded { self.update_backlog(began, &forced, &mut built).await? } else { carried_backlog };
         let Built { statuses, is_executed } = built;
         let mut filtered = build::filtered(txs, &statuses, forced.txs.len());
         if let Some(limit) = self.da_limit {
@@ -214,12 +222,12 @@ impl BlockBuilder {
             );
         }
         if !filtered.hold.is_empty() {
-            let held = self.links.hold_txs.send(HoldTxs(filtered.hold)).timeout(reply_within).await;
+            let held = self.links.hold_txs.send(HoldTxs(filtered.hold)).timeout(reply_timeout).await;
             held.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         }
         if !filtered.remove.is_empty() {
             let drop = DropTxs { hashes: filtered.remove, reason: "rejected by the engine".to_owned() };
-            let dropped = self.links.drop_txs.send(drop).timeout(reply_within).await;
+            let dropped = self.links.drop_txs.send(drop).timeout(reply_timeout).await;
             dropped.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         }
         self.metrics.took("block_filter", began);
@@ -235,26 +243,33 @@ impl BlockBuilder {
 
     /// Takes forced candidates out of a backlog: its surplus by bytes, or all if this block is the queue's. Returns the
     /// new backlog if it has done so.
-    async fn make_way(&self, height: Height, forced: &mut Forced) -> Result<Option<Backlog>, Error> {
-        let Some(backlog) = self.backlog.filter(|_| !forced.txs.is_empty()) else { return Ok(None) };
-        if backlog.sheds(self.reader.da_progress().da_height) {
+    async fn shed_or_yield(
+        &self,
+        height: Height,
+        forced: &mut Forced,
+    ) -> Result<Option<ForcedBacklog>, Error> {
+        if forced.txs.is_empty() {
+            return Ok(None);
+        }
+        let Some(backlog) = self.backlog else { return Ok(None) };
+        if backlog.should_shed(self.reader.da_progress().da_height) {
             let txs = backlog.shed_by_bytes(forced);
             if txs > 0 {
                 warn!(txs, "dropping forced transactions beyond the bytes that their epoch owes");
             }
             return Ok((txs > 0).then_some(backlog));
         }
-        let yielded = backlog.yielding().filter(|_| forced.behind.is_none());
-        if yielded.is_none() || self.next_queued(height, self.max_bytes).await?.txs.is_empty() {
+        let Some(yielded) = backlog.yield_to_queue() else { return Ok(None) };
+        if forced.behind.is_some() || self.next_queued(height, self.max_bytes).await?.txs.is_empty() {
             return Ok(None);
         }
         *forced = Forced { from: forced.from, end: forced.from, ..Forced::default() };
-        Ok(yielded)
+        Ok(Some(yielded))
     }
 
     /// Cuts a backlog's candidates to the size of a block, and drops invalid ones on the way, so that they take no room.
     /// Returns the backlog if it has dropped any.
-    async fn narrow(&self, forced: &mut Forced) -> Result<Option<Backlog>, Error> {
+    async fn trim_to_block(&self, forced: &mut Forced) -> Result<Option<ForcedBacklog>, Error> {
         if self.backlog.is_none() {
             return Ok(None);
         }
@@ -272,10 +287,11 @@ impl BlockBuilder {
         forced.end = forced.after(count);
         forced.txs.truncate(count);
         let txs = all.partition_point(|tx| tx.after <= forced.end).saturating_sub(count);
-        if txs > 0 {
-            warn!(txs, "dropping invalid forced transactions");
+        if txs == 0 {
+            return Ok(None);
         }
-        Ok(self.backlog.filter(|_| txs > 0))
+        warn!(txs, "dropping invalid forced transactions");
+        Ok(self.backlog)
     }
 
     async fn filter(&self, forced: &[ForcedTx], max_bytes: usize) -> Result<Vec<FilterStatus>, Error> {
@@ -284,26 +300,28 @@ impl BlockBuilder {
     }
 
     /// Returns the backlog after a block that forced transactions crowd, and sheds its surplus by gas if that is due.
-    async fn crowded(
+    async fn update_backlog(
         &self,
         began: Instant,
         forced: &Forced,
         Built { statuses, is_executed }: &mut Built,
-    ) -> Result<Option<Backlog>, Error> {
+    ) -> Result<Option<ForcedBacklog>, Error> {
         let Some((info, inbox)) = self.info.as_ref().zip(self.links.inbox.as_ref()) else { return Ok(None) };
         if self.backlog.is_none() && self.reply(info.send(GetExecutionInfo)).await?.max_gas == 0 {
             return Ok(None);
         }
-        let (da_height, epoch) =
-            (self.reader.da_progress().da_height, self.reader.genesis().da_epoch_forced_inclusion);
+        let da_height = self.reader.da_progress().da_height;
+        let epoch = self.reader.genesis().da_epoch_forced_inclusion;
         // The last submission may be old, but DA has reached the end of the epoch that is being consumed.
         let reached = da_height.max(Epochs::of(self.reader.genesis()).at(forced.from.da_height).end);
-        let mut backlog = self.backlog.unwrap_or_else(|| Backlog::new(began, reached, epoch, inbox.every));
-        let (count, first) = (forced.txs.len(), backlog::first_epoch(&forced.txs));
+        let mut backlog =
+            self.backlog.unwrap_or_else(|| ForcedBacklog::new(began, reached, epoch, inbox.every));
+        let count = forced.txs.len();
+        let first = backlog::first_epoch(&forced.txs);
         let mut owed = vec![];
-        if backlog.sheds(da_height) && backlog::consumed(statuses, count) < first.len() {
+        if backlog.should_shed(da_height) && backlog::consumed(statuses, count) < first.len() {
             owed = self.filter(first, OWED_BYTES).await?;
-            if !backlog.spares(first, &owed, backlog::consumed(statuses, count)) {
+            if !backlog.defers_shedding(first, &owed, backlog::consumed(statuses, count)) {
                 backlog::shed(statuses, count, &owed);
             }
         }
@@ -317,8 +335,8 @@ impl BlockBuilder {
     }
 
     async fn next_queued(&self, height: Height, max_bytes: usize) -> Result<QueuedBatch, Error> {
-        let show = NextBatch { height, max_bytes };
-        let batch = self.links.next_batch.send(show).timeout(self.config.reply_within).await;
+        let request = NextBatch { height, max_bytes };
+        let batch = self.links.next_batch.send(request).timeout(self.config.reply_within).await;
         let batch = batch.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         if !batch.current {
             return Err(Error::SequencerBehind(height.previous()));
@@ -330,13 +348,17 @@ impl BlockBuilder {
     ///
     /// Returns none if this node has no inbox, or a voter runs a version without forced inclusion.
     async fn forced(&self) -> Result<Forced, Error> {
-        let in_force = self.reader.command_version() >= FORCED_VERSION;
-        let Some(inbox) = self.links.inbox.as_ref().filter(|_| in_force) else {
-            let position = crate::production::forced_switch::position_while_off(&self.reader);
-            return Ok(Forced { from: position, end: position, ..Forced::default() });
+        let is_supported = self.reader.command_version() >= FORCED_VERSION;
+        let inbox = match &self.links.inbox {
+            Some(inbox) if is_supported => inbox,
+            Some(_) | None => {
+                let position = crate::production::forced_switch::position_while_off(&self.reader);
+                return Ok(Forced { from: position, end: position, ..Forced::default() });
+            }
         };
-        let show = NextForced { max_bytes: self.backlog.map_or(self.max_bytes, |_| usize::MAX) };
-        let forced = inbox.next.send(show).timeout(self.config.reply_within).await;
+        let max_bytes = if self.backlog.is_some() { usize::MAX } else { self.max_bytes };
+        let request = NextForced { max_bytes };
+        let forced = inbox.next.send(request).timeout(self.config.reply_within).await;
         forced.map_err(|source| Error::NoReply { callee: "inbox", source })
     }
 }
@@ -354,5 +376,5 @@ struct Batch {
     /// The timestamp with which the engine has executed the transactions, if it has.
     time: Option<Timestamp>,
     /// The backlog after this block. While there is one, even an empty block is produced.
-    backlog: Option<Backlog>,
+    backlog: Option<ForcedBacklog>,
 }

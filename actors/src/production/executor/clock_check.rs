@@ -21,10 +21,10 @@ impl Executor {
 
     pub(super) fn begin_clock_check(&mut self, ctx: &mut Context<Self>) {
         let last = self.reader.tip().time.max(self.reader.genesis().start_time);
-        let is_far = self.world.now() > last.plus(MAX_UNCHECKED_STEP);
-        let Some(link) = self.check_clock.as_ref().filter(|_| is_far) else {
+        if self.world.now() <= last.plus(MAX_UNCHECKED_STEP) {
             return self.begin_first_round(ctx);
-        };
+        }
+        let Some(link) = &self.check_clock else { return self.begin_first_round(ctx) };
         let checked = link.send(CheckClock::default()).timeout(CHECK_TIMEOUT).into_actor(self);
         // No block is due, because another leader would have to check its clock too.
         self.report_pause(

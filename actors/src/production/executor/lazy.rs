@@ -25,24 +25,25 @@ impl Executor {
     pub(super) fn may_be_empty(&self) -> bool {
         !self.config.lazy
             || self.idle_for() >= self.config.lazy_interval
-            || self.backlog_at == Some(self.reader.tip().height)
+            || self.pool_backlog_at == Some(self.reader.tip().height)
     }
 
     /// Waits until transactions arrive, the lazy interval ends, or the inbox must be polled.
     pub(super) fn begin_waiting(&mut self, ctx: &mut Context<Self>) {
         self.phase.enter(Phase::Scheduled);
-        if !self.stopping.is_empty() {
+        if !self.stop_requests.is_empty() {
             return self.close();
         }
-        let (idle, tip) = (self.idle_for(), self.reader.tip().height);
-        let at_most = self.config.lazy_interval.saturating_sub(idle);
-        let every = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
-        let at_most = at_most.min(every).max(Duration::from_millis(1));
-        let available = self.links.await_txs.send(AwaitTxs).timeout(at_most);
-        let at_least = if self.waited_at.replace(tip) == Some(tip) { POLL_INTERVAL } else { Duration::ZERO };
-        let not_before = Instant::now() + self.config.block_time.saturating_sub(idle).max(at_least);
+        let idle = self.idle_for();
+        let tip = self.reader.tip().height;
+        let max_wait = self.config.lazy_interval.saturating_sub(idle);
+        let inbox_interval = self.links.inbox.as_ref().map_or(Duration::MAX, |inbox| inbox.every);
+        let max_wait = max_wait.min(inbox_interval).max(Duration::from_millis(1));
+        let available = self.links.await_txs.send(AwaitTxs).timeout(max_wait);
+        let min_wait = if self.waited_at.replace(tip) == Some(tip) { POLL_INTERVAL } else { Duration::ZERO };
+        let not_before = Instant::now() + self.config.block_time.saturating_sub(idle).max(min_wait);
         let backlog =
-            self.check_backlog.as_ref().map(|pool| pool.send(CheckBacklog::after(tip)).timeout(at_most));
+            self.check_backlog.as_ref().map(|pool| pool.send(CheckBacklog::after(tip)).timeout(max_wait));
         let waiting = async move {
             let has_backlog = OptionFuture::from(backlog).await == Some(Ok(true));
             let _ = available.await;
@@ -53,7 +54,7 @@ impl Executor {
             has_backlog
         };
         ctx.spawn(waiting.into_actor(self).map(move |has_backlog, this, ctx| {
-            this.backlog_at = has_backlog.then_some(tip);
+            this.pool_backlog_at = has_backlog.then_some(tip);
             this.slot = Instant::now();
             this.begin_round(ctx);
         }));

@@ -21,9 +21,10 @@ impl Executor {
 
     /// Builds the next block once its byte budget is known. Without a reply, only the pause bounds the backlog.
     pub(super) fn begin_metering(&mut self, ctx: &mut Context<Self>) {
-        let Some(meter) = self.da_limit.as_ref().filter(|_| self.round_began >= self.unlimited_until) else {
+        if self.round_began < self.unlimited_until {
             return self.begin_building(None, ctx);
-        };
+        }
+        let Some(meter) = &self.da_limit else { return self.begin_building(None, ctx) };
         let limit = meter.send(GetDaLimit).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(limit.map(|reply, this, ctx| {
             let limit = reply.ok().flatten();

@@ -26,7 +26,7 @@ impl Executor {
         self.phase.enter(Phase::Proposing);
         let settled = self.links.settle.send(Settle).timeout(self.config.reply_within).into_actor(self);
         ctx.spawn(settled.map(move |reply, this, ctx| match reply {
-            Ok(()) => this.end_doubt(&proposal.block, ctx),
+            Ok(()) => this.resolve_in_doubt(&proposal.block, ctx),
             Err(error) => {
                 warn!(%error, "waiting for raft to decide the last block before the pause");
                 this.schedule_round(this.config.retry_after, ctx);
@@ -36,7 +36,7 @@ impl Executor {
 
     /// Resolves a proposal with an unknown outcome by reading the block stored at its height. Called once no
     /// proposal is in flight.
-    fn end_doubt(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
+    fn resolve_in_doubt(&mut self, block: &Arc<Block>, ctx: &mut Context<Self>) {
         match self.reader.hash(block.height()) {
             Ok(Some(hash)) if hash == block.hash() => return self.committed(block, ctx),
             Ok(Some(other)) => {
@@ -46,7 +46,7 @@ impl Executor {
             }
             // No block was committed at this height. Keep the proposal, because the same block must be
             // proposed again when the pause ends.
-            Ok(None) if self.stopping.is_empty() => {}
+            Ok(None) if self.stop_requests.is_empty() => {}
             Ok(None) => return self.close(),
             Err(error) => {
                 warn!(%error, "cannot find out whether the last block before the pause was committed")

@@ -58,7 +58,7 @@ impl Executor {
         reply: Result<Result<Committed, ProposeError>, MailboxError>,
         ctx: &mut Context<Self>,
     ) {
-        let _in_round = self.round.clone().entered();
+        let _in_round = self.round_span.clone().entered();
         let failure = match reply {
             Ok(Ok(_)) => {
                 self.backlog = proposal.backlog;
@@ -72,12 +72,12 @@ impl Executor {
             // Too many members are low on disk space. Report the block as not due, because a hand-off would
             // not help: another leader would have the same problem. Existing blocks are still posted to DA.
             Ok(Err(error @ ProposeError::NoRoom(_))) => {
-                self.pause(Some(error.to_string()), false);
+                self.set_pause(Some(error.to_string()), false);
                 return self.schedule_round(self.config.retry_after, ctx);
             }
             // The block stays due, because a leader with the cluster's rules can produce it.
             Ok(Err(error @ ProposeError::OtherRules(_))) => {
-                self.pause(Some(error.to_string()), true);
+                self.set_pause(Some(error.to_string()), true);
                 return self.schedule_round(self.config.retry_after, ctx);
             }
             // The log has decided this height, so the next round starts from the new tip.
@@ -111,16 +111,17 @@ impl Executor {
         self.in_doubt = None;
         self.last_block_at = Some(self.round_began);
         self.link_budget.committed(block.tx_bytes(), self.proposed_at.elapsed());
-        self.count(block);
+        self.record_block_metrics(block);
         self.trace_roots(block);
         self.signatures.committed_to = block.height();
         fail::fail_point!("executor.after_commit_before_execute");
         self.begin_recording(ctx);
         let began = Instant::now();
         let execute = ExecuteBlock { block: block.clone() };
-        let (request, patience, limit) =
-            (self.links.execute.send(execute), self.patience.clone(), self.config.reply_within);
-        let executed = async move { patience.wait(request, limit).await }.into_actor(self);
+        let request = self.links.execute.send(execute);
+        let patience = self.patience.clone();
+        let reply_timeout = self.config.reply_within;
+        let executed = async move { patience.wait(request, reply_timeout).await }.into_actor(self);
         ctx.spawn(executed.map(move |reply, this, ctx| {
             this.metrics.execution.observe(began.elapsed().as_secs_f64());
             this.end_execution(reply, ctx);
@@ -132,12 +133,12 @@ impl Executor {
         reply: Result<Result<Executed, EngineError>, MailboxError>,
         ctx: &mut Context<Self>,
     ) {
-        let _in_round = self.round.clone().entered();
+        let _in_round = self.round_span.clone().entered();
         match reply {
             Ok(Ok(executed)) => {
                 fail::fail_point!("executor.after_execute");
                 // The engine actor already logs each block. Log the block here too, because only this event
-                // is linked to the tracing span in `failover`.
+                // is linked to the tracing span in `failover_span`.
                 trace!(height = executed.height.0, root = %executed.root, "produced a block");
                 let ready = self.publish_queue.executed(executed.height);
                 self.begin_publishing(ready, ctx);
@@ -145,7 +146,7 @@ impl Executor {
                 self.metrics.took("block_production", self.round_began);
                 self.budget.round_ended(self.round_began.elapsed());
                 if self.reader.pause().is_none() {
-                    self.pause(None, true);
+                    self.set_pause(None, true);
                 }
                 self.end_round(ctx);
             }
@@ -157,7 +158,9 @@ impl Executor {
 
     /// Records the root spans of a committed block and its transactions.
     fn trace_roots(&self, block: &Block) {
-        let (height, term, began) = (block.height().0, self.grant.term.0, self.round_began);
+        let height = block.height().0;
+        let term = self.grant.term.0;
+        let began = self.round_began;
         step!(
             "block",
             [Trace::Block(block.height())],
@@ -169,7 +172,7 @@ impl Executor {
         step!("transaction", block.txs().iter().map(|tx| Trace::Tx(tx.hash())), began.elapsed(), height);
     }
 
-    fn count(&mut self, block: &Block) {
+    fn record_block_metrics(&mut self, block: &Block) {
         let gauge = |value: usize| i64::try_from(value).unwrap_or(i64::MAX);
         self.failure_log.is_over();
         self.metrics.blocks.inc();

@@ -35,7 +35,7 @@ pub(super) struct Signatures {
     pub(super) committed_to: Height,
     signer: SignerState,
     /// Start of the last signing attempt.
-    since: Instant,
+    attempt_started_at: Instant,
     /// The height in the guard at the time of the guard check.
     guarded: Option<Height>,
     /// Error from the last signing attempt.
@@ -61,7 +61,7 @@ impl Signatures {
             queued_to: Height(0),
             committed_to: Height(0),
             signer: SignerState::Unchecked,
-            since: Instant::now(),
+            attempt_started_at: Instant::now(),
             guarded: None,
             error: None,
             recording: false,
@@ -87,24 +87,25 @@ impl Executor {
             .map(|signed| self.links.note_signed.send(NoteSigned { signed: Arc::new(signed), last_block }));
         let last_signed = last_signed.map(|signed| (signed.header.height, signed.header.hash()));
         let check = CheckGuard { last_block, last_signed };
-        let (check_guard, within) = (self.links.check_guard.clone(), self.config.reply_within);
+        let check_guard = self.links.check_guard.clone();
+        let reply_timeout = self.config.reply_within;
         // A block proposed under an earlier grant may have been committed after this grant was issued. That
         // block must not be published before this node has executed it (P10), so fetch the engine's height.
-        let position = self.links.position.send(GetPosition).timeout(within);
+        let position = self.links.position.send(GetPosition).timeout(reply_timeout);
         let view = self.links.signer_view.clone();
         let checking = async move {
             if let Some(note) = note {
                 // The signer may refuse `NoteSigned`. End the check here only if the error requires manual
                 // intervention. Log any other error and continue. If the cause of that error persists,
                 // `CheckGuard` below reports it.
-                match note.timeout(within).await? {
+                match note.timeout(reply_timeout).await? {
                     Err(error) if needs_operator(&error) => return Ok(Err(error)),
                     Err(error) => warn!(%error, "cannot update the guard"),
                     Ok(()) => {}
                 }
             }
-            let checked = check_guard.send(check).timeout(within).await?;
-            let view = view.send(GetSignerView).timeout(within).await?;
+            let checked = check_guard.send(check).timeout(reply_timeout).await?;
+            let view = view.send(GetSignerView).timeout(reply_timeout).await?;
             Ok::<_, MailboxError>(checked.and(Ok((position.await?, view))))
         };
         ctx.spawn(checking.into_actor(self).map(|reply, this, ctx| match reply {
@@ -132,7 +133,7 @@ impl Executor {
 
     fn end_in_failed_check(&mut self, error: &str, ctx: &mut Context<Self>) {
         warn!(%error, "the guard does not allow this node to sign");
-        self.pause(Some(error.to_owned()), true);
+        self.set_pause(Some(error.to_owned()), true);
         ctx.run_later(self.config.retry_after * 8, Self::begin_guard_check);
     }
 
@@ -172,10 +173,10 @@ impl Executor {
     }
 
     /// Returns how much longer the next proposal should wait so that it can carry a pending signature.
-    pub(super) fn awaits_signature(&self) -> Option<Duration> {
+    pub(super) fn remaining_signature_wait(&self) -> Option<Duration> {
         let is_signing = self.signatures.signer == SignerState::Busy
             || (self.signatures.recording && !self.signatures.unsigned.is_empty());
-        let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signatures.since.elapsed());
+        let left = MAX_SIGNATURE_WAIT.saturating_sub(self.signatures.attempt_started_at.elapsed());
         // `max_unrecorded` limits how many signatures may be missing from the log. Exceeding the limit would
         // delay the signature of the proposed block. Wait for the pending signature only to avoid that delay.
         let is_needed =
@@ -212,7 +213,7 @@ impl Executor {
         let Some(block) = self.signatures.unsigned.front().cloned() else { return };
         self.signatures.signer = SignerState::Busy;
         let started = Instant::now();
-        self.signatures.since = started;
+        self.signatures.attempt_started_at = started;
         ctx.spawn(self.signature(&block).into_actor(self).map(move |reply, this, ctx| {
             this.metrics.signing.observe(started.elapsed().as_secs_f64());
             this.end_signing(block, reply, ctx);
@@ -234,8 +235,10 @@ impl Executor {
             .get(1)
             .filter(|child| Some(child.height()) == self.signatures.guarded)
             .cloned();
-        let (first, within) = (guarded.as_ref().unwrap_or(block).clone(), self.config.reply_within);
-        let signed = self.links.sign.send(SignHeader { grant: self.grant, block: first }).timeout(within);
+        let first = guarded.as_ref().unwrap_or(block).clone();
+        let reply_timeout = self.config.reply_within;
+        let signed =
+            self.links.sign.send(SignHeader { grant: self.grant, block: first }).timeout(reply_timeout);
         let again = guarded.map(|child| (self.signer_of(&child), child, self.links.sign_again.clone()));
         let block = block.clone();
         async move {
@@ -243,7 +246,7 @@ impl Executor {
                 (Ok(signature), Some((signer, child, sign_again))) => {
                     let child = Arc::new(SignedHeader { header: child.header().clone(), signature, signer });
                     let header = Arc::new(block.header().clone());
-                    sign_again.send(SignAgain { header, child }).timeout(within).await
+                    sign_again.send(SignAgain { header, child }).timeout(reply_timeout).await
                 }
                 (signed, _) => Ok(signed),
             }
@@ -273,11 +276,12 @@ impl Executor {
                 baton_ports::step!(
                     "block.sign",
                     [Trace::Block(block.height())],
-                    self.signatures.since.elapsed()
+                    self.signatures.attempt_started_at.elapsed()
                 );
                 self.signatures.unsigned.pop_front();
                 self.signatures.error = None;
-                let (height, hash) = (block.height(), block.hash());
+                let height = block.height();
+                let hash = block.hash();
                 let ready = self.publish_queue.signed(block, signature.clone());
                 self.begin_publishing(ready, ctx);
                 self.signatures.unrecorded.push_back(HeaderSignature { height, hash, signature });
@@ -298,8 +302,8 @@ impl Executor {
                 error!(%error, "the guard refuses");
                 self.links.integrity_stop.do_send(IntegrityStop { reason: error.to_string() });
             }
-            Ok(Err(error)) => self.end_unsigned(&block, &error.to_string(), ctx),
-            Err(error) => self.end_unsigned(&block, &format!("no reply from the signer: {error}"), ctx),
+            Ok(Err(error)) => self.retry_signing(&block, &error.to_string(), ctx),
+            Err(error) => self.retry_signing(&block, &format!("no reply from the signer: {error}"), ctx),
         }
     }
 
@@ -307,7 +311,8 @@ impl Executor {
     pub(super) fn begin_publishing(&self, ready: Vec<(Arc<Block>, Bytes)>, ctx: &mut Context<Self>) {
         let Some(publish) = &self.links.publish else { return };
         for (block, signature) in ready {
-            let (header, signer) = (block.header().clone(), self.signer_of(&block));
+            let header = block.header().clone();
+            let signer = self.signer_of(&block);
             let signed = Arc::new(SignedHeader { header, signature, signer });
             let published = publish.block.send(PublishBlock { grant: self.grant, signed, block });
             let published = published.timeout(self.config.reply_within).into_actor(self);
@@ -323,7 +328,7 @@ impl Executor {
     }
 
     /// Schedules a retry after a signing failure. The signer counts as busy until then.
-    fn end_unsigned(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
+    fn retry_signing(&mut self, block: &Block, reason: &str, ctx: &mut Context<Self>) {
         if self.signing_log.should_log(reason) {
             warn!(reason, height = block.height().0, "not signed");
         } else {

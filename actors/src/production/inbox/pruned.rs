@@ -23,9 +23,11 @@ impl Inbox {
 
     /// Continues at or above `tail`, or returns the reason why the inbox waits for the pruned blocks.
     pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<DaError> {
-        let (logged, next) = (self.reader.forced(), self.stream.next());
+        let logged = self.reader.forced();
+        let next = self.stream.next();
         let head = self.head.map_or(tail, |head| head.height);
-        let block_time = self.pace.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
+        let block_time =
+            self.block_time_estimator.block_time().unwrap_or(Duration::MAX).min(self.config.da_block_time);
         let from = if next >= tail {
             return None;
         } else if forced_switch::is_off(logged) {

@@ -29,7 +29,9 @@ impl Relay {
         ctx: &mut Context<Self>,
     ) {
         let count = posts.len();
-        let (links, reader, applied) = (self.links.clone(), self.reader.clone(), self.applied.subscribe());
+        let links = self.links.clone();
+        let reader = self.reader.clone();
+        let applied = self.applied.subscribe();
         self.confirming += count;
         // The transactions no longer count towards the relay's size limit.
         posts.iter_mut().for_each(|(waiting, _)| waiting.post.txs.clear());

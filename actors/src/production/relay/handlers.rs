@@ -33,7 +33,8 @@ impl Handler<PostEach> for Relay {
             return self.relay(posts.0.into_iter().map(Into::into).collect(), false, ctx);
         }
         // The only member's disk is a quorum by itself.
-        let (count, results) = (posts.0.len(), self.links.post_each.send(posts));
+        let count = posts.0.len();
+        let results = self.links.post_each.send(posts);
         Box::pin(async move { results.await.unwrap_or_else(|_| vec![Err(stopping()); count]) })
     }
 }
@@ -115,7 +116,7 @@ impl Handler<DiskHealthChanged> for Relay {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
-        self.has_disk_trouble = message.trouble.is_some();
+        self.has_disk_error = message.trouble.is_some();
     }
 }
 

@@ -146,13 +146,16 @@ impl Forwarder {
         if self.leader == leader {
             return;
         }
-        let (config, generation) = (self.config.clone(), self.generation + 1);
+        let config = self.config.clone();
+        let generation = self.generation + 1;
         *self = Self { leader, generation, ..Self::new(config) };
     }
 
     /// Restarts from the front after a queue reload, which invalidates the tracked sequence numbers.
     pub fn start_over(&mut self) {
-        let (config, leader, generation) = (self.config.clone(), self.leader, self.generation + 1);
+        let config = self.config.clone();
+        let leader = self.leader;
+        let generation = self.generation + 1;
         *self = Self { leader, generation, ..Self::new(config) };
     }
 
@@ -308,7 +311,9 @@ mod tests {
 
     #[test]
     fn batches_are_sent_in_order_one_at_a_time() {
-        let (queue, mut forwarder, now) = (queue(&["a", "b", "c"]), forwarder(2), Instant::now());
+        let queue = queue(&["a", "b", "c"]);
+        let mut forwarder = forwarder(2);
+        let now = Instant::now();
         let first = sent(forwarder.next(now, &queue));
         assert_eq!(texts(&first), ["a", "b"]);
         assert_eq!(forwarder.next(now, &queue), Next::Idle);
@@ -319,7 +324,9 @@ mod tests {
 
     #[test]
     fn a_failed_batch_is_retried_in_order_with_growing_backoff() {
-        let (queue, mut forwarder, mut now) = (queue(&["a", "b"]), forwarder(1), Instant::now());
+        let queue = queue(&["a", "b"]);
+        let mut forwarder = forwarder(1);
+        let mut now = Instant::now();
         let mut pauses = Vec::new();
         for _ in 0..8 {
             let batch = sent(forwarder.next(now, &queue));
@@ -338,7 +345,9 @@ mod tests {
 
     #[test]
     fn a_batch_is_halved_until_it_fits_the_leaders_queue() {
-        let (queue, mut forwarder, mut now) = (queue(&["a", "b", "c", "d"]), forwarder(4), Instant::now());
+        let queue = queue(&["a", "b", "c", "d"]);
+        let mut forwarder = forwarder(4);
+        let mut now = Instant::now();
         for (wanted, fits) in
             [("abcd", false), ("ab", false), ("a", true), ("bc", false), ("b", true), ("cd", true)]
         {
@@ -356,7 +365,9 @@ mod tests {
 
     #[test]
     fn another_leader_gets_everything_from_the_beginning_at_once() {
-        let (queue, mut forwarder, now) = (queue(&["a", "b"]), forwarder(1), Instant::now());
+        let queue = queue(&["a", "b"]);
+        let mut forwarder = forwarder(1);
+        let now = Instant::now();
         let first = sent(forwarder.next(now, &queue));
         assert!(forwarder.taken_over(&first, now, false));
         let late = sent(forwarder.next(now, &queue));
@@ -371,7 +382,9 @@ mod tests {
 
     #[test]
     fn forwarded_txs_are_resent_periodically_in_a_cycle() {
-        let (queue, mut forwarder, mut now) = (queue(&["a", "b", "c"]), forwarder(2), Instant::now());
+        let queue = queue(&["a", "b", "c"]);
+        let mut forwarder = forwarder(2);
+        let mut now = Instant::now();
         for _ in 0..2 {
             let batch = sent(forwarder.next(now, &queue));
             forwarder.taken_over(&batch, now, false);
@@ -394,7 +407,9 @@ mod tests {
 
     #[test]
     fn a_refused_batch_is_split_and_only_the_refused_tx_stays() {
-        let (queue, mut forwarder, now) = (queue(&["a", "b", "c", "d"]), forwarder(3), Instant::now());
+        let queue = queue(&["a", "b", "c", "d"]);
+        let mut forwarder = forwarder(3);
+        let now = Instant::now();
         let refused = ForwardError::Refused("b is too large".to_owned());
         let batch = sent(forwarder.next(now, &queue));
         assert_eq!(texts(&batch), ["a", "b", "c"]);
@@ -414,7 +429,9 @@ mod tests {
 
     #[test]
     fn a_reloaded_queue_is_forwarded_again() {
-        let (queue, mut forwarder, now) = (queue(&["a"]), forwarder(1), Instant::now());
+        let queue = queue(&["a"]);
+        let mut forwarder = forwarder(1);
+        let now = Instant::now();
         let batch = sent(forwarder.next(now, &queue));
         forwarder.start_over();
         assert!(!forwarder.taken_over(&batch, now, false));

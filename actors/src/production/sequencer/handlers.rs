@@ -68,7 +68,8 @@ impl Handler<ForwardedTxs> for Sequencer {
             debug!(%from, txs = txs.len(), "accepted forwarded transactions");
             return self.take_over(txs, ctx);
         }
-        let (mut fresh, mut refused) = (Vec::with_capacity(txs.len()), Vec::with_capacity(txs.len()));
+        let mut fresh = Vec::with_capacity(txs.len());
+        let mut refused = Vec::with_capacity(txs.len());
         for tx in txs {
             let hash = tx.hash();
             let reason = if self.is_known(&hash) { None } else { self.refusals.tell(&hash) };
@@ -136,7 +137,9 @@ impl Handler<LeadershipChanged> for Sequencer {
         }
         let other = if self.leads { None } else { message.leader };
         self.forwarder.led_by(message.term, other);
-        if let (Some(leader), true) = (other, self.queue.has_local()) {
+        if let Some(leader) = other
+            && self.queue.has_local()
+        {
             debug!(term = message.term.0, %leader, txs = self.queue.len(), "forwarding transactions to the leader");
         }
         self.begin_forward(ctx);
@@ -170,7 +173,7 @@ impl Handler<CountAccepted> for Sequencer {
     fn handle(&mut self, _: CountAccepted, ctx: &mut Context<Self>) -> Self::Result {
         self.catch_up_or_report(ctx);
         let count = self.queue.count_from(0) + if self.shares() { 0 } else { self.incoming_txs };
-        if self.trouble.is_some() { None } else { u64::try_from(count).ok() }
+        if self.read_error.is_some() { None } else { u64::try_from(count).ok() }
     }
 }
 
@@ -327,7 +330,7 @@ impl Handler<DiskHealthChanged> for Sequencer {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
-        self.disk_trouble = message.trouble;
+        self.disk_error = message.trouble;
     }
 }
 

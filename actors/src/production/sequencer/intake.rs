@@ -74,8 +74,10 @@ impl Sequencer {
         ctx: &mut Context<Self>,
     ) -> impl Future<Output = Results> + use<> {
         self.reload_if_reopened(ctx);
-        let (count, ready) = (posts.len(), self.check_ready());
-        let (mut txs, mut found) = (Vec::with_capacity(count), Found::new());
+        let count = posts.len();
+        let ready = self.check_ready();
+        let mut txs = Vec::with_capacity(count);
+        let mut found = Found::new();
         let admit = |post| ready.clone().and_then(|()| self.admit(post, &mut txs, &mut found));
         let posts: Vec<_> = posts.into_iter().map(admit).collect();
         let (reply, results) = oneshot::channel();
@@ -126,8 +128,8 @@ impl Sequencer {
         if self.is_witness {
             return Err(SubmitError::NotReady("this node is a witness".to_owned()));
         }
-        if let Some(trouble) = self.disk_trouble.as_ref().or(self.trouble.as_ref()) {
-            return Err(SubmitError::NotReady(trouble.clone()));
+        if let Some(error) = self.disk_error.as_ref().or(self.read_error.as_ref()) {
+            return Err(SubmitError::NotReady(error.clone()));
         }
         if self.config.awaits_cluster && self.reader.applied().is_none() {
             return Err(SubmitError::NotReady(NO_CLUSTER.to_owned()));
@@ -183,7 +185,8 @@ impl Sequencer {
         since: Option<Height>,
         found: &mut Found,
     ) -> Result<(), SubmitError> {
-        let (mut new, mut new_bytes) = (0, 0);
+        let mut new = 0;
+        let mut new_bytes = 0;
         for (hash, tx) in txs {
             if let Some(place) = self.window.place(hash) {
                 found.insert(*hash, place);
@@ -316,7 +319,8 @@ impl Sequencer {
     }
 
     fn accept(&mut self, orders: &[u64], txs: Vec<(Hash, Tx)>, submissions: Vec<Submission>) {
-        let (now, mut obsolete) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut obsolete = Vec::new();
         let has_new_blocks = submissions.first().is_some_and(|first| self.scanned > first.checked);
         self.metrics.accepted.inc_by(txs.len() as u64);
         let for_pool = self.links.pool.as_ref().map(|_| txs.clone());

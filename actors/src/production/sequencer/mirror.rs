@@ -79,7 +79,8 @@ impl Sequencer {
 
     /// Inserts shared transactions, and deletes their copies in the local queue.
     fn insert_shared(&mut self, txs: Vec<SharedTx>) {
-        let (now, mut copies) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut copies = Vec::new();
         for SharedTx { number, hash, tx } in txs {
             copies.extend(self.queue.remove(&hash));
             self.dropping.remove(&hash);
@@ -102,7 +103,8 @@ impl Sequencer {
     pub(super) fn drop_shared(&mut self, hash: Hash, reason: &str) -> bool {
         let Some((number, tx)) = self.queue.shared(&hash) else { return self.dropping.contains_key(&hash) };
         self.queue.remove(&hash);
-        let (tx, reason) = (SharedTx { number, hash, tx }, super::refusals::shortened(reason).to_owned());
+        let tx = SharedTx { number, hash, tx };
+        let reason = super::refusals::shortened(reason).to_owned();
         self.dropping.insert(hash, UnconfirmedDrop { tx, reason, since: Instant::now() });
         true
     }

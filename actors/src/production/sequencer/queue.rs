@@ -276,7 +276,9 @@ impl Queue {
     /// is empty.
     #[must_use]
     pub fn some(&self, from: u64, below: u64, max_txs: usize, max_bytes: usize) -> Option<(u64, Vec<Tx>)> {
-        let (mut room, mut last, mut txs) = (max_bytes, None, Vec::new());
+        let mut room = max_bytes;
+        let mut last = None;
+        let mut txs = Vec::new();
         let wanted = self.by_order.from(from).take_while(|(order, _)| *order < below);
         for (order, Queued { tx, .. }) in wanted.take(max_txs.max(1)) {
             match room.checked_sub(tx.0.len()) {
@@ -311,7 +313,8 @@ mod tests {
 
     #[test]
     fn a_local_transaction_does_not_overtake_shared_ones() {
-        let (mut queue, [local, shared]) = (Queue::default(), [1, 2].map(|byte| Tx(vec![byte].into())));
+        let mut queue = Queue::default();
+        let [local, shared] = [1, 2].map(|byte| Tx(vec![byte].into()));
         queue.insert(0, local.hash(), local.clone(), Instant::now());
         queue.insert(FIRST_SHARED, shared.hash(), shared.clone(), Instant::now());
         assert_eq!(queue.next(100), [shared]);

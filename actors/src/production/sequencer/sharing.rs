@@ -96,11 +96,12 @@ impl Sequencer {
 
     /// Proposes the next entry, if there is anything to write. No other write may be running.
     pub(super) fn begin_share(&mut self, ctx: &mut Context<Self>) {
-        let Some(log) = self.links.log.clone().filter(|_| self.leads) else {
-            return self.fail_incoming(
-                self.incoming.len(),
-                &not_ready("this node is a witness, or is not the leader"),
-            );
+        let log = match &self.links.log {
+            Some(log) if self.leads => log.clone(),
+            Some(_) | None => {
+                let error = not_ready("this node is a witness, or is not the leader");
+                return self.fail_incoming(self.incoming.len(), &error);
+            }
         };
         if self.reader.command_version() < SHARED_VERSION {
             return self.fail_incoming(self.incoming.len(), &not_ready("the shared queue is not active yet"));
@@ -121,7 +122,7 @@ impl Sequencer {
         let dropped: Vec<(Hash, String)> = drops.map(|(hash, drop)| (*hash, drop.reason.clone())).collect();
         // Additions are checked against the tip, and may need the room that the drops make.
         let can_add =
-            self.trouble.is_none() && self.scanned >= tip.height && dropped.len() == self.dropping.len();
+            self.read_error.is_none() && self.scanned >= tip.height && dropped.len() == self.dropping.len();
         let (added, mut covered) = if can_add { self.additions() } else { (Vec::new(), 0) };
         if added.is_empty() || planted(Mutation::AcceptBeforeQuorum) {
             self.accept_incoming(std::mem::take(&mut covered));
@@ -130,8 +131,10 @@ impl Sequencer {
             return;
         }
         self.appending = true;
-        let ahead = self.proposed.as_ref().filter(|_| !self.idle.is_empty() && !added.is_empty());
-        if let Some(pool) = ahead {
+        if !self.idle.is_empty()
+            && !added.is_empty()
+            && let Some(pool) = &self.proposed
+        {
             pool.do_send(TxsProposed(self.round.submitted.iter().copied().collect()));
             // Dropping the reply channels wakes the executor.
             self.idle.clear();
@@ -147,16 +150,20 @@ impl Sequencer {
     fn additions(&mut self) -> (Vec<Tx>, usize) {
         // An entry with an unknown outcome may have taken the room that a submission was given on arrival.
         while self.incoming.first().is_some_and(|first| !self.fits(&first.txs)) {
-            let (txs, bytes) = (self.queue.len(), self.queue.bytes());
+            let txs = self.queue.len();
+            let bytes = self.queue.bytes();
             self.fail_incoming(1, &SubmitError::QueueFull { txs, bytes });
         }
-        let (mut added, mut submitted, mut covered) = (Additions::default(), HashSet::new(), 0);
+        let mut added = Additions::default();
+        let mut submitted = HashSet::new();
+        let mut covered = 0;
         let all = (self.queue.len(), self.queue.bytes());
         let (mut count, mut bytes) =
             self.queue.local().fold(all, |(count, bytes), tx| (count - 1, bytes - tx.0.len()));
         // Local transactions wait for room too, or each new leader would add a full queue to every member's (P9).
         let share = |tx: &Tx| {
-            (count, bytes) = (count + 1, bytes + tx.0.len());
+            count += 1;
+            bytes += tx.0.len();
             self.is_within_limits(count, bytes) && added.push(tx)
         };
         if self.queue.local().all(share) {

@@ -73,8 +73,14 @@ impl Window {
     /// never evicts the newest block.
     #[must_use]
     pub fn new(blocks: usize, max_txs: usize) -> Self {
-        let (remembered, hasher, places, repeated) = Default::default();
-        Self { max_blocks: blocks, max_txs, remembered, hasher, places, repeated }
+        Self {
+            max_blocks: blocks,
+            max_txs,
+            remembered: VecDeque::new(),
+            hasher: DefaultHashBuilder::default(),
+            places: HashTable::new(),
+            repeated: HashMap::default(),
+        }
     }
 
     /// Returns the number of distinct transactions in the window.
@@ -118,7 +124,8 @@ impl Window {
     ///
     /// Returns whether the transaction limit caused an eviction.
     pub fn push(&mut self, block: &Block, txs: Vec<Hash>) -> bool {
-        let (height, header_hash) = (block.height(), block.hash());
+        let height = block.height();
+        let header_hash = block.hash();
         self.remembered.push_back(WindowBlock { height, header_hash, txs });
         let blocks = &self.remembered;
         for (index, hash) in (0..).zip(&blocks[blocks.len() - 1].txs) {
@@ -210,7 +217,8 @@ mod tests {
 
     #[test]
     fn transactions_with_colliding_tags_are_distinguished() {
-        let (mut window, mut by_tag) = (Window::new(1, 100), HashMap::new());
+        let mut window = Window::new(1, 100);
+        let mut by_tag = HashMap::new();
         let mut hashes = (0_u64..).map(|number| Hash::of(&number.to_le_bytes()));
         let (one, other) =
             hashes.find_map(|hash| Some((by_tag.insert(window.tag(&hash), hash)?, hash))).unwrap();
@@ -229,7 +237,8 @@ mod tests {
             blocks in proptest::collection::vec(proptest::collection::vec(0..12_u8, 0..6), 1..20),
         ) {
             // Start just below the point where the 32-bit height wraps.
-            let (mut window, first) = (Window::new(3, 100), u64::from(u32::MAX) - 5);
+            let mut window = Window::new(3, 100);
+            let first = u64::from(u32::MAX) - 5;
             for (at, txs) in blocks.iter().enumerate() {
                 push(&mut window, &block(first + at as u64, txs));
                 for tx in 0..12 {

@@ -189,7 +189,8 @@ pub fn read(path: &Path) -> Result<(Vec<Line>, usize), AuditIo> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok((vec![], 0)),
         Err(error) => return Err(failure(path, &error)),
     };
-    let (mut lines, mut unreadable) = (vec![], 0);
+    let mut lines = vec![];
+    let mut unreadable = 0;
     for bytes in BufReader::new(file).split(b'\n') {
         let bytes = bytes.map_err(|error| failure(path, &error))?;
         match serde_json::from_slice(&bytes) {

@@ -38,8 +38,9 @@ impl Availability {
 
     /// Counts a recent confirmation as a probe, and returns whether it did. Only a signature ends an outage.
     pub(super) fn confirm(&mut self, at: Instant, now: Instant) -> bool {
-        let counts =
-            now < at + PROBE_VALIDITY / 2 && self.last_error.is_none() && self.trouble(now).is_none();
+        let counts = now < at + PROBE_VALIDITY / 2
+            && self.last_error.is_none()
+            && self.unavailable_reason(now).is_none();
         if counts {
             self.extend(at + PROBE_VALIDITY);
         }
@@ -60,7 +61,7 @@ impl Availability {
     }
 
     /// Returns the reason why the key counts as unavailable.
-    pub(super) fn trouble(&self, now: Instant) -> Option<String> {
+    pub(super) fn unavailable_reason(&self, now: Instant) -> Option<String> {
         let is_available = !self.is_recovering && self.valid_until.is_some_and(|until| now < until);
         (!is_available).then(|| self.last_error.as_deref().unwrap_or("waiting for the signer's reply").into())
     }
@@ -77,38 +78,48 @@ mod tests {
 
     #[test]
     fn a_key_is_unavailable_until_its_first_signature() {
-        let (at, mut key) = (clock(), Availability::default());
-        assert!(key.trouble(at(0)).is_some());
+        let at = clock();
+        let mut key = Availability::default();
+        assert!(key.unavailable_reason(at(0)).is_some());
         key.probe_signed(at(0), at(10));
-        assert_eq!(key.trouble(at(10)), None);
+        assert_eq!(key.unavailable_reason(at(10)), None);
     }
 
     #[test]
     fn the_leader_is_last_to_fail_and_first_to_recover() {
-        let (at, mut leader, mut follower) = (clock(), Availability::default(), Availability::default());
+        let at = clock();
+        let mut leader = Availability::default();
+        let mut follower = Availability::default();
         leader.header_signed(at(0));
         follower.probe_signed(at(900), at(910));
         assert!(!leader.needs_probe(at(999)) && leader.needs_probe(at(1_000)));
         leader.failed("sealed".into());
         follower.failed("sealed".into());
-        assert_eq!(follower.trouble(at(3_800)), None);
-        assert_eq!((leader.trouble(at(4_900)), follower.trouble(at(3_900))), (None, Some("sealed".into())));
-        assert_eq!(leader.trouble(at(5_000)), Some("sealed".into()));
+        assert_eq!(follower.unavailable_reason(at(3_800)), None);
+        assert_eq!(
+            (leader.unavailable_reason(at(4_900)), follower.unavailable_reason(at(3_900))),
+            (None, Some("sealed".into()))
+        );
+        assert_eq!(leader.unavailable_reason(at(5_000)), Some("sealed".into()));
 
         follower.probe_signed(at(9_000), at(9_010));
         leader.header_signed(at(9_500));
-        assert_eq!((leader.trouble(at(9_600)), follower.trouble(at(9_600))), (None, Some("sealed".into())));
+        assert_eq!(
+            (leader.unavailable_reason(at(9_600)), follower.unavailable_reason(at(9_600))),
+            (None, Some("sealed".into()))
+        );
         follower.probe_signed(at(10_000), at(10_010));
-        assert_eq!(follower.trouble(at(10_010)), None);
+        assert_eq!(follower.unavailable_reason(at(10_010)), None);
     }
 
     #[test]
     fn a_very_slow_key_does_not_flap() {
-        let (at, mut key) = (clock(), Availability::default());
+        let at = clock();
+        let mut key = Availability::default();
         key.probe_signed(at(0), at(2_500));
         for requested in [1_000, 2_000, 3_000] {
             key.probe_signed(at(requested), at(requested + 2_500));
-            assert!(key.trouble(at(requested + 2_500)).is_some());
+            assert!(key.unavailable_reason(at(requested + 2_500)).is_some());
         }
     }
 }

@@ -170,7 +170,8 @@ impl Guard {
             }
         };
         if record.chain != *chain {
-            let (guarded, chain) = (Named(record.chain), Named(chain.clone()));
+            let guarded = Named(record.chain);
+            let chain = Named(chain.clone());
             return Err(Refusal::OtherChain { guarded, chain });
         }
         let seen = record.term;
@@ -228,7 +229,8 @@ impl Guard {
     /// guarded one. A grant from an outdated term is refused.
     #[must_use]
     pub fn authorize(&mut self, grant: Grant, height: Height, hash: Hash, parent: &[u8]) -> Decision {
-        let (guarded, seen) = (self.record.height, self.seen);
+        let guarded = self.record.height;
+        let seen = self.seen;
         if let Err(stale) = self.check_grant(grant) {
             return Decision::Refuse(stale);
         }
@@ -242,7 +244,8 @@ impl Guard {
                     Decision::Guard(Box::new(self.next(height, hash, seen, None)))
                 }
                 _ if hash != self.record.hash => {
-                    let (guarded, asked) = (self.record.hash, hash);
+                    let guarded = self.record.hash;
+                    let asked = hash;
                     Decision::Refuse(SignError::DoubleSign { height, guarded, asked })
                 }
                 Some(signature) => Decision::AlreadySigned(signature.clone()),

@@ -31,7 +31,8 @@ impl HeldKey {
 
     /// Signs a payload, and verifies the signature.
     pub(super) fn sign(&self, payload: Bytes, urgency: Urgency) -> Signing {
-        let (signing, verifier) = (self.key.begin_sign(payload.clone(), urgency), self.verifier.clone());
+        let signing = self.key.begin_sign(payload.clone(), urgency);
+        let verifier = self.verifier.clone();
         Box::pin(async move {
             let signature = signing.await?;
             if verifier.verifies(&payload, &signature) {
@@ -52,8 +53,10 @@ impl HeldKey {
 
     /// Returns the key's state. Only the key tracker can tell that the chain does not need the key.
     pub(super) fn view(&self) -> KeyView {
-        let trouble =
-            self.availability.as_ref().and_then(|availability| availability.trouble(Instant::now()));
+        let trouble = self
+            .availability
+            .as_ref()
+            .and_then(|availability| availability.unavailable_reason(Instant::now()));
         KeyView { signer: self.identity.clone(), needed: true, trouble }
     }
 }
@@ -66,7 +69,7 @@ impl Verifier {
     pub(super) fn new(signer: &Signer) -> Self {
         let is_valid =
             signer.pub_key.last_chunk().is_some_and(|raw| is_sound(raw) && Signer::ed25519(raw) == *signer);
-        Self(signer.public_key().ok().filter(|_| is_valid))
+        if is_valid { Self(signer.public_key().ok()) } else { Self(None) }
     }
 
     /// Verifies a signature as other nodes will, with one additional check.

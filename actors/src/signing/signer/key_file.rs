@@ -201,7 +201,8 @@ pub fn write(
     overwrite: Overwrite,
     random: &mut dyn rand::CryptoRng,
 ) -> Result<(), KeyFileError> {
-    let (mut salt, mut nonce) = (vec![0; 16], vec![0; 12]);
+    let mut salt = vec![0; 16];
+    let mut nonce = vec![0; 12];
     random.fill_bytes(&mut salt);
     random.fill_bytes(&mut nonce);
     let json = seal(key, passphrase, kdf, salt, nonce)?;
@@ -407,13 +408,15 @@ mod tests {
     fn a_passphrase_opens_the_key_however_its_file_was_saved() {
         let home = tempfile::tempdir().unwrap();
         let sealed = |name: &str, typed: &[u8]| {
-            let (path, typed) = (home.path().join(name), Passphrase::new(typed).unwrap());
+            let path = home.path().join(name);
+            let typed = Passphrase::new(typed).unwrap();
             write(&path, &key(), &typed, Kdf::INSECURE, Overwrite::Refuse, &mut random()).unwrap();
             path
         };
         let utf16: Vec<u8> = "\u{feff}correct horse\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let marked = "\u{feff}correct horse\r\n".as_bytes();
-        let (clean, saved) = (sealed("clean", b"correct horse"), sealed("saved", marked));
+        let clean = sealed("clean", b"correct horse");
+        let saved = sealed("saved", marked);
         for typed in [&b"correct horse"[..], b"correct horse\r\n", marked, &utf16, b"\"correct horse\"\n"] {
             for path in [&clean, &saved] {
                 assert!(read(path, &Passphrase::new(typed).unwrap()).is_ok(), "{typed:?}");
@@ -429,7 +432,8 @@ mod tests {
     #[test]
     fn a_key_whose_passphrase_includes_a_byte_order_mark_can_be_read() {
         let typed = "\u{feff}correct horse".as_bytes();
-        let (salt, nonce) = (vec![1; 16], vec![2; 12]);
+        let salt = vec![1; 16];
+        let nonce = vec![2; 12];
         let derived = Kdf::INSECURE.derive(typed, &salt).unwrap();
         let sealed = cipher(&derived).encrypt(Nonce::from_slice(&nonce), key().to_pair().as_slice()).unwrap();
         let json = Json {

@@ -126,7 +126,7 @@ impl Signer {
         let mut unavailable = 0;
         for (index, key) in self.keys.iter_mut().enumerate() {
             let Some(availability) = &key.availability else { continue };
-            unavailable += i64::from(availability.trouble(now).is_some());
+            unavailable += i64::from(availability.unavailable_reason(now).is_some());
             if key.needs_probe(now) {
                 let signing = key.sign(message.clone(), Urgency::Header);
                 let probe = wrap_future::<_, Self>(tokio::time::timeout(PROBE_VALIDITY, signing));

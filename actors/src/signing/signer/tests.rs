@@ -63,7 +63,8 @@ fn blocks(count: u64) -> Vec<Arc<Block>> {
 }
 
 fn rebuilt(of: &Block, change: impl FnOnce(&mut Header, &mut Data)) -> Block {
-    let (mut header, mut data) = (of.header().clone(), of.data().clone());
+    let mut header = of.header().clone();
+    let mut data = of.data().clone();
     change(&mut header, &mut data);
     Block::new(header, data)
 }
@@ -199,7 +200,8 @@ fn the_guard_is_on_disk_before_the_key_is_asked() {
 
 #[test]
 fn the_same_header_gets_the_same_signature_also_after_a_restart() {
-    let (bench, chain) = (Bench::default(), blocks(3));
+    let bench = Bench::default();
+    let chain = blocks(3);
     let signatures = bench.sign(&chain);
     let mut signer = bench.at(3);
     assert_eq!(signer.sign_header(grant(2), &chain[2]), Ok(signatures[2].clone()));
@@ -209,24 +211,28 @@ fn the_same_header_gets_the_same_signature_also_after_a_restart() {
 
 #[test]
 fn another_header_of_a_guarded_height_is_never_signed() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     let mut signer = bench.open(&NO_BLOCKS);
     signer.sign_header(grant(1), &chain[0]).unwrap();
     signer.sign_header(grant(1), &chain[1]).unwrap();
     let sibling = block(2, Some(chain[0].hash()), 2);
     for mut signer in [signer, bench.at(2)] {
         let refused = signer.sign_header(grant(5), &sibling).unwrap_err();
-        let (guarded, asked) = (chain[1].hash(), sibling.hash());
+        let guarded = chain[1].hash();
+        let asked = sibling.hash();
         assert_eq!(refused, SignError::DoubleSign { height: Height(2), guarded, asked });
     }
 }
 
 #[test]
 fn heights_are_signed_one_after_the_other() {
-    let (bench, chain) = (Bench::default(), blocks(5));
+    let bench = Bench::default();
+    let chain = blocks(5);
     bench.sign(&chain[..3]);
     let mut signer = bench.at(5);
-    let (below, gap) = (signer.sign_header(grant(1), &chain[1]), signer.sign_header(grant(1), &chain[4]));
+    let below = signer.sign_header(grant(1), &chain[1]);
+    let gap = signer.sign_header(grant(1), &chain[4]);
     assert_eq!(below, Err(SignError::BelowGuard { asked: Height(2), guarded: Height(3) }));
     assert_eq!(gap, Err(SignError::Gap { asked: Height(5), guarded: Height(3) }));
     assert!(signer.sign_header(grant(1), &chain[3]).is_ok());
@@ -234,7 +240,8 @@ fn heights_are_signed_one_after_the_other() {
 
 #[test]
 fn a_header_that_does_not_follow_the_guarded_one_is_not_signed() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     bench.sign(&chain);
     let stranger = block(3, Some(Hash::of(b"another branch")), 1);
     assert!(matches!(bench.at(3).sign_header(grant(1), &stranger), Err(SignError::Invalid(_))));
@@ -242,7 +249,8 @@ fn a_header_that_does_not_follow_the_guarded_one_is_not_signed() {
 
 #[test]
 fn a_term_that_is_over_signs_nothing() {
-    let (bench, chain) = (Bench::default(), blocks(3));
+    let bench = Bench::default();
+    let chain = blocks(3);
     let mut signer = bench.open(&NO_BLOCKS);
     signer.sign_header(grant(4), &chain[0]).unwrap();
     assert_eq!(signer.sign_header(grant(3), &chain[1]), Err(SignError::StaleGrant { asked: 3, seen: 4 }));
@@ -306,7 +314,8 @@ fn a_damaged_guard_needs_an_operator_even_without_a_chain() {
 
 #[test]
 fn a_guard_older_than_the_log_needs_an_operator() {
-    let (bench, chain) = (Bench::default(), blocks(5));
+    let bench = Bench::default();
+    let chain = blocks(5);
     bench.sign(&chain[..2]);
     let old = bench.guard.slots();
     bench.at(5).sign_header(grant(1), &chain[2]).unwrap();
@@ -318,7 +327,8 @@ fn a_guard_older_than_the_log_needs_an_operator() {
 
 #[test]
 fn a_contradiction_and_a_recoverable_refusal_are_different_errors() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     bench.sign(&chain);
     let check = |last_block, last_signed| {
         bench.open(&NO_BLOCKS).check(&Progress { last_block: Height(last_block), last_signed })
@@ -332,7 +342,8 @@ fn a_contradiction_and_a_recoverable_refusal_are_different_errors() {
 
 #[test]
 fn the_signer_refuses_while_its_guard_is_ahead_of_the_store() {
-    let (bench, chain) = (Bench::default(), blocks(4));
+    let bench = Bench::default();
+    let chain = blocks(4);
     bench.sign(&chain[..3]);
     let mut signer = bench.open(&NO_BLOCKS);
     let ahead = Refusal::Ahead { guarded: Height(3), last_block: Height(0) };
@@ -353,7 +364,8 @@ fn the_signer_refuses_while_its_guard_is_ahead_of_the_store() {
 
 #[test]
 fn unsigned_blocks_above_the_guard_are_signed_after_a_restart() {
-    let (bench, chain) = (Bench::default(), blocks(5));
+    let bench = Bench::default();
+    let chain = blocks(5);
     bench.sign(&chain[..3]);
     let last_signed = Some((Height(2), chain[1].hash()));
     let mut signer = bench.open(&Progress { last_block: Height(5), last_signed });
@@ -364,7 +376,8 @@ fn unsigned_blocks_above_the_guard_are_signed_after_a_restart() {
 
 #[test]
 fn a_guard_that_contradicts_the_log_refuses() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     bench.sign(&chain);
     let signed = Hash::of(b"another");
     let last_signed = Some((Height(2), signed));
@@ -374,7 +387,8 @@ fn a_guard_that_contradicts_the_log_refuses() {
 
 #[test]
 fn a_guard_of_another_chain_or_genesis_refuses() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     bench.sign(&chain);
     let mut other_name = Bench::config();
     other_name.chain.name = "chain-2".into();
@@ -405,7 +419,8 @@ fn only_headers_of_this_chain_and_key_are_signed() {
 
 #[test]
 fn an_envelope_is_signed_only_for_a_guarded_header_signed_by_this_key() {
-    let (bench, chain) = (Bench::default(), blocks(3));
+    let bench = Bench::default();
+    let chain = blocks(3);
     let signatures = bench.sign(&chain[..2]);
     let mut signer = bench.at(3);
     let own = signed_header(&chain[1], signatures[1].clone());
@@ -428,7 +443,8 @@ fn an_envelope_is_signed_only_for_a_guarded_header_signed_by_this_key() {
 
 #[test]
 fn a_header_is_signed_again_only_if_a_signed_child_references_it() {
-    let (bench, chain) = (Bench::default(), blocks(4));
+    let bench = Bench::default();
+    let chain = blocks(4);
     let signatures = bench.sign(&chain[..3]);
     let mut signer = bench.at(4);
     let child = signed_header(&chain[1], signatures[1].clone());
@@ -453,7 +469,8 @@ fn a_header_is_signed_again_only_if_a_signed_child_references_it() {
 
 #[test]
 fn data_is_signed_only_if_a_guarded_header_commits_to_it() {
-    let (bench, chain) = (Bench::default(), blocks(3));
+    let bench = Bench::default();
+    let chain = blocks(3);
     bench.sign(&chain[..2]);
     let mut signer = bench.at(3);
     let signature = signer.sign_data(&chain[1]).unwrap();
@@ -473,7 +490,8 @@ fn data_is_signed_only_if_a_guarded_header_commits_to_it() {
 
 #[test]
 fn only_a_valid_signature_in_the_log_advances_the_guard() {
-    let (bench, chain) = (Bench::default(), blocks(9));
+    let bench = Bench::default();
+    let chain = blocks(9);
     let mut signer = bench.open(&NO_BLOCKS);
     let elsewhere = signed_header(&chain[6], key().sign(&chain[6].header().encode()).unwrap());
     let mut forged = elsewhere.clone();
@@ -498,7 +516,8 @@ fn only_a_valid_signature_in_the_log_advances_the_guard() {
 
 #[test]
 fn a_lagging_guard_catches_up_from_the_log_and_signs_again() {
-    let (bench, chain) = (Bench::default(), blocks(9));
+    let bench = Bench::default();
+    let chain = blocks(9);
     bench.sign(&chain[..2]);
     // This node led up to height 2. Other members signed up to height 7 while it was a follower or down.
     let mut signer = bench.at(7);
@@ -514,7 +533,8 @@ fn a_lagging_guard_catches_up_from_the_log_and_signs_again() {
 
 #[test]
 fn a_signer_refusing_for_a_lagging_guard_recovers_from_the_log() {
-    let (bench, chain) = (Bench::default(), blocks(9));
+    let bench = Bench::default();
+    let chain = blocks(9);
     bench.sign(&chain[..2]);
     let mut signer = bench.at(9);
     let elsewhere = signed_header(&chain[6], key().sign(&chain[6].header().encode()).unwrap());
@@ -529,7 +549,8 @@ fn a_signer_refusing_for_a_lagging_guard_recovers_from_the_log() {
 
 #[test]
 fn signing_resumes_when_the_log_catches_up_with_the_guard() {
-    let (bench, chain) = (Bench::default(), blocks(5));
+    let bench = Bench::default();
+    let chain = blocks(5);
     bench.sign(&chain[..3]);
     let mut signer = bench.at(1);
     assert!(signer.view().refusal.is_some(), "ahead of the store");
@@ -548,7 +569,8 @@ fn signing_resumes_when_the_log_catches_up_with_the_guard() {
 /// and refused forever. The signer must compare the guard with the last block, not with the last signature.
 #[test]
 fn l1_a_guard_at_the_tip_is_not_ahead_without_a_log_signature() {
-    let (bench, chain) = (Bench::default(), blocks(5));
+    let bench = Bench::default();
+    let chain = blocks(5);
     bench.sign(&chain[..3]);
     let mut signer = bench.at(1);
     let behind = signed_header(&chain[1], key().sign(&chain[1].header().encode()).unwrap());
@@ -608,7 +630,9 @@ impl Key for Failing {
 
 #[test]
 fn a_signature_is_withheld_if_the_audit_log_write_fails() {
-    let (bench, chain, audit) = (Bench::default(), blocks(1), Failing::default());
+    let bench = Bench::default();
+    let chain = blocks(1);
+    let audit = Failing::default();
     let parts = Parts { audit: Box::new(audit.clone()), ..bench.parts(key()) };
     let mut signer = Signer::open(Bench::config(), parts, &NO_BLOCKS);
     audit.fail(true);
@@ -621,7 +645,9 @@ fn a_signature_is_withheld_if_the_audit_log_write_fails() {
 
 #[test]
 fn a_signature_that_does_not_verify_is_withheld() {
-    let (bench, chain, failing) = (Bench::default(), blocks(1), Failing::default());
+    let bench = Bench::default();
+    let chain = blocks(1);
+    let failing = Failing::default();
     let mut signer = Signer::open(Bench::config(), bench.parts(failing.clone()), &NO_BLOCKS);
     failing.fail(true);
     assert!(matches!(signer.sign_header(grant(1), &chain[0]), Err(SignError::Key(_))));
@@ -642,7 +668,8 @@ where
 
 #[tokio::test(start_paused = true)]
 async fn the_actor_writes_signatures_and_refusals_to_the_audit_log() {
-    let (bench, chain) = (Bench::default(), blocks(3));
+    let bench = Bench::default();
+    let chain = blocks(3);
     let recorded = bench.audit.clone();
     LocalSet::new()
         .run_until(async move {
@@ -711,7 +738,8 @@ proptest! {
     ) {
         let mut bench = Bench::default();
         let mut signer = bench.open(&NO_BLOCKS);
-        let (mut answered, mut last_term) = (BTreeMap::<Height, (Hash, Bytes)>::new(), 1_i64);
+        let mut answered = BTreeMap::<Height, (Hash, Bytes)>::new();
+        let mut last_term = 1_i64;
         for step in steps {
             match step {
                 Step::Ask { ahead, sibling, term } => {
@@ -778,7 +806,8 @@ impl GuardStore for Broken {
 #[test]
 fn a_guard_that_cannot_be_written_means_no_signature() {
     for writes in [false, true] {
-        let (bench, chain) = (Bench::default(), blocks(1));
+        let bench = Bench::default();
+        let chain = blocks(1);
         let guard = Broken { guard: bench.guard.clone(), writes };
         let parts = Parts { guard: Box::new(guard), ..bench.parts(key()) };
         let mut signer = Signer::open(Bench::config(), parts, &NO_BLOCKS);

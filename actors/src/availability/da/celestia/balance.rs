@@ -79,9 +79,8 @@ impl Celestia {
 
 fn utia(reply: Result<Coin, DaError>) -> Result<u64, BalanceError> {
     match reply {
-        Ok(Coin { denom, amount }) => {
-            amount.parse().ok().filter(|_| denom == "utia").ok_or(BalanceError::Malformed)
-        }
+        Ok(Coin { denom, amount }) if denom == "utia" => amount.parse().map_err(|_| BalanceError::Malformed),
+        Ok(_) => Err(BalanceError::Malformed),
         Err(DaError::Other(text)) if text.ends_with(METHOD_NOT_FOUND) => Err(BalanceError::Unsupported),
         Err(error) => Err(BalanceError::Failed(error)),
     }

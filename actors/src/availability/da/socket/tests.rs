@@ -83,7 +83,9 @@ async fn a_silent_connection_is_closed_after_the_idle_timeout() {
 #[tokio::test(start_paused = true)]
 async fn responses_are_matched_to_their_calls_in_any_order() {
     let mut connected = connected().await;
-    let (first, second, third) = (connected.call(1).await, connected.call(2).await, connected.call(3).await);
+    let first = connected.call(1).await;
+    let second = connected.call(2).await;
+    let third = connected.call(3).await;
     drop(second);
     for answer in [r#"{"id":3}"#, r#"{"id":2}"#, r#"{"id":9}"#, r#"{"id":null}"#, r#"{"id":1}"#] {
         connected.send_text(answer).await;

@@ -42,7 +42,9 @@ impl Rule {
     /// Begins a limit if the end of the submission in flight would come too late.
     pub(super) fn judge_flight(&mut self) {
         let (Some(flight), Some((_, oldest, _))) = (self.flight, self.blocks.front()) else { return };
-        let (age, proven, at_most) = (self.now - oldest, self.proven_rate(), self.rate_at_most(flight));
+        let age = self.now - oldest;
+        let proven = self.proven_rate();
+        let at_most = self.rate_at_most(flight);
         if self.heads_for_pause(flight) {
             self.begin_limit(Basis::Measured, proven.clamp(at_most / 2.0, at_most));
         } else if self.is_surge(flight, age) {
@@ -71,8 +73,9 @@ impl Rule {
     /// Returns whether blocks outrun a submission that is slow because of its size, and the pause leaves no room to wait
     /// for more evidence. A failover loses a submission, which can double the lag.
     fn heads_for_pause(&self, flight: Flight) -> bool {
-        let (took, at_most, proven) =
-            (self.now - flight.began, self.rate_at_most(flight), self.proven_rate());
+        let took = self.now - flight.began;
+        let at_most = self.rate_at_most(flight);
+        let proven = self.proven_rate();
         // In an outage, a submission takes longer without being larger. The first one has only the assumed rate
         // for comparison.
         let is_slow_by_size = if self.samples.is_empty() {

@@ -54,7 +54,8 @@ impl Model {
     }
 
     fn run(&mut self, seconds: f64, demand: f64, da_rate: f64, latency: f64) -> Seen {
-        let (rule, mut seen) = (&mut self.rule, Seen::default());
+        let rule = &mut self.rule;
+        let mut seen = Seen::default();
         let end = rule.now + seconds;
         while rule.now < end {
             self.step += 1;
@@ -65,8 +66,10 @@ impl Model {
             rule.producing();
             if (rule.now + STEP / 2.0) % rule.bounds.block_time < STEP {
                 let txs = match budget {
-                    Some(it) if it.credit > 0.0 => (it.credit.max(it.assured) / self.tx_bytes).ceil(),
-                    Some(it) => it.assured / self.tx_bytes,
+                    Some(budget) if budget.credit > 0.0 => {
+                        (budget.credit.max(budget.assured) / self.tx_bytes).ceil()
+                    }
+                    Some(budget) => budget.assured / self.tx_bytes,
                     None => f64::INFINITY,
                 };
                 let bytes = txs.min(self.queue.min(4e6) / self.tx_bytes).floor() * self.tx_bytes;
@@ -119,7 +122,8 @@ fn blocks_follow_a_rate_that_changes_tenfold() {
         [(FAST, 0.0, 200.0), (FAST, 30.0, 2e4), (CELESTIA, 0.0, 1.2e5), (CELESTIA, 30.0, 200.0)]
     {
         let mut model = Model { tx_bytes, batch_delay, ..Model::new(bounds) };
-        let (period, latency) = (bounds.period(0.0), bounds.da_block_time);
+        let period = bounds.period(0.0);
+        let latency = bounds.da_block_time;
         for rate in [3e5, 3e4, 3e5, 3e4] {
             let change = model.run(60.0 * period, 1.5e6, rate, latency);
             let level = model.run(100.0 * period, 1.5e6, rate, latency);

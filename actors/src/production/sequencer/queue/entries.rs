@@ -97,7 +97,8 @@ mod tests {
     proptest! {
         #[test]
         fn entries_behave_as_an_ordered_map(steps in prop::collection::vec((any::<bool>(), 0..40u64), 0..300)) {
-            let (mut entries, mut model) = (Entries::default(), BTreeMap::new());
+            let mut entries = Entries::default();
+            let mut model = BTreeMap::new();
             for (step, (inserts, order)) in steps.into_iter().enumerate() {
                 let tx = Tx(step.to_string().into());
                 match model.entry(order) {

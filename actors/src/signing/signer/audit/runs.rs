@@ -92,7 +92,8 @@ impl Audit for RunAudit {
         }
         let run = Run { last: line.clone(), from: self.open_run.as_ref().map_or(height, |run| run.from) };
         self.write_run_file(Some(&run))?;
-        (self.open_run, self.last_signed) = (Some(run), Some((hash, term)));
+        self.open_run = Some(run);
+        self.last_signed = Some((hash, term));
         if height.0.is_multiple_of(self.blocks_per_line) { self.close_run() } else { Ok(()) }
     }
 }
@@ -105,7 +106,8 @@ fn run_path(log: &Path) -> PathBuf {
 
 /// Returns the line in the run file of `log`, if there is a valid one.
 pub(super) fn read_open_run(log: &Path) -> Result<Option<Run>, AuditIo> {
-    let (path, mut bytes) = (run_path(log), vec![]);
+    let path = run_path(log);
+    let mut bytes = vec![];
     match File::open(&path).and_then(|file| file.take(RUN_FILE_BYTES as u64).read_to_end(&mut bytes)) {
         Ok(_) => Ok(serde_json::from_slice(&bytes).ok()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -12,16 +12,19 @@ fn rotated(block: &Block) -> Block {
 }
 
 fn signed_by(key: &FileKey, block: &Block) -> SignedHeader {
-    let (header, signer) = (block.header().clone(), chain::Signer::ed25519(&key.public()));
+    let header = block.header().clone();
+    let signer = chain::Signer::ed25519(&key.public());
     SignedHeader { signature: key.sign(&header.encode()).unwrap(), header, signer }
 }
 
 #[test]
 fn one_guard_covers_the_old_and_the_new_key() {
-    let (bench, chain) = (Bench::default(), blocks(2));
+    let bench = Bench::default();
+    let chain = blocks(2);
     let parts = Parts { other_keys: vec![Box::new(new_key())], ..bench.parts(key()) };
     let mut signer = Signer::open(Bench::config(), parts, &NO_BLOCKS);
-    let (old, new) = (signed_by(&key(), &chain[0]), signed_by(&new_key(), &rotated(&chain[1])));
+    let old = signed_by(&key(), &chain[0]);
+    let new = signed_by(&new_key(), &rotated(&chain[1]));
     assert_eq!(signer.sign_header(grant(1), &chain[0]), Ok(old.signature.clone()));
     assert_eq!(signer.sign_header(grant(1), &rotated(&chain[1])), Ok(new.signature.clone()));
     assert!(matches!(signer.sign_header(grant(1), &chain[1]), Err(SignError::DoubleSign { .. })));
@@ -31,7 +34,8 @@ fn one_guard_covers_the_old_and_the_new_key() {
 
 #[test]
 fn the_guard_follows_a_proposer_whose_key_is_elsewhere() {
-    let (mut signer, block) = (Bench::default().open(&NO_BLOCKS), rotated(&blocks(2)[1]));
+    let mut signer = Bench::default().open(&NO_BLOCKS);
+    let block = rotated(&blocks(2)[1]);
     let mut forged = signed_by(&key(), &block);
     forged.signer.address = new_key().address().to_bytes();
     assert!(matches!(signer.note_signed(&forged, Height(2)), Err(SignError::Invalid(_))));
@@ -77,7 +81,8 @@ async fn a_late_signature_is_not_cached_for_a_later_header() {
 
 #[test]
 fn a_late_signature_of_an_older_term_is_withheld() {
-    let (mut signer, chain) = (Bench::default().open(&NO_BLOCKS), blocks(1));
+    let mut signer = Bench::default().open(&NO_BLOCKS);
+    let chain = blocks(1);
     let late = signer.approve_header(grant(1), &chain[0]).unwrap();
     signer.sign_header(grant(2), &chain[0]).unwrap();
     assert_eq!(signer.complete(late), Err(SignError::StaleGrant { asked: 1, seen: 2 }));
