@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::execution::syncer::candidates::Limits;
+use baton_actors::execution::syncer::follow::candidates::Limits;
 use baton_actors::execution::syncer::follow::forks;
 use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{

@@ -119,7 +119,7 @@ pub struct Barrier {
     /// The error of the last round, which is reported to reads that time out without an index.
     round_error: ReadError,
     execution: Execution,
-    trouble: Option<ReadError>,
+    read_error: Option<ReadError>,
     is_ticking: bool,
     /// Whether the node is stopping, so that no further round can succeed.
     is_stopped: bool,
@@ -141,7 +141,7 @@ impl Barrier {
             round_error: ReadError::NoLeader,
             execution: Execution { generation: gate.generation(), ..Execution::default() },
             gate,
-            trouble: None,
+            read_error: None,
             is_ticking: false,
             is_stopped: false,
             is_doubted: false,
@@ -212,7 +212,7 @@ impl Barrier {
                 if passed.was_alone && !self.is_doubted {
                     self.gate.open(generation);
                 }
-                if self.trouble.take().is_some() {
+                if self.read_error.take().is_some() {
                     info!("this node has caught up: serving reads again");
                 }
             }
@@ -238,7 +238,8 @@ impl Barrier {
             this.execution.is_locating = false;
             match position {
                 Ok(Ok(position)) => {
-                    (this.execution.generation, this.execution.executed) = (generation, position.height);
+                    this.execution.generation = generation;
+                    this.execution.executed = position.height;
                     this.release(ctx);
                 }
                 Ok(Err(error)) => debug!(%error, "cannot read the height of the engine"),
@@ -251,10 +252,11 @@ impl Barrier {
     /// installation sends no `Applied`.
     fn tick(&mut self, ctx: &mut Context<Self>) {
         self.release(ctx);
-        let (now, progress) = (Instant::now(), self.progress());
+        let now = Instant::now();
+        let progress = self.progress();
         for (caller, obstacle) in self.waiters.take_expired(now, self.config.timeout, progress) {
             let error = obstacle.unwrap_or_else(|| self.round_error.clone());
-            if self.trouble.replace(error.clone()).is_none() {
+            if self.read_error.replace(error.clone()).is_none() {
                 warn!(%error, "a read timed out: this node is not ready until it has caught up");
             }
             if let Caller::Server(reply) = caller {
@@ -263,9 +265,11 @@ impl Barrier {
             }
         }
         // A node that has joined members of an earlier release reads locally. They would refuse every probe.
-        self.trouble.take_if(|_| self.gate.mode() != ReadMode::Consistent);
+        if self.gate.mode() != ReadMode::Consistent {
+            self.read_error = None;
+        }
         // A load balancer sends no reads to a node that is not ready, so recovery must not depend on them.
-        if self.trouble.is_some() && !self.waiters.has(Stage::Executed) {
+        if self.read_error.is_some() && !self.waiters.has(Stage::Executed) {
             self.waiters.push(Stage::Executed, self.next_round, now, Caller::Probe);
         }
         self.begin_round(ctx);
@@ -366,7 +370,8 @@ impl Handler<Shutdown> for Barrier {
             self.enqueue(Stage::Executed, Caller::Server(reply), ctx);
         }
         Box::pin(tokio::time::timeout(DRAIN_TIMEOUT, passed).into_actor(self).map(|_, this, _| {
-            (this.is_stopped, this.trouble) = (true, None);
+            this.is_stopped = true;
+            this.read_error = None;
             for (caller, _) in this.waiters.take_expired(Instant::now(), Duration::ZERO, this.progress()) {
                 if let Caller::Server(reply) = caller {
                     let _ = reply.send(Err(ReadError::RaftStopped));
@@ -380,6 +385,6 @@ impl Handler<GetReadsView> for Barrier {
     type Result = MessageResult<GetReadsView>;
 
     fn handle(&mut self, _: GetReadsView, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(ReadsView { mode: self.gate.mode(), trouble: self.trouble.clone() })
+        MessageResult(ReadsView { mode: self.gate.mode(), trouble: self.read_error.clone() })
     }
 }

@@ -252,12 +252,13 @@ impl Engine {
                     reply.send(answer);
                     return Step::Answered(execution);
                 }
-                let (began, future) = (Instant::now(), call(execution));
+                let began = Instant::now();
+                let future = call(execution);
                 Step::Call(Box::pin(async move {
                     let (execution, answer) = future.await;
                     let finish: Finish = Box::new(move |this, ctx| {
                         if name != NEXT_PROPOSER || this.health.hung().is_some() {
-                            this.health.answered(answer.as_ref().err());
+                            this.health.record_reply(answer.as_ref().err());
                         }
                         if name == BUILD {
                             this.built_in = began.elapsed();
@@ -283,8 +284,8 @@ impl Engine {
         if self.is_stopped {
             return Some("this node is stopping".to_owned());
         }
-        if let Some(trouble) = self.health.hung() {
-            return Some(trouble.to_owned());
+        if let Some(reason) = self.health.hung() {
+            return Some(reason.to_owned());
         }
         if name != IMPORT && self.importing.is_replacing() {
             return Some("a snapshot is replacing its state".to_owned());
@@ -333,10 +334,15 @@ impl Engine {
 
     /// Gives the running call more time if the engine has been working.
     fn time_out(&mut self, ctx: &mut Context<Self>) {
-        let (patience, limit, call) = (self.patience.clone(), self.config.call_timeout, self.calls);
+        let patience = self.patience.clone();
+        let limit = self.config.call_timeout;
+        let call = self.calls;
         let left = async move { patience.left_of(limit).await };
         ctx.spawn(left.into_actor(self).map(move |left, this, ctx| {
-            match (this.running.as_mut().filter(|_| this.calls == call), left) {
+            if this.calls != call {
+                return;
+            }
+            match (&mut this.running, left) {
                 (Some(running), Some(left)) => running.limit = Timer::start(ctx, left, Self::time_out),
                 (Some(_), None) => this.hang(),
                 (None, _) => {}
@@ -349,8 +355,11 @@ impl Engine {
         if planted(Mutation::HangingEngineIsWell) {
             return;
         }
-        let Some(running) = self.running.as_mut().filter(|_| !self.is_stopped) else { return };
-        self.health.hangs(running.name, self.config.call_timeout);
+        if self.is_stopped {
+            return;
+        }
+        let Some(running) = &mut self.running else { return };
+        self.health.record_timeout(running.name, self.config.call_timeout);
         if let Some(abandon) = running.abandon.take() {
             abandon();
         }
@@ -363,15 +372,15 @@ impl Engine {
     }
 
     fn report_health(&mut self) {
-        let Some(trouble) = self.health.changed() else { return };
-        match &trouble {
-            Some(trouble) => error!("{trouble}"),
+        let Some(reason) = self.health.changed() else { return };
+        match &reason {
+            Some(reason) => error!("{reason}"),
             None => info!("the engine responds again"),
         }
-        self.metrics.healthy.set(i64::from(trouble.is_none()));
+        self.metrics.healthy.set(i64::from(reason.is_none()));
         // Use `do_send`, because it delivers the reports in order even if the mailbox is full. It ignores the
         // mailbox limit, which is safe because reports are rare.
-        self.links.health.do_send(EngineHealthChanged { trouble });
+        self.links.health.do_send(EngineHealthChanged { trouble: reason });
     }
 
     fn end_execute(&mut self, ctx: &mut Context<Self>, began: Instant, answer: &Answer<Executed>) {
@@ -397,7 +406,8 @@ impl Engine {
         let skipped = executed.results.iter().filter(|result| matches!(result, TxResult::Skipped(_))).count();
         self.metrics.skipped.inc_by(skipped as u64);
         self.metrics.applied.inc_by((executed.results.len() - skipped) as u64);
-        let (height, txs) = (executed.height.0, executed.results.len());
+        let height = executed.height.0;
+        let txs = executed.results.len();
         debug!(height, txs, root = %executed.root, "executed a block");
         self.record.push(executed.clone());
         self.snapshot_if_due(executed.height);

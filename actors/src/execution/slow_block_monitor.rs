@@ -1,4 +1,4 @@
-//! The monitor observes the engine from outside its thread, and reports work on a slow block.
+//! The slow block monitor observes the engine from outside its thread, and reports work on a slow block.
 //!
 //! Every leader would need as long for that block, so neither a timeout nor a failover helps. See
 //! `docs/adr/0051-slow-blocks.md`.
@@ -49,7 +49,9 @@ impl SlowBlockMonitor {
             self.last = Some((work, Instant::now()));
             self.log(work, before);
         }
-        if let Some(worked) = self.worked.as_ref().filter(|_| work.or(before).is_some()) {
+        if let Some(worked) = &self.worked
+            && (work.is_some() || before.is_some())
+        {
             worked.do_send(EngineWorked(work));
         }
         ctx.run_later(OBSERVATION_INTERVAL, Self::begin_check);
@@ -57,7 +59,9 @@ impl SlowBlockMonitor {
 
     /// Logs each transaction that two checks in a row have found running, or else an overdue block.
     fn log(&mut self, work: Work, before: Option<Work>) {
-        let (height, tx) = (work.height.0, work.tx.filter(|_| before.is_some_and(|it| it.tx == work.tx)));
+        let height = work.height.0;
+        let is_same_tx = before.is_some_and(|before| before.tx == work.tx);
+        let tx = if is_same_tx { work.tx } else { None };
         match tx {
             Some(hash) if self.logged != Some((work.height, tx)) => {
                 warn!(height, tx = %format_args!("0x{hash}"), "a slow transaction delays a block");

@@ -18,20 +18,14 @@
 //! members (`backfill`). A witness has no engine, so backfill is its only task.
 //!
 //! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
-//! received from peers (`follow`). A light node has no engine and stores only headers.
+//! received from peers (`follow`). A light node has no engine and stores only headers. A member runs none of
+//! that code; `follow/hooks.rs` lists the calls into it.
 
 pub mod backfill;
-pub mod candidates;
-pub mod catch_up;
 pub mod follow;
-pub mod forced;
-mod gossip;
-pub mod inclusion;
-mod proofs;
 pub mod pruning;
 pub mod signatures;
 pub mod snapshots;
-mod standby;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,16 +36,16 @@ use actix::{
 };
 use baton_messages::chain::Block;
 use baton_messages::engine::{
-    EngineError, EnginePosition, ExecuteBlock, Executed, GetNextProposer, GetPosition, InitChain, Rollback,
-    SetFinal,
+    EngineError, EnginePosition, ExecuteBlock, Executed, GetPosition, InitChain, Rollback, SetFinal,
 };
 use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::settings::{Conflict, Difference, Rules};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
-use baton_messages::types::{Hash, Height, StateRoot};
+use baton_messages::types::{Height, StateRoot};
 use baton_storage::backend::StoreError;
 use baton_storage::{Reader, Writer};
+use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::oneshot;
@@ -61,6 +55,10 @@ use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 pub use crate::support::rules;
 use crate::support::timer::Timer;
+
+// The module paths of releases up to 0.3.
+#[doc(hidden)]
+pub use follow::{candidates, catch_up, forced, inclusion};
 
 /// Syncer settings.
 #[derive(Clone, Debug)]
@@ -226,13 +224,14 @@ impl Error {
 /// The check rereads the engine's position if the engine was not called since the previous check. The reread
 /// therefore happens one to two intervals after the last engine call.
 const IDLE_CHECK_FACTOR: u32 = 4;
-/// Interval at which a full or light node reports and stores its sync progress.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A running step.
+type StepFuture = LocalBoxFuture<'static, Result<Step, Error>>;
 
 /// The outcome of one step.
 enum Step {
     /// The engine was located at this position, which is on the stored chain.
-    At(EnginePosition),
+    Located(EnginePosition),
     /// A block was executed.
     Executed(Executed),
     /// All blocks up to this height are final.
@@ -264,17 +263,18 @@ pub struct Syncer {
     /// Whether the engine's position must be rechecked before the next block.
     recheck: bool,
     busy: bool,
-    in_trouble: bool,
+    /// Whether a reported error is still in effect.
+    has_error: bool,
     /// Suppresses repeated log lines for the same error.
     throttle: LogThrottle,
     /// State of the backfill of missing block bodies.
-    fill: backfill::State,
+    backfill: backfill::State,
     /// State of the search for header signatures that this member missed when it resumed from a snapshot.
     signature_repair: signatures::SignatureRepair,
     /// State of the snapshot import.
     snapshot: snapshots::State,
     /// `None` on a member, and on a node without peers.
-    proofs: Option<proofs::Proofs>,
+    proofs: Option<follow::Proofs>,
     /// Whether a pruning task is running.
     pruning: bool,
     /// The highest block that the archive lets pruning remove.
@@ -306,9 +306,9 @@ impl Syncer {
             idle: false,
             recheck: false,
             busy: false,
-            in_trouble: false,
+            has_error: false,
             throttle: LogThrottle::default(),
-            fill: backfill::State::default(),
+            backfill: backfill::State::default(),
             signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
             proofs: None,
@@ -339,15 +339,9 @@ impl Syncer {
             return;
         }
         if !self.config.executes {
-            return self.enter_headers(ctx);
+            return self.store_headers(ctx);
         }
-        // No new block enters the store during a snapshot import.
-        let may_continue = if self.snapshot.is_on() {
-            self.follow.as_ref().is_none_or(|follow| !follow.is_reopening())
-        } else {
-            self.enter_next(ctx)
-        };
-        if !may_continue {
+        if !self.store_before_step(ctx) {
             return;
         }
         let tip = self.reader.tip().height;
@@ -355,44 +349,43 @@ impl Syncer {
         // Read the record after the tip, so that it is at least as recent as every block up to the tip.
         let record = self.reader.settings();
         let cluster = record.as_ref().map(|record| &record.settings.rules);
-        let differs =
-            cluster.and_then(|it| self.rules.difference_at(it, tip, self.reader.tip().time)).is_some();
-        let conflict = cluster.and_then(|it| self.rules.conflict(it));
+        let rules_differ = cluster
+            .and_then(|cluster| self.rules.difference_at(cluster, tip, self.reader.tip().time))
+            .is_some();
+        let conflict = cluster.and_then(|cluster| self.rules.conflict(cluster));
         let conflict = conflict.filter(|conflict| conflict.affects(self.reader.tip().time));
         let engine = Engine {
             links: self.links.clone(),
             reader: self.reader.clone(),
-            reply_within: self.config.reply_within,
+            reply_timeout: self.config.reply_within,
             patience: self.patience.clone(),
             tip_is_known: self.tip_is_known,
             writer: self.follow.as_ref().map(follow::Following::writer),
         };
         let snapshot = match &self.position {
             // The engine accepts no other calls while its state is being replaced.
-            _ if self.snapshot.is_on() => self.snapshot_step(Height(0), tip),
-            Some((at, _)) if !self.recheck && !differs => self.snapshot_step(*at, tip),
+            _ if self.snapshot.is_importing() => self.snapshot_step(Height(0), tip),
+            Some((at, _)) if !self.recheck && !rules_differ => self.snapshot_step(*at, tip),
             Some(_) | None => None,
         };
         let position = self.position.clone();
-        let step: futures::future::LocalBoxFuture<'static, Result<Step, Error>> = match (snapshot, position) {
+        let step: StepFuture = match (snapshot, position) {
             (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.run().await)) }),
             (None, None) => Box::pin(engine.locate()),
             (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
             (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root, conflict)),
             (None, Some((at, _))) if self.final_height < included.min(at) => {
-                Box::pin(engine.make_final(included.min(at)))
+                Box::pin(engine.finalize(included.min(at)))
             }
             (None, Some(_)) => return,
         };
         self.busy = true;
         self.idle = false;
         self.recheck = false;
-        let link = self.follow.as_ref().and_then(follow::Following::next_proposer_link);
-        let step = with_next_proposer(step, link, self.reader.initial_height(), self.config.reply_within);
+        let step = self.with_proposer_lookup(step);
         ctx.spawn(step.into_actor(self).map(|outcome, this, ctx| {
-            if let (Some(follow), Ok((Step::At(_) | Step::Executed(_), named))) = (&mut this.follow, &outcome)
-            {
-                follow.set_named(*named);
+            if let Ok((step, proposer)) = &outcome {
+                this.record_next_proposer(step, *proposer);
             }
             this.end_step(outcome.map(|(step, _)| step), ctx);
         }));
@@ -409,16 +402,16 @@ impl Syncer {
             return;
         }
         match step {
-            Ok(Step::At(position)) => {
+            Ok(Step::Located(position)) => {
                 info!(height = position.height.0, root = %position.root, "the engine's state matches the chain");
                 self.final_height = position.final_height;
-                self.followed(position.height, position.root);
+                self.set_position(position.height, position.root);
             }
             Ok(Step::Executed(executed)) => {
                 trace!(height = executed.height.0, root = %executed.root, "block executed");
                 self.metrics.executed.inc();
                 self.log_replay(executed.height);
-                self.followed(executed.height, executed.root);
+                self.set_position(executed.height, executed.root);
             }
             Ok(Step::Final(height)) => {
                 debug!(height = height.0, "final");
@@ -427,29 +420,27 @@ impl Syncer {
                 self.begin_pruning(ctx);
             }
             Ok(Step::Rechecked) => {}
-            Ok(Step::Snapshot(taken)) => {
-                let Some(position) = self.end_snapshot_step(taken, ctx) else {
+            Ok(Step::Snapshot(outcome)) => {
+                let Some(position) = self.end_snapshot_step(outcome, ctx) else {
                     // The import is not complete yet. Any reported execution error stays in effect, because
                     // its cause is removed only when the import completes.
-                    return if self.retry.is_none() {
-                        self.begin_step(ctx)
-                    };
+                    if self.retry.is_none() {
+                        self.begin_step(ctx);
+                    }
+                    return;
                 };
                 self.final_height = position.final_height;
-                self.followed(position.height, position.root);
-                if self.follow.is_some() {
-                    // Locate the engine again, which also reads the next proposer from its new state.
-                    self.position = None;
-                }
+                self.set_position(position.height, position.root);
+                self.relocate_after_import();
             }
             Err(error) => {
-                self.end_in_trouble(&error);
+                self.report_error(&error);
                 return self.retry_later(ctx);
             }
         }
-        self.end_of_trouble();
+        self.clear_error();
         self.begin_step(ctx);
-        self.make_room();
+        self.release_offers();
     }
 
     fn retry_later(&mut self, ctx: &mut Context<Self>) {
@@ -469,8 +460,8 @@ impl Syncer {
     fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
         // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
         // notifying the syncer.
-        self.begin_fill(ctx);
-        if std::mem::replace(&mut self.idle, true) && !self.in_trouble {
+        self.begin_backfill(ctx);
+        if std::mem::replace(&mut self.idle, true) && !self.has_error {
             self.begin_recheck(ctx);
         }
     }
@@ -484,11 +475,11 @@ impl Syncer {
     }
 
     /// Reports that backfilled blocks contradict the stored chain.
-    fn end_in_damage(&mut self, error: &backfill::Error) {
+    fn report_corruption(&mut self, error: &backfill::Error) {
         error!(%error, "the store is damaged: cannot add old blocks; manual intervention required");
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
         let trouble = Some(error.to_string());
-        self.in_trouble = true;
+        self.has_error = true;
         self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity: true });
     }
 
@@ -497,29 +488,18 @@ impl Syncer {
         self.begin_step(ctx);
     }
 
-    fn followed(&mut self, height: Height, root: StateRoot) {
+    fn set_position(&mut self, height: Height, root: StateRoot) {
         self.metrics.height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
         self.position = Some((height, root.clone()));
-        if !self.follow.as_ref().is_none_or(|follow| follow.should_notify(height)) {
-            return;
+        if self.follow.as_ref().is_none_or(|follow| follow.should_notify(height)) {
+            self.notify(height, &root);
         }
-        self.notify(height, &root);
     }
 
     fn notify(&mut self, height: Height, root: &StateRoot) {
         self.notified_height = height;
         for link in &self.links.followed {
             link.do_send(ExecutionFollowed { height, root: root.clone() });
-        }
-    }
-
-    /// Notifies subscribers of the latest executed height, unless they already have it. During a catch-up,
-    /// full nodes skip the notification for most heights.
-    fn flush_notifications(&mut self) {
-        if let Some((height, root)) = self.position.clone()
-            && height != self.notified_height
-        {
-            self.notify(height, &root);
         }
     }
 
@@ -530,20 +510,20 @@ impl Syncer {
         }
     }
 
-    fn end_in_trouble(&mut self, error: &Error) {
+    fn report_error(&mut self, error: &Error) {
         self.metrics.failures.inc();
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
         let integrity = error.is_integrity();
-        let is_news = self.throttle.should_log(&error.to_string());
+        let should_log = self.throttle.should_log(&error.to_string());
         match error {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
             // The engine actor already logs this error.
             Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {error}"),
-            Error::NoBody { .. } | Error::Ahead { .. } if is_news && !self.in_trouble => {
+            Error::NoBody { .. } | Error::Ahead { .. } if should_log && !self.has_error => {
                 info!("execution paused: {error}");
             }
             Error::NoBody { .. } | Error::Ahead { .. } => debug!("execution paused: {error}"),
-            _ if is_news => warn!("execution paused: {error}"),
+            _ if should_log => warn!("execution paused: {error}"),
             _ => debug!("execution paused: {error}"),
         }
         // The engine may have lost its most recently executed blocks, so discard its position and locate it
@@ -551,13 +531,13 @@ impl Syncer {
         if !integrity && !matches!(error, Error::NoBody { .. } | Error::OtherRules { .. }) {
             self.position = None;
         }
-        self.in_trouble = true;
+        self.has_error = true;
         let trouble = Some(error.to_string());
         self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity });
     }
 
-    fn end_of_trouble(&mut self) {
-        if std::mem::take(&mut self.in_trouble) {
+    fn clear_error(&mut self) {
+        if std::mem::take(&mut self.has_error) {
             self.throttle.is_over();
             let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
             self.links.trouble.do_send(ExecutionTrouble { height, trouble: None, integrity: false });
@@ -569,13 +549,11 @@ impl Actor for Syncer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.begin_fill(ctx);
+        self.begin_backfill(ctx);
         self.begin_step(ctx);
         ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
         ctx.run_interval(self.config.backfill.longest_pause, Self::begin_signature_repair);
-        if self.follow.is_some() {
-            ctx.run_interval(PROGRESS_INTERVAL, Self::on_progress_tick);
-        }
+        self.start_progress_timer(ctx);
     }
 }
 
@@ -583,8 +561,8 @@ impl Handler<Applied> for Syncer {
     type Result = ();
 
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
-        self.begin_fill(ctx);
-        if !self.in_trouble {
+        self.begin_backfill(ctx);
+        if !self.has_error {
             self.begin_step(ctx);
         }
     }
@@ -612,7 +590,7 @@ impl Handler<TermApplied> for Syncer {
 
     fn handle(&mut self, _: TermApplied, ctx: &mut Context<Self>) {
         self.tip_is_known = true;
-        if !self.in_trouble {
+        if !self.has_error {
             // The store may have been reopened before this term. An engine that keeps its state in the store
             // may then have lost executed blocks, so recheck its position.
             self.begin_recheck(ctx);
@@ -620,29 +598,11 @@ impl Handler<TermApplied> for Syncer {
     }
 }
 
-/// Runs a step. If it leaves the engine at a new block, also reads the proposer that the engine names there. `link` is
-/// set on full nodes only, and `first` is the chain's first height.
-async fn with_next_proposer(
-    step: impl Future<Output = Result<Step, Error>>,
-    link: Option<Recipient<GetNextProposer>>,
-    first: Height,
-    reply_within: Duration,
-) -> Result<(Step, Option<Hash>), Error> {
-    let step = step.await?;
-    let after = match &step {
-        Step::At(position) => Some(position.height).filter(|height| *height >= first),
-        Step::Executed(executed) => Some(executed.height),
-        Step::Final(_) | Step::Rechecked | Step::Snapshot(_) => None,
-    };
-    let Some((link, after)) = link.zip(after) else { return Ok((step, None)) };
-    Ok((step, link.send(GetNextProposer { after }).timeout(reply_within).await??))
-}
-
 /// The engine calls of one step. Owns copies of its inputs so that the future does not borrow the actor.
 struct Engine {
     links: Links,
     reader: Reader,
-    reply_within: Duration,
+    reply_timeout: Duration,
     patience: Patience,
     tip_is_known: bool,
     /// The store's writer. Only set on a node outside a cluster.
@@ -654,7 +614,7 @@ impl Engine {
         &self,
         request: impl Future<Output = Result<Result<T, EngineError>, MailboxError>>,
     ) -> Result<T, Error> {
-        Ok(self.patience.wait(request, self.reply_within).await??)
+        Ok(self.patience.wait(request, self.reply_timeout).await??)
     }
 
     /// Reads the engine's position, and rolls the engine back if it is not on the stored chain.
@@ -675,7 +635,7 @@ impl Engine {
         let base = self.reader.expected_base();
         if base.is_some_and(|base| position.hash.is_none_or(|hash| hash == base.hash)) {
             // The engine holds a snapshot's state, and the store will continue from that snapshot's block.
-            return Ok(Step::At(position));
+            return Ok(Step::Located(position));
         }
         loop {
             // An engine that has executed nothing reports the height just below the initial height, which can
@@ -711,7 +671,7 @@ impl Engine {
             );
             position = self.roll_back(position.height.previous()).await?;
         }
-        Ok(Step::At(position))
+        Ok(Step::Located(position))
     }
 
     /// Compares the engine's position with the last known one. If the engine has lost blocks, locates it
@@ -751,7 +711,9 @@ impl Engine {
         let next = at.next();
         let missing = || Error::NoBody { left: self.reader.bodies_missing() };
         let block: Arc<Block> = self.reader.block(next)?.ok_or_else(missing)?;
-        if let Some(Conflict { difference, .. }) = conflict.filter(|it| it.affects(block.header().time)) {
+        if let Some(Conflict { difference, .. }) =
+            conflict.filter(|conflict| conflict.affects(block.header().time))
+        {
             return Err(Error::OtherRules { height: next, difference });
         }
         let chain = StateRoot(block.header().app_hash.clone());
@@ -761,7 +723,7 @@ impl Engine {
         Ok(Step::Executed(self.reply(self.links.execute.send(ExecuteBlock { block })).await?))
     }
 
-    async fn make_final(self, height: Height) -> Result<Step, Error> {
+    async fn finalize(self, height: Height) -> Result<Step, Error> {
         self.reply(self.links.set_final.send(SetFinal { height })).await?;
         Ok(Step::Final(height))
     }

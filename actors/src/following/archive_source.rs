@@ -62,14 +62,15 @@ impl ArchiveSource {
         Self { reading: Rc::new(Reading::new(archive, reader, purpose != Purpose::Follow)), purpose, peers }
     }
 
-    /// Returns the first success of the two sources, or `late`.
+    /// Returns the first success of the two sources, or `timeout_error`.
     fn either<T: 'static, E: 'static>(
         &self,
         peers: impl Future<Output = Result<T, E>> + 'static,
         archive: impl Future<Output = Result<T, E>> + 'static,
-        late: E,
+        timeout_error: E,
     ) -> ResponseFuture<Result<T, E>> {
-        let (peers, archive) = (peers.boxed_local(), archive.boxed_local());
+        let peers = peers.boxed_local();
+        let archive = archive.boxed_local();
         let prefers_peers = self.purpose == Purpose::Follow || self.reading.is_suspect();
         let (mut first, second) = if prefers_peers { (peers, archive) } else { (archive, peers) };
         let reply = async move {
@@ -79,7 +80,7 @@ impl ArchiveSource {
                 Err(_) => select_ok([first, second]).await.map(|(found, _)| found),
             }
         };
-        Box::pin(async move { timeout(REPLY_WITHIN, reply).await.unwrap_or(Err(late)) })
+        Box::pin(async move { timeout(REPLY_WITHIN, reply).await.unwrap_or(Err(timeout_error)) })
     }
 }
 
@@ -94,7 +95,7 @@ where
     }
 }
 
-fn late() -> FetchError {
+fn timeout_error() -> FetchError {
     FetchError::Failed("the archive does not reply".to_owned())
 }
 
@@ -108,7 +109,8 @@ impl Handler<FetchHead> for ArchiveSource {
     fn handle(&mut self, request: FetchHead, _: &mut Context<Self>) -> Self::Result {
         let peers =
             ask(self.peers.as_ref().map(|peers| peers.head.clone()), request, Err(FetchError::NoPeers));
-        let (reading, purpose) = (self.reading.clone(), self.purpose);
+        let reading = self.reading.clone();
+        let purpose = self.purpose;
         Box::pin(async move {
             let is_strict = matches!(purpose, Purpose::Confirm { .. });
             let mut newest = pin!(reading.newest(is_strict));
@@ -116,7 +118,7 @@ impl Handler<FetchHead> for ArchiveSource {
                 (peers @ Err(_), Err(_)) if !is_strict => (peers, timeout(REPLY_WITHIN, newest).await),
                 both => both,
             };
-            match (purpose, peers, archived.unwrap_or_else(|_| Err(late()))) {
+            match (purpose, peers, archived.unwrap_or_else(|_| Err(timeout_error()))) {
                 (Purpose::Confirm { .. }, _, Err(error)) => Err(error),
                 (Purpose::Confirm { needs_peer: true }, Err(_), _) => Err(FetchError::Failed(
                     "a full node can be seconds ahead of the archive: add it to p2p.peers or, if none is left, set \
@@ -138,7 +140,11 @@ impl Handler<FetchHeaders> for ArchiveSource {
     fn handle(&mut self, request: FetchHeaders, _: &mut Context<Self>) -> Self::Result {
         let peers =
             ask(self.peers.as_ref().map(|peers| peers.headers.clone()), request, Err(FetchError::NoPeers));
-        self.either(peers, self.reading.clone().items(request.from, request.count, Run::header), late())
+        self.either(
+            peers,
+            self.reading.clone().items(request.from, request.count, Run::header),
+            timeout_error(),
+        )
     }
 }
 
@@ -148,7 +154,11 @@ impl Handler<FetchData> for ArchiveSource {
     fn handle(&mut self, request: FetchData, _: &mut Context<Self>) -> Self::Result {
         let peers =
             ask(self.peers.as_ref().map(|peers| peers.data.clone()), request, Err(FetchError::NoPeers));
-        self.either(peers, self.reading.clone().items(request.from, request.count, Run::data), late())
+        self.either(
+            peers,
+            self.reading.clone().items(request.from, request.count, Run::data),
+            timeout_error(),
+        )
     }
 }
 

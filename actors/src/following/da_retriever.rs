@@ -171,7 +171,8 @@ impl DaRetriever {
     }
 
     fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
-        let (hint, mut reading) = (self.hint(scan.position()), self.reading.clone());
+        let hint = self.hint(scan.position());
+        let mut reading = self.reading.clone();
         let round = async move { (reading.round(&mut scan, hint).await, reading, scan) };
         ctx.spawn(round.into_actor(self).map(|(pause, reading, scan), this, ctx| {
             this.reading = reading;
@@ -210,7 +211,8 @@ impl Actor for DaRetriever {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        let (config, from) = (&self.reading.config, self.reading.config.from.max(DaHeight(1)));
+        let config = &self.reading.config;
+        let from = self.reading.config.from.max(DaHeight(1));
         info!(from = from.0, "reading the chain from DA");
         let namespaces = [config.header_namespace, config.data_namespace];
         let da = DaReader::new(&self.reading.links.get, &namespaces, config.reply_within).without_retries();
@@ -254,8 +256,8 @@ struct Reading {
 impl Reading {
     /// Returns the pause before the next round.
     async fn round(&mut self, scan: &mut Scan, hint: Option<DaHeight>) -> Result<Duration, Error> {
-        let pause = match (self.held.filter(|_| !self.checked), hint, self.head) {
-            (Some(held), ..) => self.check(scan, held).await?,
+        let pause = match (self.held, hint, self.head) {
+            (Some(held), ..) if !self.checked => self.check(scan, held).await?,
             (_, Some(hint), _) => self.read_hinted(scan, hint).await?,
             (.., Some(head)) if scan.position() <= head => self.read(scan, head).await?,
             _ => match self.await_head(scan).await? {
@@ -285,7 +287,9 @@ impl Reading {
         if let Error::Da(error) = error {
             self.links.state.do_send(RetrievalChanged { trouble: Some(error.to_string()) });
         }
-        (self.checked, self.head, self.polls) = (false, None, false);
+        self.checked = false;
+        self.head = None;
+        self.polls = false;
         scan.back_off(self.config.da_block_time)
     }
 
@@ -294,11 +298,13 @@ impl Reading {
         if self.is_lost(scan, held).await? {
             tokio::time::sleep(self.config.da_block_time).await;
             if self.is_lost(scan, held).await? {
-                let (was, from) = (scan.position().0, self.first.0);
+                let was = scan.position().0;
+                let from = self.first.0;
                 warn!(was, from, "DA has lost blocks that it had: reading all of DA again");
                 self.metrics.rereads.inc();
                 scan.seek(self.first);
-                (self.head, self.held) = (None, None);
+                self.head = None;
+                self.held = None;
             }
         }
         self.checked = true;
@@ -410,7 +416,8 @@ impl Reading {
     }
 
     fn decode(&mut self, height: DaHeight, blobs: Vec<Blob>) -> Vec<Candidate> {
-        let (mut candidates, before) = (vec![], self.decoder.strict_from());
+        let mut candidates = vec![];
+        let before = self.decoder.strict_from();
         for blob in blobs {
             let kind = match self.decoder.read(height, &blob) {
                 Found::Piece(piece) => {

@@ -1,4 +1,4 @@
-//! The observer tracks the health of a full or light node, and stops the node when manual intervention is
+//! `FollowerHealth` tracks the health of a full or light node, and stops the node when manual intervention is
 //! required.
 //!
 //! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the syncer and the
@@ -17,7 +17,7 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::Height;
 use tracing::{error, info, warn};
 
-/// Recipients of the observer's outgoing messages.
+/// Recipients of the actor's outgoing messages.
 #[derive(Clone, Debug)]
 pub struct Links {
     /// Stops the process when manual intervention is required.
@@ -38,39 +38,39 @@ enum Part {
 pub struct FollowerHealth {
     links: Links,
     executed: Height,
-    troubles: BTreeMap<Part, String>,
-    da_trouble: Option<String>,
+    errors: BTreeMap<Part, String>,
+    da_error: Option<String>,
     fork: Option<String>,
     left_out: Option<String>,
     waits: Vec<String>,
 }
 
 impl FollowerHealth {
-    /// Creates an observer with the findings of an earlier run, if any. `fork` describes a fork. `left_out`
+    /// Creates the actor with the findings of an earlier run, if any. `fork` describes a fork. `left_out`
     /// describes forced transactions that the proposer omitted.
     #[must_use]
     pub const fn new(links: Links, fork: Option<String>, left_out: Option<String>) -> Self {
         Self {
             links,
             executed: Height(0),
-            troubles: BTreeMap::new(),
-            da_trouble: None,
+            errors: BTreeMap::new(),
+            da_error: None,
             fork,
             left_out,
             waits: vec![],
         }
     }
 
-    fn health(&mut self, part: Part, trouble: Option<String>) {
-        match trouble {
-            Some(trouble) => {
-                if self.troubles.get(&part) != Some(&trouble) {
-                    warn!(?part, %trouble, "unhealthy");
+    fn set_health(&mut self, part: Part, error: Option<String>) {
+        match error {
+            Some(error) => {
+                if self.errors.get(&part) != Some(&error) {
+                    warn!(?part, trouble = %error, "unhealthy");
                 }
-                self.troubles.insert(part, trouble);
+                self.errors.insert(part, error);
             }
             None => {
-                if self.troubles.remove(&part).is_some() {
+                if self.errors.remove(&part).is_some() {
                     info!(?part, "healthy");
                 }
             }
@@ -99,7 +99,7 @@ impl Handler<ExecutionTrouble> for FollowerHealth {
             error!(height = message.height.0, %reason, "manual intervention required");
             self.links.integrity_stop.do_send(IntegrityStop { reason });
         }
-        self.health(Part::Execution, message.trouble);
+        self.set_health(Part::Execution, message.trouble);
     }
 }
 
@@ -107,7 +107,7 @@ impl Handler<EngineHealthChanged> for FollowerHealth {
     type Result = ();
 
     fn handle(&mut self, message: EngineHealthChanged, _: &mut Context<Self>) {
-        self.health(Part::Engine, message.trouble);
+        self.set_health(Part::Engine, message.trouble);
     }
 }
 
@@ -123,15 +123,15 @@ impl Handler<DiskHealthChanged> for FollowerHealth {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
-        self.health(Part::Disk, message.trouble);
+        self.set_health(Part::Disk, message.trouble);
     }
 }
 
 impl Handler<DaGapChanged> for FollowerHealth {
     type Result = ();
 
-    fn handle(&mut self, DaGapChanged(trouble): DaGapChanged, _: &mut Context<Self>) {
-        self.health(Part::DaGap, trouble);
+    fn handle(&mut self, DaGapChanged(error): DaGapChanged, _: &mut Context<Self>) {
+        self.set_health(Part::DaGap, error);
     }
 }
 
@@ -139,7 +139,7 @@ impl Handler<RetrievalChanged> for FollowerHealth {
     type Result = ();
 
     fn handle(&mut self, message: RetrievalChanged, _: &mut Context<Self>) {
-        self.da_trouble = message.trouble;
+        self.da_error = message.trouble;
     }
 }
 
@@ -147,7 +147,7 @@ impl Handler<RotationSuspected> for FollowerHealth {
     type Result = ();
 
     fn handle(&mut self, message: RotationSuspected, _: &mut Context<Self>) {
-        self.health(Part::Proposer, message.reason);
+        self.set_health(Part::Proposer, message.reason);
     }
 }
 
@@ -193,8 +193,8 @@ impl Handler<GetObserverView> for FollowerHealth {
     fn handle(&mut self, _: GetObserverView, _: &mut Context<Self>) -> Self::Result {
         MessageResult(ObserverView {
             executed: self.executed,
-            reasons: self.troubles.values().chain(&self.fork).chain(&self.left_out).cloned().collect(),
-            da_trouble: self.da_trouble.clone(),
+            reasons: self.errors.values().chain(&self.fork).chain(&self.left_out).cloned().collect(),
+            da_trouble: self.da_error.clone(),
             fork: self.fork.clone(),
             left_out: self.left_out.clone(),
             waits: self.waits.clone(),

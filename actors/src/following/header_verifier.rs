@@ -1,7 +1,7 @@
-//! The checker verifies header signatures on full and light nodes.
+//! The header verifier checks header signatures on full and light nodes.
 //!
 //! It replies to `CheckHeaders` with one verdict per header. Signature verification is the most expensive
-//! header check, so the checker runs on its own thread, in parallel with the syncer. It is stateless and has
+//! header check, so the verifier runs on its own thread, in parallel with the syncer. It is stateless and has
 //! no access to the chain.
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct HeaderVerifier {
 }
 
 impl HeaderVerifier {
-    /// Creates a checker that validates timestamps against the clock of `world`.
+    /// Creates a verifier that validates timestamps against the clock of `world`.
     #[must_use]
     pub const fn new(world: World) -> Self {
         Self { world }
@@ -84,8 +84,8 @@ mod tests {
         let another = SignedHeader { header: Header { height: Height(4), ..signed(7).header }, ..signed(7) };
         let request = [signed(7), forged, another, signed(u64::from(u32::MAX) * 1_000_000_000)];
         let request = CheckHeaders(request.map(Arc::new).into());
-        let mut checker = HeaderVerifier::new(World::new(Arc::new(FixedClock), 1));
-        let MessageResult(verdicts) = checker.handle(request, &mut Context::new());
+        let mut verifier = HeaderVerifier::new(World::new(Arc::new(FixedClock), 1));
+        let MessageResult(verdicts) = verifier.handle(request, &mut Context::new());
         assert_eq!(verdicts.len(), 4, "one for each, in order");
         assert_eq!(verdicts[0], Ok(Payload::Wire));
         assert!(matches!(verdicts[1], Err(Invalid::Key(_))), "{:?}", verdicts[1]);

@@ -112,7 +112,7 @@ pub struct P2p {
     /// Heights of the forks already logged, so that gossip cannot flood the log.
     forks: BTreeSet<baton_messages::types::Height>,
     /// Keeps the evidence of a fork, on a member.
-    lookout: Option<Recipient<HeaderSeen>>,
+    tip_verifier: Option<Recipient<HeaderSeen>>,
 }
 
 /// The origin of a gossip message.
@@ -175,7 +175,7 @@ impl P2p {
             members: BTreeSet::new(),
             subscribed: true,
             forks: BTreeSet::new(),
-            lookout: None,
+            tip_verifier: None,
             config,
             links,
             metrics,
@@ -183,10 +183,10 @@ impl P2p {
         }
     }
 
-    /// Passes the second header of each fork to `lookout`.
+    /// Passes the second header of each fork to `tip_verifier`.
     #[must_use]
-    pub fn reporting_forks(self, lookout: Option<Recipient<HeaderSeen>>) -> Self {
-        Self { lookout, ..self }
+    pub fn reporting_forks(self, tip_verifier: Option<Recipient<HeaderSeen>>) -> Self {
+        Self { tip_verifier, ..self }
     }
 
     /// Sends a command to the network adapter. Returns `false` if the adapter is overloaded and drops the
@@ -200,8 +200,8 @@ impl P2p {
     }
 
     /// Updates a peer's score, and bans the peer if the score reaches the minimum.
-    fn score_peer(&mut self, peer: &PeerId, deed: PeerBehaviour) {
-        match self.peers.did(peer, deed, Instant::now()) {
+    fn score_peer(&mut self, peer: &PeerId, behaviour: PeerBehaviour) {
+        match self.peers.did(peer, behaviour, Instant::now()) {
             Consequence::None => {}
             Consequence::Banned { length, freed } => {
                 info!(%peer, seconds = length.as_secs(), "banned a peer");
@@ -522,8 +522,9 @@ impl P2p {
                     let publisher = &early.from.publisher;
                     error!(%height, ours = %one, %other, %publisher, "two headers of one height are \
                         signed with the sequencer's key: find out which other node has this key");
-                    if let (Some(lookout), Item::Header(header)) = (&self.lookout, &early.item) {
-                        lookout.do_send(HeaderSeen::new(header.signed.clone(), format!("peer {publisher}")));
+                    if let (Some(tip_verifier), Item::Header(header)) = (&self.tip_verifier, &early.item) {
+                        tip_verifier
+                            .do_send(HeaderSeen::new(header.signed.clone(), format!("peer {publisher}")));
                     }
                 }
                 Verdict::Reject

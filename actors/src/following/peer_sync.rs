@@ -36,7 +36,7 @@ pub struct Config {
     pub count: u64,
     /// Interval at which the peers' newest headers are requested while the tip does not advance.
     pub pause: Duration,
-    /// Timeout for requests to peers and to the checker.
+    /// Timeout for requests to peers and to the header verifier.
     pub reply_within: Duration,
     /// Timeout for offering pieces to the syncer. The syncer delays its reply while its buffer is full.
     pub taken_within: Duration,
@@ -198,7 +198,8 @@ impl PeerSync {
         if let Some(pause) = self.pause.take() {
             pause.cancel(ctx);
         }
-        let (tip, first) = (self.reader.tip().height, self.reader.next_height());
+        let tip = self.reader.tip().height;
+        let first = self.reader.next_height();
         let task = RoundTask { config: self.config.clone(), links: self.links.clone() };
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> =
             match self.plan.next(tip, first, self.config.count, after_pause) {
@@ -285,10 +286,10 @@ impl RoundTask {
     async fn heads(self) -> Result<Round, Error> {
         let heads = self.links.head.send(FetchHead).timeout(self.config.reply_within).await;
         let heads = heads.map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })??;
-        let candidates = heads.iter().map(|given| header(&given.peer, &given.item)).collect();
+        let candidates = heads.iter().map(|fetched| header(&fetched.peer, &fetched.item)).collect();
         let (judged, seen) = self.offer(candidates).await?;
         let good = heads.iter().zip(&judged).filter(|(_, judged)| !is_wrong(judged));
-        let highest = good.map(|(given, _)| given.item.signed.header.height).max();
+        let highest = good.map(|(fetched, _)| fetched.item.signed.header.height).max();
         // The queried peers may be behind or may report too low a height, so also use the height known from
         // gossip and DA.
         Ok(Round::Heads { highest: highest.unwrap_or_default().max(seen), seen })
@@ -311,15 +312,16 @@ impl RoundTask {
         // Continue even if the data request failed, because empty blocks need only their header.
         let data = data.transpose().map_err(|source| Error::NoReply { callee, source })?;
         let data = data.and_then(Result::ok).unwrap_or_default();
-        let (of_headers, of_data) = (headers.len() as u64, data.len() as u64);
-        let whole = if self.links.data.is_some() { whole(&headers, &data) } else { of_headers };
+        let of_headers = headers.len() as u64;
+        let of_data = data.len() as u64;
+        let whole = if self.links.data.is_some() { count_complete(&headers, &data) } else { of_headers };
         self.hint(&headers, &data);
         let (headers, forged) = self.check(&headers).await?;
         let offered = in_order(headers, &data);
         let heights: Vec<Option<Height>> =
             offered.iter().map(|candidate| height_of(&candidate.piece)).collect();
         let (judged, seen) = self.offer(offered).await?;
-        let whole = whole.min(taken(from, &heights, &judged));
+        let whole = whole.min(count_accepted(from, &heights, &judged));
         let wrong = judged.iter().filter(|judged| is_wrong(judged)).count() as u64;
         Ok(Round::Received { from, headers: of_headers, whole, data: of_data, wrong: wrong + forged, seen })
     }
@@ -327,12 +329,13 @@ impl RoundTask {
     /// Verifies header signatures and reports the senders of invalid headers. Returns the accepted headers
     /// and the number of invalid ones.
     async fn check(&self, headers: &Fetched<P2pSignedHeader>) -> Result<(Vec<Candidate>, u64), Error> {
-        let signed: Vec<_> = headers.iter().map(|given| Arc::new(given.item.signed.clone())).collect();
+        let signed: Vec<_> = headers.iter().map(|fetched| Arc::new(fetched.item.signed.clone())).collect();
         let verdicts = self.links.check.send(CheckHeaders(signed.clone())).timeout(self.config.reply_within);
         let verdicts = verdicts.await.map_err(|source| Error::NoReply { callee: "checker", source })?;
-        let (mut good, mut forged) = (Vec::with_capacity(signed.len()), 0);
-        for ((given, signed), verdict) in headers.iter().zip(signed).zip(verdicts) {
-            let origin = Origin::Peer(given.peer.0.clone());
+        let mut good = Vec::with_capacity(signed.len());
+        let mut forged = 0;
+        for ((fetched, signed), verdict) in headers.iter().zip(signed).zip(verdicts) {
+            let origin = Origin::Peer(fetched.peer.0.clone());
             match verdict {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
@@ -345,7 +348,7 @@ impl RoundTask {
                 }
                 Err(wrong) => {
                     forged += 1;
-                    self.report(&given.peer, wrong.to_string());
+                    self.report(&fetched.peer, wrong.to_string());
                 }
             }
         }
@@ -378,8 +381,8 @@ impl RoundTask {
     /// DA heights need no hint, because the retriever reads them in order anyway.
     fn hint(&self, headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) {
         let Some(link) = &self.links.hint else { return };
-        let hints = headers.iter().map(|given| given.item.da_height_hint);
-        let hints = hints.chain(data.iter().map(|given| given.item.da_height_hint));
+        let hints = headers.iter().map(|fetched| fetched.item.da_height_hint);
+        let hints = hints.chain(data.iter().map(|fetched| fetched.item.da_height_hint));
         if let Some(hint) = hints.filter(|hint| *hint > 0).max() {
             link.do_send(DaHint(DaHeight(hint)));
         }
@@ -392,11 +395,11 @@ const fn is_wrong(judged: &PieceStatus) -> bool {
 
 /// Counts the complete blocks at the start of `headers`. A block is complete if its data was received or if
 /// it is empty.
-fn whole(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
-    let heights = data.iter().filter_map(|given| given.item.data.metadata.as_ref());
+fn count_complete(headers: &Fetched<P2pSignedHeader>, data: &Fetched<P2pData>) -> u64 {
+    let heights = data.iter().filter_map(|fetched| fetched.item.data.metadata.as_ref());
     let heights: BTreeSet<Height> = heights.map(|metadata| metadata.height).collect();
-    let has_data = |given: &&FromPeer<P2pSignedHeader>| {
-        let header = &given.item.signed.header;
+    let has_data = |fetched: &&FromPeer<P2pSignedHeader>| {
+        let header = &fetched.item.signed.header;
         is_empty(&header.data_hash) || heights.contains(&header.height)
     };
     headers.iter().take_while(has_data).count() as u64
@@ -407,7 +410,10 @@ fn height_of(piece: &Piece) -> Option<Height> {
     match piece {
         Piece::Header(signed) | Piece::Checked(signed) => Some(signed.header.height),
         Piece::Data(data) | Piece::Posted { data, .. } => {
-            data.metadata.as_ref().filter(|_| !data.txs.is_empty()).map(|metadata| metadata.height)
+            if data.txs.is_empty() {
+                return None;
+            }
+            data.metadata.as_ref().map(|metadata| metadata.height)
         }
     }
 }
@@ -415,7 +421,7 @@ fn height_of(piece: &Piece) -> Option<Height> {
 /// Counts the blocks from height `from` up to the first block for which the syncer had no room. Returns
 /// `u64::MAX` if the syncer had room for all blocks. The next range request starts at the first block that
 /// did not fit.
-fn taken(from: Height, heights: &[Option<Height>], judged: &[PieceStatus]) -> u64 {
+fn count_accepted(from: Height, heights: &[Option<Height>], judged: &[PieceStatus]) -> u64 {
     let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == PieceStatus::Ignored);
     let first = ignored.filter_map(|(height, _)| *height).min();
     first.map_or(u64::MAX, |first| first.0.saturating_sub(from.0))
@@ -438,9 +444,9 @@ fn in_order(headers: Vec<Candidate>, data: &Fetched<P2pData>) -> Vec<Candidate> 
         all.push(header);
         let is_next =
             |item: &P2pData| item.data.metadata.as_ref().is_some_and(|metadata| metadata.height <= height);
-        while let Some(given) = data.next_if(|given| is_next(&given.item)) {
-            let piece = Piece::Data(Arc::new(given.item.data.clone()));
-            all.push(Candidate { piece, origin: Origin::Peer(given.peer.0.clone()) });
+        while let Some(fetched) = data.next_if(|fetched| is_next(&fetched.item)) {
+            let piece = Piece::Data(Arc::new(fetched.item.data.clone()));
+            all.push(Candidate { piece, origin: Origin::Peer(fetched.peer.0.clone()) });
         }
     }
     all
@@ -494,8 +500,8 @@ mod tests {
             FromPeer { peer: "a".into(), item: Arc::new(P2pData { data, da_height_hint: 0 }) }
         };
         let headers = vec![header(1, b"x"), header(2, b""), header(3, b"x"), header(4, b"x"), header(5, b"")];
-        assert_eq!(whole(&headers, &vec![data(1), data(3)]), 3);
-        assert_eq!(whole(&headers, &vec![data(3)]), 0);
+        assert_eq!(count_complete(&headers, &vec![data(1), data(3)]), 3);
+        assert_eq!(count_complete(&headers, &vec![data(3)]), 0);
         let mut plan = Plan { highest: Height(900), ..Plan::default() };
         assert_eq!(plan.next(Height(0), FIRST, 512, false), Next::Range(Height(1), 512));
         plan.on_range_reply(Height(1), 512, 3);
@@ -505,11 +511,12 @@ mod tests {
     #[test]
     fn blocks_the_syncer_had_no_room_for_are_requested_first() {
         let heights = [Some(Height(7)), Some(Height(7)), None, Some(Height(8)), Some(Height(9))];
-        let (new, ignored) = (PieceStatus::New, PieceStatus::Ignored);
+        let new = PieceStatus::New;
+        let ignored = PieceStatus::Ignored;
         let judged =
             |last: [&PieceStatus; 3]| [&[new.clone(), new.clone()][..], &last.map(Clone::clone)].concat();
-        assert_eq!(taken(Height(7), &heights, &judged([&ignored, &new, &new])), u64::MAX);
-        assert_eq!(taken(Height(7), &heights, &judged([&new, &ignored, &ignored])), 1);
+        assert_eq!(count_accepted(Height(7), &heights, &judged([&ignored, &new, &new])), u64::MAX);
+        assert_eq!(count_accepted(Height(7), &heights, &judged([&new, &ignored, &ignored])), 1);
     }
 
     #[test]

@@ -165,12 +165,15 @@ enum Done {
 
 /// A problem that lasts until the same work succeeds.
 #[derive(Debug, Default)]
-struct Trouble(Option<String>, LogThrottle);
+struct LastError {
+    message: Option<String>,
+    throttle: LogThrottle,
+}
 
-impl Trouble {
+impl LastError {
     fn set(&mut self, error: Option<&Error>) {
-        match (std::mem::replace(&mut self.0, error.map(Error::to_string)), &self.0) {
-            (_, Some(error)) if self.1.should_log("failed") => {
+        match (std::mem::replace(&mut self.message, error.map(Error::to_string)), &self.message) {
+            (_, Some(error)) if self.throttle.should_log("failed") => {
                 warn!(%error, "cannot use the archive: retrying")
             }
             (Some(_), None) => info!("the archive works again"),
@@ -201,9 +204,9 @@ pub struct Archiver {
     stuck_at: Option<Height>,
     stuck_rounds: u32,
     chore: Chore,
-    round_trouble: Trouble,
-    chore_trouble: Trouble,
-    reading_trouble: Trouble,
+    round_error: LastError,
+    chore_error: LastError,
+    reading_error: LastError,
     room_throttle: LogThrottle,
 }
 
@@ -233,9 +236,9 @@ impl Archiver {
             stuck_at: None,
             stuck_rounds: 0,
             chore: Chore::Idle,
-            round_trouble: Trouble::default(),
-            chore_trouble: Trouble::default(),
-            reading_trouble: Trouble::default(),
+            round_error: LastError::default(),
+            chore_error: LastError::default(),
+            reading_error: LastError::default(),
             room_throttle: LogThrottle::default(),
         }
     }
@@ -248,9 +251,14 @@ impl Archiver {
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
-        let (task, links, upload) = (self.task.clone(), self.links.clone(), self.upload.take());
-        let (done, began, stuck_rounds) = (self.done.clone(), Instant::now(), self.stuck_rounds);
-        let (results, owed_from) = (done.len(), self.head.as_ref().map(Head::owed_from));
+        let task = self.task.clone();
+        let links = self.links.clone();
+        let upload = self.upload.take();
+        let done = self.done.clone();
+        let began = Instant::now();
+        let stuck_rounds = self.stuck_rounds;
+        let results = done.len();
+        let owed_from = self.head.as_ref().map(Head::owed_from);
         let round = async move {
             let role = links.raft.send(GetRaftView).timeout(REPLY_WITHIN).await?.role;
             let view = links.supervisor.send(GetSupervisorView).timeout(REPLY_WITHIN).await?;
@@ -275,14 +283,15 @@ impl Archiver {
     }
 
     fn end_round(&mut self, round: Result<Round, Error>, began: Instant, ctx: &mut Context<Self>) {
-        self.round_trouble.set(round.as_ref().err());
+        self.round_error.set(round.as_ref().err());
         let mut pause = self.task.setup.interval.saturating_sub(began.elapsed());
         let mut next = None;
         match round {
             Ok(Round::Watched(head)) => {
                 let head = *head;
                 next = Some(head.as_ref().map_or(Height(0), |head| head.last).next());
-                (self.head, self.chore_trouble.0) = (head, None);
+                self.head = head;
+                self.chore_error.message = None;
             }
             Ok(Round::Uploaded(upload)) => {
                 self.head = Some(upload.head.clone()).filter(|head| head.last > Height(0));
@@ -296,7 +305,7 @@ impl Archiver {
             Err(Error::Lacks(height)) => next = Some(height),
             Err(_) => {}
         }
-        if self.round_trouble.0.is_none() {
+        if self.round_error.message.is_none() {
             self.begin_reading(ctx);
         } else if let Some(reading) = self.reading.take() {
             // The request for a large object would outlast the outage by minutes.
@@ -310,8 +319,13 @@ impl Archiver {
 
     fn begin_reading(&mut self, ctx: &mut Context<Self>) {
         let is_busy = self.reading.is_some() || self.done.iter().any(|done| matches!(done, Done::Check(_)));
-        let Some(head) = self.head.clone().filter(|_| !is_busy) else { return };
-        let (task, mut release, now) = (self.task.clone(), self.release, self.world.now());
+        if is_busy {
+            return;
+        }
+        let Some(head) = self.head.clone() else { return };
+        let task = self.task.clone();
+        let mut release = self.release;
+        let now = self.world.now();
         let checks = self.upload.is_some();
         let spots = checks && self.spot_checked.elapsed() >= task.setup.interval * SPOT_CHECK_ROUNDS;
         let reading = async move {
@@ -320,8 +334,9 @@ impl Archiver {
         };
         self.reading =
             Some(ctx.spawn(reading.into_actor(self).map(move |(release, released, step), this, _| {
-                this.reading_trouble.set(released.as_ref().err().or(step.as_ref().err()));
-                (this.release, this.reading) = (release, None);
+                this.reading_error.set(released.as_ref().err().or(step.as_ref().err()));
+                this.release = release;
+                this.reading = None;
                 if spots && step.is_ok() {
                     this.spot_checked = Instant::now();
                 }
@@ -335,8 +350,9 @@ impl Archiver {
         }
         let Some(head) = self.head.clone() else { return };
         let newest = head.snapshots.last().map(|listed| listed.height);
-        let (task, has_failed, sweeps) =
-            (self.task.clone(), self.chore_trouble.0.is_some(), self.swept != newest);
+        let task = self.task.clone();
+        let has_failed = self.chore_error.message.is_some();
+        let sweeps = self.swept != newest;
         self.chore = Chore::Running;
         let chore = async move {
             // A removal that fails must not keep new snapshots out.
@@ -346,7 +362,7 @@ impl Archiver {
             }
         };
         ctx.spawn(chore.into_actor(self).map(move |done: Result<_, Error>, this, ctx| {
-            this.chore_trouble.set(done.as_ref().err());
+            this.chore_error.set(done.as_ref().err());
             this.chore = if done.is_ok() { Chore::Idle } else { Chore::BackingOff };
             match done {
                 Ok(Some(done)) => this.done.push(done),

@@ -105,8 +105,8 @@ pub struct History {
     /// Number of consecutive failed rounds.
     failures: u32,
     /// The reason why the backfill is stuck.
-    trouble: Option<String>,
-    disk_trouble: Option<String>,
+    fetch_error: Option<String>,
+    disk_error: Option<String>,
     /// The time of the last progress log. `None` while the history is complete.
     logged_at: Option<Instant>,
     invalid_throttle: LogThrottle,
@@ -128,8 +128,8 @@ impl History {
             local: None,
             attempt: 0,
             failures: 0,
-            trouble: None,
-            disk_trouble: None,
+            fetch_error: None,
+            disk_error: None,
             logged_at: None,
             invalid_throttle: LogThrottle::default(),
             reads: Arc::new(Semaphore::new(MAX_READS)),
@@ -144,18 +144,22 @@ impl History {
     }
 
     fn open(&mut self, engine: Arc<dyn EngineHistory>, ctx: &mut Context<Self>) {
-        let (config, reader, filler) = (self.config.clone(), self.reader.clone(), self.filler.clone());
+        let config = self.config.clone();
+        let reader = self.reader.clone();
+        let filler = self.filler.clone();
         self.local = Some(Local { config, engine, reader, filler });
         self.begin_round(ctx);
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
         let (Some(local), Some(engine)) = (self.local.clone(), &self.links.engine) else { return };
-        if self.disk_trouble.is_some() {
+        if self.disk_error.is_some() {
             ctx.run_later(IDLE_INTERVAL, Self::begin_round);
             return;
         }
-        let (fetch, store, attempt) = (self.links.fetch.clone(), engine.store.clone(), self.attempt);
+        let fetch = self.links.fetch.clone();
+        let store = engine.store.clone();
+        let attempt = self.attempt;
         let headers = self.headers.clone();
         let round = async move {
             let outcome = round::run(local.clone(), fetch, headers, store, attempt).await;
@@ -180,13 +184,14 @@ impl History {
                 // Rest for as long as the work took, so that the backfill uses at most half of a core.
                 worked.max(MIN_PAUSE)
             }
-            Err(error) => return self.end_in_failure(&error),
+            Err(error) => return self.on_round_failure(&error),
         };
-        (self.failures, self.trouble) = (0, None);
+        self.failures = 0;
+        self.fetch_error = None;
         Some(pause)
     }
 
-    fn end_in_failure(&mut self, error: &Error) -> Option<Duration> {
+    fn on_round_failure(&mut self, error: &Error) -> Option<Duration> {
         self.metrics.failures.get_or_create(&error.cause()).inc();
         self.attempt = self.attempt.wrapping_add(1);
         self.failures = self.failures.saturating_add(1);
@@ -202,7 +207,8 @@ impl History {
                     warn!(%from, reason, "a node sent invalid history: trying another one");
                 }
                 if let (HistorySource::Peer(peer), Some(report)) = (from, &self.links.report) {
-                    let (peer, reason) = (peer.clone(), reason.clone());
+                    let peer = peer.clone();
+                    let reason = reason.clone();
                     report.do_send(ReportPeer { peer, offence: Offence::Lie, reason });
                 }
             }
@@ -213,19 +219,21 @@ impl History {
         if self.failures == FAILURES_UNTIL_STUCK {
             warn!(%error, "cannot fetch history: retrying; connect a node that has it, or set node.keep_blocks");
         }
-        self.trouble = (self.failures >= FAILURES_UNTIL_STUCK).then(|| error.to_string());
+        self.fetch_error = (self.failures >= FAILURES_UNTIL_STUCK).then(|| error.to_string());
         Some((MIN_PAUSE * 2_u32.pow(self.failures.min(16))).min(MAX_BACKOFF))
     }
 
     fn show_progress(&mut self, view: &HistoryView) {
-        let (first, left, now) = (view.first.0, view.left(), Instant::now());
+        let first = view.first.0;
+        let left = view.left();
+        let now = Instant::now();
         self.metrics.first.set(i64::try_from(first).unwrap_or(i64::MAX));
         self.metrics.left.set(i64::try_from(left).unwrap_or(i64::MAX));
         if left == 0 {
             if self.logged_at.take().is_some() {
                 info!(first, "fetched all history: old receipts and logs are available");
             }
-        } else if self.trouble.is_none() && self.logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
+        } else if self.fetch_error.is_none() && self.logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
             self.logged_at = Some(now);
             info!(first, left, "fetching history: older receipts and logs are not available yet");
         }
@@ -250,11 +258,12 @@ impl Handler<GetHistoryView> for History {
     type Result = ResponseFuture<Option<HistoryView>>;
 
     fn handle(&mut self, _: GetHistoryView, _: &mut Context<Self>) -> Self::Result {
-        let (local, trouble) = (self.local.clone(), self.disk_trouble.clone().or(self.trouble.clone()));
+        let local = self.local.clone();
+        let error = self.disk_error.clone().or(self.fetch_error.clone());
         // Read the watermarks anew. A cached view could claim history that a snapshot has just replaced.
         Box::pin(async move {
             let view = local?.view().await?;
-            Some(HistoryView { trouble: trouble.filter(|_| view.left() > 0), ..view })
+            Some(HistoryView { trouble: if view.left() > 0 { error } else { None }, ..view })
         })
     }
 }
@@ -286,6 +295,6 @@ impl Handler<DiskHealthChanged> for History {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
-        self.disk_trouble = message.trouble;
+        self.disk_error = message.trouble;
     }
 }

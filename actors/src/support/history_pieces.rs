@@ -82,7 +82,9 @@ pub(crate) async fn fetch<F: Future<Output = Option<Vec<HistoryItem>>>>(
     let Requested::Piece { index: last } = Requested::of(wanted) else {
         return ask(wanted).await.filter(|items| !items.is_empty());
     };
-    let (mut bytes, mut first_version, mut next) = (Vec::new(), None, 0);
+    let mut bytes = Vec::new();
+    let mut first_version = None;
+    let mut next = 0;
     let mut deadline = Instant::now() + PIECE_TIME;
     while next <= last && Instant::now() < deadline {
         match ask(piece_request(wanted, next)).await?.pop() {
@@ -95,7 +97,8 @@ pub(crate) async fn fetch<F: Future<Output = Option<Vec<HistoryItem>>>>(
                 if piece.len() < PIECE_BYTES {
                     return Some(vec![decode(bytes.into())?]);
                 }
-                (next, deadline) = (next + 1, deadline + PIECE_TIME);
+                next += 1;
+                deadline += PIECE_TIME;
             }
             None if next == 0 => return None,
             // The node has the item, so it is busy.
@@ -156,7 +159,8 @@ mod tests {
         // The length in the middle fills a piece exactly.
         for length in PIECE_BYTES - 7..=PIECE_BYTES - 5 {
             let pieces = Pieces::of(&item(7, length));
-            let (items, _) = fetched(|number, index| pieces.get(index).filter(|_| number != 1)).await;
+            let (items, _) =
+                fetched(|number, index| if number == 1 { None } else { pieces.get(index) }).await;
             assert!(items == Some(vec![item(7, length)]), "{length}");
         }
     }

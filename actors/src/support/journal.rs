@@ -91,7 +91,6 @@ impl Journal {
         });
         let recent = Recent::load(path, &reader, now())?;
         let file = RecordFile::open(path, rotation)?;
-        let (names, members) = (BTreeMap::new(), None);
         Ok(Self {
             file,
             reader,
@@ -100,8 +99,8 @@ impl Journal {
             recorded,
             term: None,
             empty_blocks_per_line: 1,
-            names,
-            members,
+            names: BTreeMap::new(),
+            members: None,
             recent,
             failing: false,
         })
@@ -122,7 +121,8 @@ impl Journal {
     /// Appends events to the file and returns whether the write succeeded.
     fn record(&mut self, events: Vec<Event>) -> bool {
         let mut bytes = vec![];
-        let (time, count) = ((self.now)(), events.len() as u64);
+        let time = (self.now)();
+        let count = events.len() as u64;
         for event in events {
             let line = Line { time, event };
             self.recent.add(&line);
@@ -178,7 +178,8 @@ impl Journal {
     }
 
     fn blocks(&mut self, blocks: Vec<(LogIndex, Tip)>) {
-        let (mut events, before) = (vec![], self.recorded);
+        let mut events = vec![];
+        let before = self.recorded;
         for (index, tip) in blocks {
             // A block that was proposed twice has two log entries, but gets only one line.
             if tip.height <= self.recorded {
@@ -190,7 +191,8 @@ impl Journal {
             if self.term.replace(tip.term) == Some(tip.term) && self.omits(tip.height) {
                 continue;
             }
-            let (term, index) = (Some(tip.term), Some(index));
+            let term = Some(tip.term);
+            let index = Some(index);
             events.push(Event::Block { height: tip.height, hash: tip.hash, term, index });
         }
         if !events.is_empty() && !self.record(events) {
@@ -283,7 +285,8 @@ impl Handler<MembersChanged> for Journal {
         let names = |members: &[(MemberId, baton_messages::types::Member)]| {
             members.iter().map(|(_, member)| member.name.clone()).collect()
         };
-        let (voters, learners) = (names(&message.voters), names(&message.learners));
+        let voters = names(&message.voters);
+        let learners = names(&message.learners);
         let event = Event::Members { version: message.version, joint: message.joint, voters, learners };
         self.members = Some(message);
         self.record(vec![event]);
@@ -398,9 +401,11 @@ mod tests {
     #[test]
     fn most_empty_blocks_are_omitted_also_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, chain) = (directory.path().join("events.jsonl"), TestChain::new(Completion::Inline));
+        let path = directory.path().join("events.jsonl");
+        let chain = TestChain::new(Completion::Inline);
         let open = || {
-            let (reader, now) = (chain.store.reader(), Arc::new(|| Timestamp(0)));
+            let reader = chain.store.reader();
+            let now = Arc::new(|| Timestamp(0));
             let journal = Journal::open(&path, Rotation::NEVER, reader, now, Metrics::default());
             journal.unwrap().with_empty_blocks_per_line(10)
         };
@@ -452,7 +457,8 @@ mod tests {
         let mut ctx = Context::new();
         journal.handle(Applied { tip: Tip::default() }, &mut ctx);
         assert_eq!(events(&path), [], "there is no block yet");
-        let (height, reason) = (Height(7), "two headers".to_owned());
+        let height = Height(7);
+        let reason = "two headers".to_owned();
         journal.handle(ForkFound { height, reason: reason.clone() }, &mut ctx);
         assert_eq!(events(&path), [Event::Fork { height, reason }]);
     }

@@ -47,7 +47,8 @@ fn is_same(one: &str, other: &str) -> bool {
         (word.starts_with(|first: char| first.is_ascii_digit()) && !word.trim_end_matches(':').contains(':'))
             || (is_sentence && is_hash(word))
     };
-    let (mut one, mut other) = (one.split(' '), other.split(' '));
+    let mut one = one.split(' ');
+    let mut other = other.split(' ');
     loop {
         match (one.next(), other.next()) {
             (None, None) => return true,

@@ -7,10 +7,10 @@ use actix::{MailboxError, Recipient};
 use baton_messages::engine::{GetLastWork, Work};
 use tokio::time::{sleep, timeout};
 
-/// Interval at which the monitor observes the engine.
+/// Interval at which the slow block monitor observes the engine.
 pub(crate) const OBSERVATION_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A link to the monitor. The default has none, and gives plain timeouts.
+/// A link to the slow block monitor. The default has none, and gives plain timeouts.
 #[derive(Clone, Debug, Default)]
 pub struct Patience(Option<Recipient<GetLastWork>>);
 
@@ -39,7 +39,8 @@ impl Patience {
         request: impl Future<Output = Result<T, MailboxError>>,
         limit: Duration,
     ) -> Result<T, MailboxError> {
-        let (mut request, mut left) = (pin!(request), limit);
+        let mut request = pin!(request);
+        let mut left = limit;
         loop {
             match timeout(left, &mut request).await {
                 Ok(reply) => return reply,

@@ -125,7 +125,8 @@ impl RecordFile {
             fs::rename(&self.path, numbered(&self.path, 1))?;
         }
         fs::rename(&next, &self.path)?;
-        (self.file, self.torn) = (file, torn);
+        self.file = file;
+        self.torn = torn;
         Ok(())
     }
 }

@@ -115,7 +115,8 @@ pub fn next_by(
             return Err(NotNext::Parent { found, expected: String::new() });
         }
         if header.app_hash != root.0 {
-            let (found, expected) = (hex::encode(&header.app_hash), root.to_string());
+            let found = hex::encode(&header.app_hash);
+            let expected = root.to_string();
             return Err(NotNext::StateRoot { found, expected });
         }
     }

@@ -48,8 +48,8 @@ mod tests {
     fn rules_have_a_majority_despite_other_differences() {
         // Capital letters have the fork, and the rules of `x` are not known yet.
         let hash = |letter: u8| (letter != b'?').then(|| Hash::of(&[letter]));
-        let (old, new) =
-            (Rules::default(), Rules { forks: [("f".into(), Some(1))].into(), ..Rules::default() });
+        let old = Rules::default();
+        let new = Rules { forks: [("f".into(), Some(1))].into(), ..Rules::default() };
         let rules = |of: Hash| match b"ABab".iter().find(|letter| hash(**letter) == Some(of))? {
             b'A' | b'B' => Some(&new),
             _ => Some(&old),

@@ -46,7 +46,8 @@ impl<C> Waiter<C> {
         if let Step::Apply(index) = self.step
             && index <= progress.applied
         {
-            (self.step, self.was_alone) = (Step::Execute { index, tip: progress.tip }, progress.is_alone);
+            self.step = Step::Execute { index, tip: progress.tip };
+            self.was_alone = progress.is_alone;
         }
         matches!(self.step, Step::Execute { .. }) && self.obstacle(progress).is_none()
     }
@@ -177,7 +178,8 @@ mod tests {
 
     #[test]
     fn a_read_that_times_out_reports_what_it_lacks() {
-        let (start, timeout) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let timeout = Duration::from_secs(1);
         let reads = [('a', Stage::Executed, 0), ('b', Stage::Executed, 1), ('c', Stage::Executed, 2)];
         let mut waiters = waiting(&reads, start);
         waiters.push(Stage::Executed, 2, start + timeout / 2, 'd');

@@ -30,7 +30,7 @@ impl Handler<ExecuteBlock> for Engine {
 
     fn handle(&mut self, message: ExecuteBlock, ctx: &mut Self::Context) -> Self::Result {
         let height = message.block.height();
-        let wait = self.links.hints.as_ref().and_then(|_| self.hints.wait(height, Instant::now()));
+        let wait = if self.links.hints.is_some() { self.hints.wait(height, Instant::now()) } else { None };
         let Some((longest, hinted)) = wait else { return self.execute(message, ctx) };
         // Wait outside the call queue, so that other requests are served in the meantime.
         let (sender, receiver) = oneshot::channel();
@@ -91,7 +91,8 @@ impl Engine {
             if let (Ok(_), Some(end)) = (answer, ended.end.get()) {
                 this.metrics.count(end);
             }
-            let (took, height) = (ended.began.get().elapsed(), block.height());
+            let took = ended.began.get().elapsed();
+            let height = block.height();
             let error = answer.as_ref().err().map(tracing::field::display);
             step!("block.execute", [Trace::Block(height)], took, error);
             step!("tx.execute", block.txs().iter().map(|tx| Trace::Tx(tx.hash())), took, error);
@@ -114,6 +115,6 @@ impl Handler<LeadershipChanged> for Engine {
     type Result = ();
 
     fn handle(&mut self, message: LeadershipChanged, _: &mut Self::Context) {
-        self.hints.led_by(message.leader, message.role == Role::Leader);
+        self.hints.set_leader(message.leader, message.role == Role::Leader);
     }
 }

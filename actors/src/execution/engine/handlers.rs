@@ -92,10 +92,12 @@ impl Engine {
 /// Returns the share of a build that the followers repeat. The rest, such as the work on a flood of invalid
 /// candidates, would burden any leader, and must not make this one look slow.
 fn repeated_share(built: &Built) -> f64 {
-    let tried =
-        built.statuses.iter().filter(|it| !matches!(it, FilterStatus::Postpone | FilterStatus::Later));
+    let tried = built
+        .statuses
+        .iter()
+        .filter(|status| !matches!(status, FilterStatus::Postpone | FilterStatus::Later));
     let included =
-        tried.clone().filter(|it| !matches!(it, FilterStatus::Remove | FilterStatus::Hold)).count();
+        tried.clone().filter(|status| !matches!(status, FilterStatus::Remove | FilterStatus::Hold)).count();
     if built.is_executed { included as f64 / tried.count().max(1) as f64 } else { 0.0 }
 }
 

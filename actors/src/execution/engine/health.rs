@@ -23,7 +23,7 @@ pub(super) struct Health {
 
 impl Health {
     /// Records that a call has exceeded its timeout.
-    pub(super) fn hangs(&mut self, call: &str, limit: Duration) {
+    pub(super) fn record_timeout(&mut self, call: &str, limit: Duration) {
         self.hung = Some(format!("{HUNG_CALL_PREFIX} {call} for {limit:?}"));
     }
 
@@ -33,7 +33,7 @@ impl Health {
     }
 
     /// Records that a call returned, with its error if it failed.
-    pub(super) fn answered(&mut self, error: Option<&EngineError>) {
+    pub(super) fn record_reply(&mut self, error: Option<&EngineError>) {
         self.hung = None;
         self.unavailable = None;
         match error {
@@ -62,13 +62,13 @@ impl Health {
     /// Returns the most severe problem if it differs from the last report. `Some(None)` means that the engine
     /// has recovered.
     pub(super) fn changed(&mut self) -> Option<Option<String>> {
-        let trouble = [&self.corrupt, &self.poison, &self.hung, &self.unavailable];
-        let trouble = trouble.into_iter().flatten().next().cloned();
-        if trouble == self.reported {
+        let reason = [&self.corrupt, &self.poison, &self.hung, &self.unavailable];
+        let reason = reason.into_iter().flatten().next().cloned();
+        if reason == self.reported {
             return None;
         }
-        self.reported.clone_from(&trouble);
-        Some(trouble)
+        self.reported.clone_from(&reason);
+        Some(reason)
     }
 }
 
@@ -83,11 +83,11 @@ mod tests {
         let mut health = Health::default();
         assert_eq!(health.changed(), None);
         let away = EngineError::Unavailable("refused".into());
-        health.answered(Some(&away));
+        health.record_reply(Some(&away));
         assert_eq!(health.changed(), Some(Some(away.to_string())));
-        health.answered(Some(&away));
+        health.record_reply(Some(&away));
         assert_eq!(health.changed(), None);
-        health.answered(None);
+        health.record_reply(None);
         assert_eq!(health.changed(), Some(None));
     }
 
@@ -95,9 +95,9 @@ mod tests {
     fn a_poison_error_is_cleared_by_a_successful_execution() {
         let mut health = Health::default();
         let poison = EngineError::Poison { height: Height(3), index: Some(1), reason: "fails".into() };
-        health.answered(Some(&poison));
+        health.record_reply(Some(&poison));
         assert_eq!(health.changed(), Some(Some(poison.to_string())));
-        health.answered(None);
+        health.record_reply(None);
         assert_eq!(health.changed(), None, "other answers do not change the block");
         health.executed();
         assert_eq!(health.changed(), Some(None));
@@ -107,9 +107,9 @@ mod tests {
     fn a_corruption_error_is_never_cleared() {
         let mut health = Health::default();
         let damage = EngineError::Corrupt("a node is missing".into());
-        health.answered(Some(&damage));
+        health.record_reply(Some(&damage));
         assert_eq!(health.changed(), Some(Some(damage.to_string())));
-        health.answered(None);
+        health.record_reply(None);
         health.executed();
         health.rolled_back();
         assert_eq!(health.changed(), None);
@@ -118,9 +118,9 @@ mod tests {
     #[test]
     fn an_error_reply_clears_the_hung_state() {
         let mut health = Health::default();
-        health.hangs("position", Duration::from_secs(1));
+        health.record_timeout("position", Duration::from_secs(1));
         assert!(health.changed().flatten().is_some());
-        health.answered(Some(&EngineError::NotNext { asked: Height(3), at: Height(1) }));
+        health.record_reply(Some(&EngineError::NotNext { asked: Height(3), at: Height(1) }));
         assert_eq!(health.changed(), Some(None));
     }
 }

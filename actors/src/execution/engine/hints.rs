@@ -46,11 +46,13 @@ pub(super) struct Hints {
 
 impl Hints {
     /// Records the current leader. `leads` is true if this node is the leader.
-    pub(super) fn led_by(&mut self, leader: Option<MemberId>, leads: bool) {
+    pub(super) fn set_leader(&mut self, leader: Option<MemberId>, leads: bool) {
         if leader == self.leader && leads == self.leads {
             return;
         }
-        (self.leader, self.leads, self.expected) = (leader, leads, false);
+        self.leader = leader;
+        self.leads = leads;
+        self.expected = false;
         // Dropping the senders ends every wait.
         self.waiting.clear();
     }
@@ -127,8 +129,9 @@ mod tests {
 
     #[test]
     fn a_block_waits_for_its_hint_only_if_the_leader_sends_hints() {
-        let (mut hints, start) = (Hints::default(), Instant::now());
-        hints.led_by(LEADER, false);
+        let mut hints = Hints::default();
+        let start = Instant::now();
+        hints.set_leader(LEADER, false);
         assert_eq!(waits(&mut hints, 1, start), None, "it may be of a version without hints");
         hints.shared(hint(1), at(start, 20));
         assert_eq!(waits(&mut hints, 2, start), Some(2_000));
@@ -142,8 +145,9 @@ mod tests {
 
     #[test]
     fn the_hint_timeout_grows_with_the_leaders_delay_up_to_a_limit() {
-        let (mut hints, start) = (Hints::default(), Instant::now());
-        hints.led_by(LEADER, false);
+        let mut hints = Hints::default();
+        let start = Instant::now();
+        hints.set_leader(LEADER, false);
         assert_eq!(waits(&mut hints, 1, start), None);
         hints.shared(hint(1), at(start, 1_500));
         assert_eq!(waits(&mut hints, 2, start), Some(3_000));
@@ -155,24 +159,26 @@ mod tests {
 
     #[test]
     fn a_leader_change_ends_every_wait() {
-        let (mut hints, start) = (Hints::default(), Instant::now());
-        hints.led_by(LEADER, false);
+        let mut hints = Hints::default();
+        let start = Instant::now();
+        hints.set_leader(LEADER, false);
         hints.shared(hint(1), start);
         let (_, mut ended) = hints.wait(Height(2), start).expect("hints are expected");
-        hints.led_by(LEADER, false);
+        hints.set_leader(LEADER, false);
         assert_eq!(ended.try_recv(), Err(oneshot::error::TryRecvError::Empty));
-        hints.led_by(None, false);
+        hints.set_leader(None, false);
         assert_eq!(ended.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert_eq!(waits(&mut hints, 2, start), None);
-        hints.led_by(Some(MemberId(2)), true);
+        hints.set_leader(Some(MemberId(2)), true);
         hints.shared(hint(2), start);
         assert_eq!(waits(&mut hints, 3, start), None, "this node leads");
     }
 
     #[test]
     fn hints_and_waiting_blocks_are_limited() {
-        let (mut hints, start) = (Hints::default(), Instant::now());
-        hints.led_by(LEADER, false);
+        let mut hints = Hints::default();
+        let start = Instant::now();
+        hints.set_leader(LEADER, false);
         (1..=1_000).for_each(|height| hints.shared(hint(height), start));
         assert_eq!(
             (hints.known.len(), hints.known.first_key_value().map(|(height, _)| height.0)),

@@ -170,7 +170,9 @@ impl Fixture {
 
     /// Starts the actor with hints enabled or disabled.
     fn sharing(hints: bool) -> Self {
-        let (script, recorder, metrics) = (Script::default(), Recorder::default(), Metrics::default());
+        let script = Script::default();
+        let recorder = Recorder::default();
+        let metrics = Metrics::default();
         let recorder_addr = recorder.clone().start();
         let links = Links {
             executed: vec![recorder_addr.clone().recipient()],
@@ -224,7 +226,9 @@ async fn local(test: impl Future<Output = ()>) {
 async fn calls_run_one_at_a_time_in_the_order_of_asking() {
     local(async {
         let fixture = Fixture::new();
-        let (first, second, third) = (block(1, "a"), block(2, "b"), fixture.position());
+        let first = block(1, "a");
+        let second = block(2, "b");
+        let third = fixture.position();
         let (one, two, position) = tokio::join!(fixture.execute(&first), fixture.execute(&second), third);
         assert_eq!((one.unwrap().height, two.unwrap().height), (Height(1), Height(2)));
         assert_eq!(position.unwrap().height, Height(2));
@@ -243,7 +247,7 @@ async fn two_requests_for_one_block_share_a_single_execution() {
         assert_eq!(one, two);
         assert_eq!(one.unwrap().results[..], [TxResult::Applied(Bytes::from_static(b"a"))]);
         assert_eq!(fixture.calls(), ["execute_block"]);
-        assert_eq!(fixture.notified_heights(), [Height(1)], "told once");
+        assert_eq!(fixture.notified_heights(), [Height(1)], "notified once");
         let other = block(1, "b");
         let refused =
             EngineError::OtherBlock { height: Height(1), executed: first.hash(), asked: other.hash() };
@@ -282,11 +286,11 @@ async fn a_hung_call_is_reported_and_requests_are_refused_until_it_ends() {
         let (executed, waiting) = tokio::join!(fixture.execute(&first), fixture.position());
         assert!(unavailable(&executed) && unavailable(&waiting), "{executed:?} {waiting:?}");
         let health = fixture.health();
-        let [Some(trouble)] = &health[..] else { panic!("{health:?}") };
-        assert!(trouble.starts_with(&format!("{HANGS} execute_block ")), "{trouble}");
+        let [Some(reason)] = &health[..] else { panic!("{health:?}") };
+        assert!(reason.starts_with(&format!("{HANGS} execute_block ")), "{reason}");
         assert_eq!(fixture.metrics.healthy.get(), 0);
 
-        assert_eq!(fixture.position().await, Err(EngineError::Unavailable(trouble.clone())), "at once");
+        assert_eq!(fixture.position().await, Err(EngineError::Unavailable(reason.clone())), "at once");
         assert_eq!(fixture.calls(), ["execute_block"], "nothing was queued");
 
         fixture.script.0.hang.set(false);
@@ -478,7 +482,8 @@ async fn a_leader_shares_the_blocks_that_its_engine_builds() {
     local(async {
         let fixture = Fixture::sharing(true);
         fixture.engine.send(led(Role::Leader, Some(1))).await.unwrap();
-        let (first, empty) = (block(1, "a"), Block::shared(block(2, "").header().clone(), Data::default()));
+        let first = block(1, "a");
+        let empty = Block::shared(block(2, "").header().clone(), Data::default());
         fixture.execute(&first).await.unwrap();
         // The repeated request is served from the cache.
         fixture.execute(&first).await.unwrap();

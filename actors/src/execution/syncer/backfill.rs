@@ -173,15 +173,15 @@ fn linked(
     blocks: &[FetchedBlock],
     wanted: (Height, Hash),
     down_to: Height,
-    above: Option<Arc<Block>>,
+    mut above: Option<Arc<Block>>,
 ) -> usize {
-    let (mut wanted, mut above) = (Some(wanted), above);
+    let mut wanted = Some(wanted);
     let fits = |fetched: &&FetchedBlock| {
         let block = &fetched.block;
         let Some((height, hash)) = wanted else { return false };
         let fits = block.height() == height && block.hash() == hash && height >= down_to;
         let parent = <[u8; 32]>::try_from(&block.header().last_header_hash[..]).ok();
-        wanted = parent.filter(|_| height > down_to).map(|parent| (height.previous(), Hash(parent)));
+        wanted = if height > down_to { parent.map(|parent| (height.previous(), Hash(parent))) } else { None };
         let agrees = above.as_ref().is_none_or(|above| verdict::agrees_with_above(block, above));
         above = Some(block.clone());
         fits && agrees && verdict::agrees_with_itself(block)
@@ -194,73 +194,75 @@ const FAILURES_UNTIL_WARNING: u32 = 5;
 
 impl Syncer {
     /// Fetches the next missing bodies, unless a request is already in flight.
-    pub(super) fn begin_fill(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn begin_backfill(&mut self, ctx: &mut Context<Self>) {
         let Some(source) = self.links.source.clone() else { return };
-        if self.fill.busy {
+        if self.backfill.busy {
             return;
         }
         let gaps = self.reader.gaps();
-        let Some((down_to, _)) = gaps.last().copied() else { return self.end_of_gaps() };
+        let Some((down_to, _)) = gaps.last().copied() else { return self.finish_backfill() };
         let now = Instant::now();
         let left = self.reader.bodies_missing();
         self.metrics.backfill.left.set(i64::try_from(left).unwrap_or(i64::MAX));
-        if self.fill.progress.is_none() {
+        if self.backfill.progress.is_none() {
             info!(left, "fetching old blocks from other members");
-            self.fill.progress = Some(Progress { since: now, left, logged: now });
+            self.backfill.progress = Some(Progress { since: now, left, logged: now });
         }
-        self.fill.busy = true;
-        let (reader, config) = (self.reader.clone(), self.config.backfill.clone());
-        let filled = fill(source, reader, config, down_to, self.fill.failures);
-        ctx.spawn(filled.into_actor(self).map(|filled, this, ctx| this.end_fill(filled, ctx)));
+        self.backfill.busy = true;
+        let reader = self.reader.clone();
+        let config = self.config.backfill.clone();
+        let filled = fill(source, reader, config, down_to, self.backfill.failures);
+        ctx.spawn(filled.into_actor(self).map(|filled, this, ctx| this.end_backfill(filled, ctx)));
     }
 
-    fn end_fill(&mut self, filled: Result<usize, Error>, ctx: &mut Context<Self>) {
-        self.fill.busy = false;
+    fn end_backfill(&mut self, filled: Result<usize, Error>, ctx: &mut Context<Self>) {
+        self.backfill.busy = false;
         match filled {
             Ok(count) => {
-                self.fill.failures = 0;
+                self.backfill.failures = 0;
                 self.metrics.backfill.blocks.inc_by(count as u64);
-                self.log_fill();
-                self.begin_fill(ctx);
+                self.log_backfill_progress();
+                self.begin_backfill(ctx);
             }
             Err(error) => {
-                self.fill.failures += 1;
+                self.backfill.failures += 1;
                 self.metrics.backfill.failures.get_or_create(&Cause { cause: error.cause() }).inc();
                 if error.is_integrity() {
-                    return self.end_in_damage(&error);
+                    return self.report_corruption(&error);
                 }
-                if !self.config.executes && self.fill.lacks_source() {
+                if !self.config.executes && self.backfill.lacks_source() {
                     self.begin_pruning(ctx);
                 }
                 let config = &self.config.backfill;
-                let pause = config.first_pause * 2u32.pow(self.fill.failures.min(16) - 1);
+                let pause = config.first_pause * 2u32.pow(self.backfill.failures.min(16) - 1);
                 let pause = pause.min(config.longest_pause);
                 // Do not warn about the first failures. Their cause may be harmless, such as a member that is
                 // shutting down.
-                if self.fill.failures < FAILURES_UNTIL_WARNING
-                    || !self.fill.throttle.should_log(&error.to_string())
+                if self.backfill.failures < FAILURES_UNTIL_WARNING
+                    || !self.backfill.throttle.should_log(&error.to_string())
                 {
-                    debug!(%error, failures = self.fill.failures, ?pause, "failed to fetch old blocks: retrying")
+                    debug!(%error, failures = self.backfill.failures, ?pause, "failed to fetch old blocks: retrying")
                 } else {
-                    warn!(%error, failures = self.fill.failures, "failed to fetch old blocks: retrying")
+                    warn!(%error, failures = self.backfill.failures, "failed to fetch old blocks: retrying")
                 }
-                self.fill.busy = true;
+                self.backfill.busy = true;
                 ctx.run_later(pause, |this, ctx| {
-                    this.fill.busy = false;
-                    this.begin_fill(ctx);
+                    this.backfill.busy = false;
+                    this.begin_backfill(ctx);
                 });
             }
         }
         if self.reader.bodies_missing() == 0 {
-            self.signature_repair.begin_again();
+            self.signature_repair.restart_scan();
             self.begin_signature_repair(ctx);
             self.on_backfill_complete(ctx);
         }
     }
 
-    fn log_fill(&mut self) {
-        let (left, now) = (self.reader.bodies_missing(), Instant::now());
-        let Some(progress) = &mut self.fill.progress else { return };
+    fn log_backfill_progress(&mut self) {
+        let left = self.reader.bodies_missing();
+        let now = Instant::now();
+        let Some(progress) = &mut self.backfill.progress else { return };
         let (rate, rest) = progress.rate(left, now);
         if now.duration_since(progress.logged) >= self.config.backfill.log_every {
             progress.logged = now;
@@ -271,9 +273,9 @@ impl Syncer {
         }
     }
 
-    fn end_of_gaps(&mut self) {
+    fn finish_backfill(&mut self) {
         self.metrics.backfill.left.set(0);
-        if let Some(progress) = self.fill.progress.take() {
+        if let Some(progress) = self.backfill.progress.take() {
             let (rate, _) = progress.rate(0, Instant::now());
             info!(
                 blocks = progress.left,
@@ -302,7 +304,7 @@ async fn fill(
     }
     let fill = |FetchedBlock { block, signature, da }: FetchedBlock| {
         let signature =
-            signature.filter(|signature| signatures::fits(&source, &reader, block.header(), signature));
+            signature.filter(|signature| signatures::is_valid(&source, &reader, block.header(), signature));
         Backfill { block, signature, da }
     };
     let blocks: Vec<Backfill> = blocks.into_iter().map(fill).collect();
@@ -320,12 +322,15 @@ mod tests {
 
     /// Builds a chain of linked blocks, newest first.
     fn chain(heights: std::ops::RangeInclusive<u64>) -> Vec<FetchedBlock> {
-        let (mut blocks, mut parent, mut last_data_hash) = (Vec::new(), Hash::of(b"below"), Bytes::new());
+        let mut blocks = Vec::new();
+        let mut parent = Hash::of(b"below");
+        let mut last_data_hash = Bytes::new();
         for height in heights {
             let height = Height(height);
             let metadata = Some(Metadata { height, last_data_hash, ..Metadata::default() });
             let data = Data { metadata, txs: vec![Tx(Bytes::from_static(b"a=1"))] };
-            let (last_header_hash, data_hash) = (parent.to_bytes(), data.commitment().to_bytes());
+            let last_header_hash = parent.to_bytes();
+            let data_hash = data.commitment().to_bytes();
             let header = Header { height, last_header_hash, data_hash, ..Header::default() };
             let block = Arc::new(Block::new(header, data));
             parent = block.hash();

@@ -8,24 +8,36 @@
 //!
 //! The submodules are:
 //!
-//! - `offers` receives pieces, and `validation` checks them.
+//! - `hooks` lists the calls from the rest of the syncer into this module.
+//! - `offers` and `gossip` receive pieces, and `validation` checks them.
+//! - `candidates` buffers them. `standby` buffers those that cannot be authenticated yet.
 //! - `storing` stores blocks. On a light node, `headers` stores headers instead.
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
+//! - `inclusion` tracks the stored blocks that are on DA, and `forced` checks them for forced transactions.
 //! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
-//! - `progress` reports the sync state.
+//! - `proofs` fetches the blocks that verify a peer's snapshot.
+//! - `progress` reports the sync state, with the estimates of `catch_up`.
 
+pub mod candidates;
+pub mod catch_up;
 mod cursor;
+pub mod forced;
 pub mod forks;
 mod gap;
+mod gossip;
 mod headers;
+mod hooks;
+pub mod inclusion;
 mod metrics;
 mod offers;
 mod progress;
+mod proofs;
 mod proposer;
 mod skipped;
+mod standby;
 mod storing;
 mod validation;
 
@@ -41,17 +53,18 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::candidates::{Candidates, Limits};
-use super::catch_up::CatchUp;
-use super::inclusion::Inclusion;
-use super::standby::{DataSearch, Standby};
-use super::{Syncer, forced};
+use super::Syncer;
 use crate::world::World;
+use candidates::{Candidates, Limits};
+use catch_up::CatchUp;
+use inclusion::Inclusion;
 use offers::DelayedOffer;
 use proposer::Proposer;
+use standby::{DataSearch, Standby};
 use storing::Prepared;
 
 pub use metrics::{Metrics, Refused, Source};
+pub(super) use proofs::Proofs;
 
 /// Settings for following a chain.
 #[derive(Clone, Debug)]
@@ -119,14 +132,14 @@ pub struct Following {
     /// Conflicting headers of the expected key, lowest first, until that key is confirmed for their height.
     conflicts: Vec<Evidence>,
     skipped: skipped::Skipped,
-    /// DA height of pieces that are needed again after a change of the proposer. It moves into `restart`.
+    /// DA height of pieces that are needed again after a change of the proposer. It moves into `reread_from`.
     rewind: Option<DaHeight>,
     inclusion: Inclusion,
     catch_up: CatchUp,
     read: Option<DaRead>,
     highest: Height,
     /// Height of the highest header whose only fault is a timestamp ahead of the local clock.
-    future: Height,
+    highest_future: Height,
     /// Height of the lowest known fork. No block at or above this height may become final.
     forked_at: Option<Height>,
     /// Cached height and data hash of the tip.
@@ -135,7 +148,7 @@ pub struct Following {
     prepared: Option<Prepared>,
     /// DA height from which to read again, because pieces at or above it were lost, did not fit, or arrived
     /// too early.
-    restart: Option<DaHeight>,
+    reread_from: Option<DaHeight>,
     /// Offers whose reply is delayed until the buffer has room.
     waiting: Vec<DelayedOffer>,
     /// The last stored height sent to subscribers.
@@ -144,7 +157,7 @@ pub struct Following {
     logged: Instant,
     reopening: bool,
     /// The forced inclusion check. `None` if it is not configured.
-    pub(super) check: Option<forced::Check>,
+    check: Option<forced::Check>,
     /// Whether the data stored since the last snapshot has just been confirmed. The next periodic progress
     /// update records the confirmation in the store.
     ///
@@ -156,9 +169,9 @@ pub struct Following {
     /// Once the import is complete, the node ignores the blocks on DA that are older than the snapshot. If
     /// the snapshot is then rejected, those blocks are needed after all, so DA is read again from the saved
     /// height.
-    held: Option<DaHeight>,
+    held_cursor: Option<DaHeight>,
     gap: Option<gap::Gap>,
-    gap_observer: Option<Recipient<DaGapChanged>>,
+    gap_subscriber: Option<Recipient<DaGapChanged>>,
     has_archive: bool,
 }
 
@@ -208,11 +221,11 @@ impl Following {
             catch_up: CatchUp::default(),
             read: None,
             highest: reader.tip().height,
-            future: Height(0),
+            highest_future: Height(0),
             forked_at,
             last_data: None,
             prepared: None,
-            restart: None,
+            reread_from: None,
             waiting: vec![],
             notified_height: reader.tip().height,
             began: now,
@@ -220,9 +233,9 @@ impl Following {
             reopening: false,
             check: None,
             links_proven: false,
-            held: None,
+            held_cursor: None,
             gap: None,
-            gap_observer: None,
+            gap_subscriber: None,
             has_archive: false,
         })
     }
@@ -264,7 +277,7 @@ impl Following {
         self.check.is_none() || (is_needed && self.store.reader().held_by().is_none())
     }
 
-    pub(super) fn count_left_out(&self, txs: u64) {
+    fn count_left_out(&self, txs: u64) {
         self.metrics.left_out.inc_by(txs);
     }
 
@@ -273,11 +286,11 @@ impl Following {
     }
 
     /// Returns whether the store is being reopened after a failure.
-    pub(super) const fn is_reopening(&self) -> bool {
+    const fn is_reopening(&self) -> bool {
         self.reopening
     }
 
-    pub(super) const fn reopen_after(&self) -> Duration {
+    const fn reopen_after(&self) -> Duration {
         self.config.reopen_after
     }
 
@@ -286,7 +299,7 @@ impl Following {
     }
 
     /// Returns the recipient of DA height hints.
-    pub(super) const fn hint(&self) -> Option<&Recipient<DaHint>> {
+    const fn hint(&self) -> Option<&Recipient<DaHint>> {
         self.links.hint.as_ref()
     }
 
@@ -304,7 +317,7 @@ impl Following {
     }
 
     /// Clears all buffered state and schedules a DA reread from the stored cursor.
-    fn start_over(&mut self) {
+    fn reset(&mut self) {
         self.candidates = Candidates::new(self.config.limits);
         self.inclusion = Inclusion::new(self.config.most_unincluded);
         self.standby = Standby::new(self.config.limits);
@@ -313,10 +326,10 @@ impl Following {
         self.last_data = None;
         self.prepared = None;
         self.record = self.store.reader().follow().unwrap_or_else(|| self.record.clone());
-        self.restart = Some(self.record.cursor);
+        self.reread_from = Some(self.record.cursor);
         self.read = None;
         if let Some(check) = &mut self.check
-            && let Err(error) = check.start_over(&self.store.reader())
+            && let Err(error) = check.reset(&self.store.reader())
         {
             warn!(%error, "failed to reset the check of forced inclusion: it continues from its previous position");
         }
@@ -334,12 +347,13 @@ impl Syncer {
     }
 
     /// Reopens the store and resumes from the state that survived.
-    pub(super) fn begin_reopen(&mut self, ctx: &mut Context<Self>) {
+    fn begin_reopen(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         if std::mem::replace(&mut follow.reopening, true) {
             return;
         }
-        let (store, pause) = (follow.store.clone(), follow.config.reopen_after);
+        let store = follow.store.clone();
+        let pause = follow.config.reopen_after;
         let reopened = async move {
             tokio::time::sleep(pause).await;
             store.reopen().await
@@ -350,7 +364,7 @@ impl Syncer {
             match reopened {
                 Ok(()) => {
                     info!("reopened the store");
-                    follow.start_over();
+                    follow.reset();
                     this.position = None;
                     this.begin_step(ctx);
                 }
@@ -364,11 +378,11 @@ impl Syncer {
 
     /// Starts any work that has become possible: the syncer's next step, a forced inclusion check, or delayed
     /// replies to `Offer` messages.
-    pub(super) fn resume(&mut self, ctx: &mut Context<Self>) {
-        if !self.in_trouble {
+    fn resume(&mut self, ctx: &mut Context<Self>) {
+        if !self.has_error {
             self.begin_step(ctx);
         }
-        self.begin_judging(ctx);
-        self.make_room();
+        self.begin_epoch_check(ctx);
+        self.release_offers();
     }
 }

@@ -9,7 +9,6 @@ use baton_storage::{Filler, QueueStore, Snapshots};
 use tracing::{info, warn};
 
 use super::Syncer;
-use super::forced::Check;
 
 /// Settings and dependencies for pruning.
 #[derive(Clone, Debug)]
@@ -75,8 +74,12 @@ impl Syncer {
 
     /// Prunes blocks beyond the retention limit. Called when the final height advances.
     pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
-        let Some(links) = self.links.pruning.clone().filter(|_| !self.pruning) else { return };
-        let (progress, tip) = (self.reader.da_progress(), self.reader.tip().height);
+        if self.pruning {
+            return;
+        }
+        let Some(links) = self.links.pruning.clone() else { return };
+        let progress = self.reader.da_progress();
+        let tip = self.reader.tip().height;
         let snapshot = match &links.snapshots {
             Some(snapshots) if links.needs_snapshot => snapshots.newest().unwrap_or_default(),
             Some(snapshots) => snapshots.newest().unwrap_or(tip),
@@ -107,8 +110,7 @@ impl Syncer {
         // Call the engine even if the store has nothing new to prune. The engine prunes in small steps, so it
         // may have work left from an earlier call.
         let to = prune_to(links.keep, &now).unwrap_or(pruned);
-        let checks = self.follow.as_ref().is_some_and(|follow| follow.check.is_some());
-        let to = match if checks { Check::released(&self.reader, to) } else { Ok(to) } {
+        let to = match self.cap_pruning_for_forced_check(to) {
             Ok(to) => to,
             Err(error) => return warn!(%error, "failed to prune blocks"),
         };

@@ -34,8 +34,13 @@ const DEPTH: u64 = 64;
 ///
 /// Signatures are recorded in height order. If a later block has a signature, the missing one will therefore
 /// not arrive through the log.
-fn passed_over(reader: &Reader, repaired: Option<Height>) -> Result<Option<(Height, Hash)>, StoreError> {
-    let (done, initial, tip) = (reader.da_progress(), reader.initial_height(), reader.tip().height);
+fn find_skipped_signature(
+    reader: &Reader,
+    repaired: Option<Height>,
+) -> Result<Option<(Height, Hash)>, StoreError> {
+    let done = reader.da_progress();
+    let initial = reader.initial_height();
+    let tip = reader.tip().height;
     let repaired = repaired.filter(|height| *height > done.headers);
     for done in [done.headers, done.data].into_iter().chain(repaired) {
         let height = done.next().max(initial);
@@ -66,7 +71,7 @@ fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer
 /// address and cannot verify signatures, so it accepts any signature.
 ///
 /// Other members reject the signatures of a key that they have not learnt yet. The repair fetches them later.
-pub(super) fn fits(source: &Source, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
+pub(super) fn is_valid(source: &Source, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
     source.signer.pub_key.is_empty()
         || signer_of(source, reader, header).is_some_and(|signer| {
             SignedHeader { header: header.clone(), signature: signature.clone(), signer }
@@ -130,14 +135,14 @@ pub(super) struct SignatureRepair {
 
 impl SignatureRepair {
     /// Restarts the search, because newly backfilled blocks may lack signatures.
-    pub(super) fn begin_again(&mut self) {
+    pub(super) fn restart_scan(&mut self) {
         self.seen = None;
         self.retries.clear();
     }
 
     /// Returns the next block without a signature, and the number of earlier attempts for it.
     fn next(&mut self, reader: &Reader) -> Result<Option<(Height, Hash, u32)>, StoreError> {
-        if let Some((height, hash)) = passed_over(reader, self.repaired.take())?
+        if let Some((height, hash)) = find_skipped_signature(reader, self.repaired.take())?
             && self.retries.iter().all(|retry| retry.height != height)
         {
             return Ok(Some((height, hash, 0)));
@@ -157,7 +162,8 @@ impl SignatureRepair {
 
     /// Scans the next batch of heights and returns the first block without a signature.
     fn scan(&mut self, reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
-        let (initial, on_da) = (reader.initial_height(), reader.da_progress().headers);
+        let initial = reader.initial_height();
+        let on_da = reader.da_progress().headers;
         let (mut first, mut last) = self.seen.unwrap_or((on_da.next(), on_da));
         for _ in 0..SCAN_BATCH {
             let height = if last < on_da {
@@ -186,7 +192,7 @@ struct RepairTask {
     reader: Reader,
     height: Height,
     hash: Hash,
-    within: Duration,
+    reply_timeout: Duration,
 }
 
 impl RepairTask {
@@ -207,10 +213,13 @@ impl RepairTask {
         let Self { height, hash, .. } = *self;
         for attempt in 0..MEMBERS {
             let request = FetchBlocks { from: height, hash, max_bytes: 1, down_to: height, attempt };
-            let blocks = self.source.fetch.send(request).timeout(self.within + LONGEST_TRANSFER).await??;
-            let given = blocks.into_iter().find(|given| given.block.hash() == hash);
-            let signature = given.and_then(|given| {
-                given.signature.filter(|it| fits(&self.source, &self.reader, given.block.header(), it))
+            let blocks =
+                self.source.fetch.send(request).timeout(self.reply_timeout + LONGEST_TRANSFER).await??;
+            let fetched = blocks.into_iter().find(|fetched| fetched.block.hash() == hash);
+            let signature = fetched.and_then(|fetched| {
+                fetched.signature.filter(|signature| {
+                    is_valid(&self.source, &self.reader, fetched.block.header(), signature)
+                })
             });
             if let Some(signature) = signature {
                 return Ok(signature);
@@ -233,9 +242,10 @@ impl RepairTask {
         loop {
             let below = child.header.height.previous();
             let header = reader.header(below)?.ok_or_else(nothing_above)?;
-            let (unsigned, above) = (Arc::new(header.clone()), Arc::new(child));
+            let unsigned = Arc::new(header.clone());
+            let above = Arc::new(child);
             let again = source.sign_again.send(SignAgain { header: unsigned, child: above });
-            let signature = again.timeout(self.within).await??;
+            let signature = again.timeout(self.reply_timeout).await??;
             if below == *height {
                 return Ok(signature);
             }
@@ -263,9 +273,10 @@ impl Syncer {
             Err(error) => return debug!(%error, "cannot check for missing signatures"),
         };
         self.signature_repair.busy = true;
-        let (reader, within) = (self.reader.clone(), self.config.backfill.reply_within);
+        let reader = self.reader.clone();
+        let reply_timeout = self.config.backfill.reply_within;
         let pause = self.config.backfill.longest_pause * 2u32.pow(tries.min(MAX_DOUBLINGS));
-        let wanted = RepairTask { source, reader, height, hash, within };
+        let wanted = RepairTask { source, reader, height, hash, reply_timeout };
         ctx.spawn(wanted.get().into_actor(self).map(move |got, this, ctx| {
             this.signature_repair.busy = false;
             match got {

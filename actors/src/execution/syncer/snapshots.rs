@@ -35,7 +35,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::Syncer;
-use super::proofs::Proofs;
+use super::follow::{Following, Proofs};
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
@@ -142,7 +142,7 @@ impl Error {
     }
 
     /// Returns whether a request to the engine failed, or whether a request got no reply.
-    const fn is_of_engine(&self) -> bool {
+    const fn is_engine_error(&self) -> bool {
         matches!(self, Self::Import(ImportError::Engine(_)) | Self::NoReply(_))
     }
 }
@@ -166,13 +166,13 @@ pub(super) struct Download {
 #[derive(Debug)]
 pub(super) enum StepOutcome {
     /// No node offers a usable snapshot.
-    Nothing,
+    NoOffer,
     /// The only usable snapshots are signed by keys that this node does not trust. Contains one such address.
     Untrusted(bytes::Bytes),
     /// The import needs more steps.
-    More(Box<Download>),
+    InProgress(Box<Download>),
     /// The header that commits to the snapshot's state is not stored yet.
-    Waits(Box<Download>),
+    AwaitingHeader(Box<Download>),
     /// The step failed.
     Failed(Box<Download>, Error),
     /// The import is complete, and the engine is at this position.
@@ -208,7 +208,7 @@ enum Round {
 
 impl State {
     /// Returns whether an import is in progress.
-    pub(super) const fn is_on(&self) -> bool {
+    pub(super) const fn is_importing(&self) -> bool {
         self.download.is_some()
     }
 
@@ -293,7 +293,7 @@ impl Step {
                 }
                 Some((offer, trial)) => {
                     let began = Instant::now();
-                    StepOutcome::More(Box::new(Download {
+                    StepOutcome::InProgress(Box::new(Download {
                         offer,
                         trial,
                         began,
@@ -304,13 +304,13 @@ impl Step {
                         expected: false,
                     }))
                 }
-                None => StepOutcome::Nothing,
+                None => StepOutcome::NoOffer,
             };
         };
         match self.advance(&mut download).await {
             Ok(Some(position)) => StepOutcome::Done(download, position),
-            Ok(None) if self.lacks_header(&download) => StepOutcome::Waits(download),
-            Ok(None) => StepOutcome::More(download),
+            Ok(None) if self.lacks_header(&download) => StepOutcome::AwaitingHeader(download),
+            Ok(None) => StepOutcome::InProgress(download),
             Err(error) => StepOutcome::Failed(download, error),
         }
     }
@@ -327,12 +327,12 @@ impl Step {
         });
         let snapshots = self.source.snapshots.clone();
         let begun = blocking(self.source.completion, move || snapshots.begun()).await.unwrap_or_default();
-        let mut others = self.others(from).await;
-        if let Some(own) = self.best(own, &begun).filter(|own| self.trusts(own)) {
+        let mut others = self.remote_offers(from).await;
+        if let Some(own) = self.best_offer(own, &begun).filter(|own| self.trusts(own)) {
             return Some((own, None));
         }
         loop {
-            let offer = self.best(others.clone(), &begun)?;
+            let offer = self.best_offer(others.clone(), &begun)?;
             let trial = match &self.proofs {
                 Some(proofs) if self.trusts(&offer) && proofs.needs_trial().await => {
                     proofs.trial(&offer.next.header).await
@@ -354,7 +354,7 @@ impl Step {
         self.writer.is_none() || self.trusted.as_ref() == Some(&offer.next.header.proposer_address)
     }
 
-    async fn others(&self, from: Height) -> Vec<Offer> {
+    async fn remote_offers(&self, from: Height) -> Vec<Offer> {
         let request = self.source.find.send(FindSnapshots { from }).timeout(self.source.config.reply_within);
         request.await.unwrap_or_else(|error| {
             debug!(%error, "no peer has listed its snapshots");
@@ -364,8 +364,9 @@ impl Step {
 
     /// Selects a usable offer. A partly downloaded snapshot ranks first. Otherwise the newest snapshot wins,
     /// and a tie goes to the snapshot that the most nodes offer.
-    fn best(&self, offers: Vec<Offer>, begun: &[Height]) -> Option<Offer> {
-        let (genesis, tip) = (self.reader.genesis().hash(), self.reader.tip().height);
+    fn best_offer(&self, offers: Vec<Offer>, begun: &[Height]) -> Option<Offer> {
+        let genesis = self.reader.genesis().hash();
+        let tip = self.reader.tip().height;
         let fits = |offer: &Offer| {
             let manifest = &offer.manifest;
             manifest.genesis == genesis
@@ -377,7 +378,8 @@ impl Step {
         };
         let offers: Vec<Offer> = offers.into_iter().filter(fits).collect();
         let rank = |offer: &&Offer| {
-            let (manifest, height) = (&offer.manifest, offer.manifest.height);
+            let manifest = &offer.manifest;
+            let height = offer.manifest.height;
             let same = offers.iter().filter(|other| other.manifest == *manifest).count();
             (self.trusts(offer), begun.contains(&height), height, same)
         };
@@ -391,7 +393,7 @@ impl Step {
     /// Returns the header that commits to the snapshot's state.
     ///
     /// If that header is not stored, a node outside a cluster uses the header from the offer. The signature
-    /// of the offered header was already verified in `best`.
+    /// of the offered header was already verified in `best_offer`.
     fn next_header(&self, offer: &Offer) -> Result<Option<Header>, baton_storage::StoreError> {
         let own = self.reader.header(offer.manifest.height.next())?;
         Ok(own.or_else(|| self.writer.is_some().then(|| offer.next.header.clone())))
@@ -421,14 +423,17 @@ impl Step {
             let reason = format!("the chain commits to another state root after height {}", manifest.height);
             return Err(ImportError::Refused(reason).into());
         }
-        if let Some(writer) = self.writer.as_ref().filter(|_| !download.expected) {
+        if let Some(writer) = &self.writer
+            && !download.expected
+        {
             // Record the snapshot's block in the store before the engine's state is replaced. Otherwise a
             // crash could leave the engine ahead of the chain.
             writer.expect_base(Base { height: manifest.height, hash: manifest.hash }).await?;
             download.expected = true;
         }
         let Some(position) = self.import(ImportState::Finish).await? else { return Ok(None) };
-        let (snapshots, offer) = (self.source.snapshots.clone(), download.offer.clone());
+        let snapshots = self.source.snapshots.clone();
+        let offer = download.offer.clone();
         if let Err(error) = blocking(self.source.completion, move || snapshots.adopt(&offer)).await {
             warn!(%error, "cannot offer the snapshot to other nodes");
         }
@@ -467,7 +472,8 @@ impl Step {
         let wanted = FetchChunk { height, index, hash, attempt };
         let within = self.source.config.reply_within + LONGEST_TRANSFER;
         let chunk = self.source.fetch.send(wanted).timeout(within).await??;
-        let (snapshots, kept) = (self.source.snapshots.clone(), chunk.clone());
+        let snapshots = self.source.snapshots.clone();
+        let kept = chunk.clone();
         let kept = blocking(self.source.completion, move || snapshots.keep_chunk(height, index, &kept)).await;
         kept.map_err(SnapshotError::from)?;
         Ok(chunk)
@@ -495,7 +501,8 @@ impl Syncer {
             Some(follow) => (Some(follow.writer()), follow.highest_trusted().max(tip)),
             None => (None, tip),
         };
-        let (own_tip, pruned) = (self.reader.tip().height, self.reader.pruned());
+        let own_tip = self.reader.tip().height;
+        let pruned = self.reader.pruned();
         // After an import, all blocks below the snapshot count as pruned. A full node without pruning is
         // meant to keep every block. Such a node skips the import if it already has a long history.
         let history = self.snapshot.history(own_tip);
@@ -503,13 +510,13 @@ impl Syncer {
             history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();
         let is_short = history.0 < source.config.min_gain;
         let keeps_blocks =
-            self.follow.as_ref().is_some_and(|it| has_history || !it.may_skip_blocks(is_short));
+            self.follow.as_ref().is_some_and(|follow| has_history || !follow.may_skip_blocks(is_short));
         if keeps_blocks && self.snapshot.download.is_none() {
             return None;
         }
         source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);
         let lacks_blocks = writer.is_some() && pruned > at;
-        if self.fill.lacks_source() || lacks_blocks {
+        if self.backfill.lacks_source() || lacks_blocks {
             // The blocks that the engine needs next have been pruned and cannot be fetched. Only a snapshot
             // can help, so accept one even if it is just one block ahead.
             source.config.min_gain = 1;
@@ -518,36 +525,41 @@ impl Syncer {
         // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
         // execution, so strangers cannot start one later.
         let is_new = own_tip == Height(0) || state.has_just_started();
-        let claimed = self.follow.as_ref().filter(|_| is_new).map_or(tip, |follow| follow.highest_claimed());
+        let claimed = match &self.follow {
+            Some(follow) if is_new => follow.highest_claimed(),
+            Some(_) | None => tip,
+        };
         let is_far = tip.max(claimed).0.saturating_sub(at.0) > source.config.min_gain;
         let may_search = state.next_search.is_none_or(|next_search| next_search <= Instant::now());
         if state.download.is_none() && !(is_far && may_search) {
             return None;
         }
-        let (download, refused) = (state.download.take(), state.refused.clone());
-        if let Some(follow) = self
-            .follow
-            .as_mut()
-            .filter(|_| download.as_ref().is_some_and(|download| download.has_all_chunks()))
+        let download = state.download.take();
+        let refused = state.refused.clone();
+        if let Some(follow) = &mut self.follow
+            && download.as_ref().is_some_and(|download| download.has_all_chunks())
         {
             follow.hold_cursor();
         }
-        let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), super::follow::Following::wall);
-        let trusted = self.follow.as_ref().and_then(super::follow::Following::snapshot_key);
-        let (reader, proofs, patience) = (self.reader.clone(), self.proofs.clone(), self.patience.clone());
+        let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall);
+        let trusted = self.follow.as_ref().and_then(Following::snapshot_key);
+        let reader = self.reader.clone();
+        let proofs = self.proofs.clone();
+        let patience = self.patience.clone();
         Some(Step { source, reader, at, tip, download, refused, writer, now, trusted, proofs, patience })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
     pub(super) fn end_snapshot_step(
         &mut self,
-        taken: StepOutcome,
+        outcome: StepOutcome,
         ctx: &mut Context<Self>,
     ) -> Option<EnginePosition> {
         let Some(source) = &self.links.snapshots else { return None };
-        let (config, now) = (source.config, Instant::now());
-        match taken {
-            StepOutcome::Nothing => self.snapshot.back_off(config.look_every),
+        let config = source.config;
+        let now = Instant::now();
+        match outcome {
+            StepOutcome::NoOffer => self.snapshot.back_off(config.look_every),
             StepOutcome::Untrusted(key) => {
                 if self.snapshot.untrusted_throttle.should_log("untrusted") {
                     warn!(
@@ -559,22 +571,23 @@ impl Syncer {
                 }
                 self.snapshot.back_off(config.look_every);
             }
-            StepOutcome::More(download) => {
+            StepOutcome::InProgress(download) => {
                 if !download.begun {
-                    let (height, chunks) =
-                        (download.offer.manifest.height.0, download.offer.manifest.chunks.len());
+                    let height = download.offer.manifest.height.0;
+                    let chunks = download.offer.manifest.chunks.len();
                     info!(height, chunks, "far behind: importing a snapshot of the engine's state");
                 }
                 self.metrics.snapshot.left.set(i64::try_from(download.left()).unwrap_or(i64::MAX));
                 self.snapshot.download = Some(download);
             }
-            StepOutcome::Waits(download) => {
+            StepOutcome::AwaitingHeader(download) => {
                 self.snapshot.download = Some(download);
                 self.retry_later(ctx);
             }
-            StepOutcome::Failed(download, error) => self.end_in_failure(download, &error, ctx),
+            StepOutcome::Failed(download, error) => self.on_import_failure(download, &error, ctx),
             StepOutcome::Done(download, position) => {
-                let (height, took) = (position.height.0, now.duration_since(download.began));
+                let height = position.height.0;
+                let took = now.duration_since(download.began);
                 info!(height, ?took, "imported a snapshot");
                 self.snapshot.round = Round::Imported(download.tip);
                 if let Some(follow) = &mut self.follow {
@@ -588,7 +601,7 @@ impl Syncer {
         None
     }
 
-    fn end_in_failure(&mut self, mut download: Box<Download>, error: &Error, ctx: &mut Context<Self>) {
+    fn on_import_failure(&mut self, mut download: Box<Download>, error: &Error, ctx: &mut Context<Self>) {
         let Some(source) = self.links.snapshots.clone() else { return };
         let height = download.offer.manifest.height;
         download.attempts += 1;
@@ -603,12 +616,13 @@ impl Syncer {
             if let Some(report) = &source.report {
                 report.do_send(SnapshotRefused { id, reason: error.to_string() });
             }
-        } else if error.is_of_engine() || download.attempts < source.config.attempts {
+        } else if error.is_engine_error() || download.attempts < source.config.attempts {
             debug!(height = height.0, %error, attempts = download.attempts, "no progress with a snapshot");
             // The engine may have been reopened and lost the imported chunks. Restart the import, because
             // that is the only way to return the engine to a known state.
-            if error.is_of_engine() {
-                (download.begun, download.next) = (false, 0);
+            if error.is_engine_error() {
+                download.begun = false;
+                download.next = 0;
             }
             self.snapshot.download = Some(download);
             return self.retry_later(ctx);
@@ -620,7 +634,7 @@ impl Syncer {
         if let Some(follow) = &mut self.follow {
             follow.release_cursor(true);
         }
-        let writer = self.follow.as_ref().map(super::follow::Following::writer);
+        let writer = self.follow.as_ref().map(Following::writer);
         // An engine at an unknown position may hold an earlier snapshot. The store is settled when it is located.
         let engine = self.position.as_ref().map(|(height, _)| *height);
         // Remove the snapshot's files, because they may have caused the failure.

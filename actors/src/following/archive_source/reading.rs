@@ -34,7 +34,7 @@ pub(super) struct Reading {
     archive: Archive,
     reader: Reader,
     /// Whether to look for the blocks of an upload that ended before it wrote the head.
-    looks_beyond: bool,
+    reads_past_head: bool,
     head: Mutex<Option<(Instant, Rc<Head>)>>,
     run: Mutex<Option<Rc<Run>>>,
     newest: RefCell<Option<P2pSignedHeader>>,
@@ -44,14 +44,14 @@ pub(super) struct Reading {
     throttle: RefCell<LogThrottle>,
 }
 
-fn given<T>(item: T) -> FromPeer<T> {
+fn from_archive<T>(item: T) -> FromPeer<T> {
     FromPeer { peer: PEER.into(), item: Arc::new(item) }
 }
 
 impl Reading {
-    pub(super) fn new(archive: Archive, reader: Reader, looks_beyond: bool) -> Self {
+    pub(super) fn new(archive: Archive, reader: Reader, reads_past_head: bool) -> Self {
         let (head, run, newest, broken, suspected, throttle) = Default::default();
-        Self { archive, reader, looks_beyond, head, run, newest, broken, suspected, throttle }
+        Self { archive, reader, reads_past_head, head, run, newest, broken, suspected, throttle }
     }
 
     fn failed(&self, error: &Error) -> FetchError {
@@ -99,9 +99,9 @@ impl Reading {
         count: u64,
         decode: fn(&Run, Height) -> Option<T>,
     ) -> Result<Fetched<T>, FetchError> {
-        let (head, none) =
-            (self.head().await.map_err(|error| self.failed(&error))?, FetchError::NotFound { asked: 1 });
-        if from > head.last && !self.looks_beyond {
+        let head = self.head().await.map_err(|error| self.failed(&error))?;
+        let none = FetchError::NotFound { asked: 1 };
+        if from > head.last && !self.reads_past_head {
             return Err(none);
         }
         let run = match self.run_with(from, &head).await {
@@ -119,7 +119,7 @@ impl Reading {
             run => run.map_err(|error| self.failed(&error))?,
         };
         let heights = (from.0..from.0.saturating_add(count)).map(Height);
-        let items: Vec<_> = heights.map_while(|height| decode(&run, height)).map(given).collect();
+        let items: Vec<_> = heights.map_while(|height| decode(&run, height)).map(from_archive).collect();
         if items.is_empty() {
             *self.run.lock().await = None;
             return Err(self.failed(&Error::damaged(&format!("block {from}"), "it is malformed")));
@@ -133,7 +133,7 @@ impl Reading {
         is_strict: bool,
     ) -> Result<Option<FromPeer<P2pSignedHeader>>, FetchError> {
         self.find_newest(is_strict).await.map_err(|error| self.failed(&error))?;
-        Ok(self.newest.borrow().clone().map(given))
+        Ok(self.newest.borrow().clone().map(from_archive))
     }
 
     async fn find_newest(&self, is_strict: bool) -> Result<(), Error> {
@@ -151,7 +151,7 @@ impl Reading {
                 .replace(Some(header.ok_or_else(|| Error::damaged("the last header", "it is malformed"))?));
             Ok::<(), Error>(())
         };
-        if known() < head.last && (is_behind || self.looks_beyond) {
+        if known() < head.last && (is_behind || self.reads_past_head) {
             match advance(head.last).await {
                 Err(error) if error.is_loss() && !(is_strict && is_behind) => {
                     self.failed(&error);
@@ -160,7 +160,10 @@ impl Reading {
                 found => found?,
             }
         }
-        for _ in (0..MAX_EXTRA_RUNS).filter(|_| self.looks_beyond) {
+        if !self.reads_past_head {
+            return Ok(());
+        }
+        for _ in 0..MAX_EXTRA_RUNS {
             match advance(known().next()).await {
                 Err(Error::Missing(_)) => break,
                 found => found?,

@@ -4,7 +4,7 @@
 //! this chain and link to each other. Any other reply comes from a dishonest peer or from a peer on another
 //! chain, and both cases are treated alike.
 //!
-//! The signatures in a range, and all rules that need the chain's state, are checked later by the checker and
+//! The signatures in a range, and all rules that need the chain's state, are checked later by the header verifier and
 //! the syncer.
 
 use std::sync::Arc;
@@ -246,7 +246,8 @@ impl Expected<'_> {
     ///
     /// Returns an error if the reply is not a single valid header of this chain.
     pub fn head(&self, responses: &[HeaderResponse]) -> Result<Option<P2pSignedHeader>, Wrong> {
-        let Some(head) = alone(responses)?.map(|response| self.decode::<P2pSignedHeader>(response)) else {
+        let Some(head) = single_response(responses)?.map(|response| self.decode::<P2pSignedHeader>(response))
+        else {
             return Ok(None);
         };
         let Some(head) = head? else { return Ok(None) };
@@ -262,7 +263,7 @@ impl Expected<'_> {
     ///
     /// Returns an error if the reply is not a single valid item of this chain.
     pub fn single<T: Carried>(&self, responses: &[HeaderResponse]) -> Result<Option<T>, Wrong> {
-        let Some(response) = alone(responses)? else { return Ok(None) };
+        let Some(response) = single_response(responses)? else { return Ok(None) };
         self.one(response)
     }
 
@@ -305,7 +306,7 @@ impl Expected<'_> {
     }
 }
 
-fn alone(responses: &[HeaderResponse]) -> Result<Option<&HeaderResponse>, Wrong> {
+fn single_response(responses: &[HeaderResponse]) -> Result<Option<&HeaderResponse>, Wrong> {
     match responses {
         [] => Ok(None),
         [response] => Ok(Some(response)),

@@ -99,7 +99,8 @@ impl Dialling {
     /// Records a connection and resets the peer's backoff.
     pub fn connected(&mut self, peer: &PeerId) {
         if let Some(seed) = self.seeds.get_mut(peer) {
-            (seed.failures, seed.unreachable_since) = (0, None);
+            seed.failures = 0;
+            seed.unreachable_since = None;
             seed.state = State::Connected;
         }
     }

@@ -94,7 +94,7 @@ struct OutgoingRequest {
 struct Report {
     peer: PeerId,
     service: Service,
-    deed: PeerBehaviour,
+    behaviour: PeerBehaviour,
     items: usize,
     outcome: &'static str,
     wrong: Option<Wrong>,
@@ -285,7 +285,7 @@ fn bytes_of(responses: &[HeaderResponse]) -> usize {
 }
 
 /// Maps a request failure to its effect on the peer's score.
-const fn deed_of(failure: &AskFailure) -> PeerBehaviour {
+const fn behaviour_of(failure: &AskFailure) -> PeerBehaviour {
     match failure {
         AskFailure::Unsupported => PeerBehaviour::HadNothing,
         AskFailure::Closed | AskFailure::Timeout => PeerBehaviour::Silent,
@@ -302,14 +302,14 @@ fn answered_range<T: Carried>(
     expected: Expected<'_>,
 ) -> Option<Report> {
     let (peer, from, amount) = range.asked(id)?;
-    let report = |deed, items, outcome, wrong| {
-        Some(Report { peer: peer.clone(), service, deed, items, outcome, wrong })
+    let report = |behaviour, items, outcome, wrong| {
+        Some(Report { peer: peer.clone(), service, behaviour, items, outcome, wrong })
     };
     let responses = match outcome {
         Ok(responses) => responses,
         Err(failure) => {
             range.failed(id, &format!("{failure:?}"));
-            return report(deed_of(failure), 0, "failed", None);
+            return report(behaviour_of(failure), 0, "failed", None);
         }
     };
     match expected.range::<T>(from, amount, responses) {
@@ -318,7 +318,8 @@ fn answered_range<T: Carried>(
             report(PeerBehaviour::HadNothing, 0, "nothing", None)
         }
         Ok(items) => {
-            let (count, bytes) = (items.len(), bytes_of(responses));
+            let count = items.len();
+            let bytes = bytes_of(responses);
             let weight = items.iter().map(|item| item.weight()).sum();
             range.answered(id, items, weight);
             report(PeerBehaviour::Served { bytes, took }, count, "items", None)
@@ -346,12 +347,12 @@ impl HeadJob {
         let peer = self.open.remove(&id)?;
         let service = Service::Headers;
         let (report, head) = single(peer, service, outcome, took, |responses| expected.head(responses));
-        let deed = if matches!(report.deed, PeerBehaviour::Served { .. }) {
+        let behaviour = if matches!(report.behaviour, PeerBehaviour::Served { .. }) {
             PeerBehaviour::Told
         } else {
-            report.deed
+            report.behaviour
         };
-        let report = Report { deed, ..report };
+        let report = Report { behaviour, ..report };
         let peer = report.peer.clone();
         self.found.extend(head.map(|head| FromPeer { peer, item: Arc::new(head) }));
         Some(report)
@@ -409,9 +410,10 @@ fn single<T>(
     took: Duration,
     check: impl FnOnce(&[HeaderResponse]) -> Result<Option<T>, Wrong>,
 ) -> (Report, Option<T>) {
-    let report = |deed, items, outcome, wrong| Report { peer, service, deed, items, outcome, wrong };
+    let report =
+        |behaviour, items, outcome, wrong| Report { peer, service, behaviour, items, outcome, wrong };
     match outcome {
-        Err(failure) => (report(deed_of(failure), 0, "failed", None), None),
+        Err(failure) => (report(behaviour_of(failure), 0, "failed", None), None),
         Ok(responses) => match check(responses) {
             Ok(None) => (report(PeerBehaviour::HadNothing, 0, "nothing", None), None),
             Ok(Some(item)) => (
@@ -419,8 +421,9 @@ fn single<T>(
                 Some(item),
             ),
             Err(wrong) => {
-                let deed = if wrong.is_excusable() { PeerBehaviour::HadNothing } else { PeerBehaviour::Lied };
-                (report(deed, 0, "wrong", Some(wrong)), None)
+                let behaviour =
+                    if wrong.is_excusable() { PeerBehaviour::HadNothing } else { PeerBehaviour::Lied };
+                (report(behaviour, 0, "wrong", Some(wrong)), None)
             }
         },
     }
@@ -488,7 +491,7 @@ impl P2p {
         self.peers.answered(&peer);
         let report = self.fetches.answered(job, id, &outcome, took, self.world.wall());
         // Ignore the reply to an abandoned request.
-        let Some(Report { peer, service, deed, items, outcome: name, wrong }) = report else { return };
+        let Some(Report { peer, service, behaviour, items, outcome: name, wrong }) = report else { return };
         self.metrics.asked(service, name);
         let of = metrics::ServiceLabel { service: metrics::name(service) };
         self.metrics.fetched.get_or_create(&of).inc_by(items as u64);
@@ -496,13 +499,13 @@ impl P2p {
             self.peers.does_not_serve(&peer);
         }
         match wrong {
-            Some(wrong) if deed == PeerBehaviour::Lied => {
+            Some(wrong) if behaviour == PeerBehaviour::Lied => {
                 warn!(%peer, reason = %wrong, "a peer sent a wrong response")
             }
             Some(wrong) => debug!(%peer, reason = %wrong, "ignoring a useless response"),
             None => {}
         }
-        self.score_peer(&peer, deed);
+        self.score_peer(&peer, behaviour);
     }
 
     pub(super) fn expire_requests(&mut self, now: Instant) {

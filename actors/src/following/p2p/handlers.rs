@@ -153,7 +153,7 @@ impl Handler<ReportPeer> for P2p {
 
     fn handle(&mut self, message: ReportPeer, _: &mut Context<Self>) {
         let ReportPeer { peer, offence, reason } = message;
-        let deed = match offence {
+        let behaviour = match offence {
             Offence::Lie => {
                 warn!(%peer, reason, "a peer sent invalid data");
                 PeerBehaviour::Lied
@@ -163,7 +163,7 @@ impl Handler<ReportPeer> for P2p {
                 PeerBehaviour::HadNothing
             }
         };
-        self.score_peer(&peer, deed);
+        self.score_peer(&peer, behaviour);
     }
 }
 

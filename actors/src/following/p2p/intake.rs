@@ -113,7 +113,8 @@ impl Intake {
             return Err(Stopped::Refused(format!("it belongs to chain {shown:?}")));
         }
         if item.height() < self.initial {
-            let (height, initial) = (item.height(), self.initial);
+            let height = item.height();
+            let initial = self.initial;
             return Err(Stopped::Refused(format!(
                 "height {height} is below the chain's initial height {initial}"
             )));

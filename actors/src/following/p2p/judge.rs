@@ -88,7 +88,8 @@ impl Judge {
     ///
     /// Returns an error if the store cannot be read. The item's validity is then unknown.
     pub fn judge(&mut self, item: &Item) -> Result<Judgement, StoreError> {
-        let (height, tip) = (item.height(), self.reader.tip().height);
+        let height = item.height();
+        let tip = self.reader.tip().height;
         if height < self.reader.initial_height() {
             return Ok(Judgement::Verdict(Verdict::Reject));
         }

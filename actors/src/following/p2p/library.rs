@@ -132,7 +132,8 @@ impl ServedBlocks {
     ///
     /// Returns an error if the store cannot be read.
     pub fn newest(&self) -> Result<Option<Height>, StoreError> {
-        let (tip, headers_only) = (self.reader.tip().height, self.reader.is_headers_only());
+        let tip = self.reader.tip().height;
+        let headers_only = self.reader.is_headers_only();
         // A full or light node serves its tip even before executing it, because the proposer has already
         // published that block (P10). The node must not withhold the tip. The requester may be a sequencer
         // that checks the chain's height before it signs the next block.
@@ -206,7 +207,9 @@ impl ServedBlocks {
     }
 
     fn range(&self, service: Service, from: Height, last: Height) -> Result<Vec<HeaderResponse>, StoreError> {
-        let (mut responses, mut bytes, mut height) = (vec![], 0, from);
+        let mut responses = vec![];
+        let mut bytes = 0;
+        let mut height = from;
         // Each block's data contains the hash of the previous block's data. On a full node that started from
         // a snapshot, this hash may be wrong. If a block has a wrong hash, omit that block and all later ones
         // from the reply.
@@ -256,7 +259,10 @@ impl ServedBlocks {
             if let Some(height) = self.hashes.heights.get(&hash) {
                 return Ok(Some(*height));
             }
-            let Some(next) = self.hashes.next(newest, lowest).filter(|_| left > 0) else { return Ok(None) };
+            let Some(next) = self.hashes.next(newest, lowest) else { return Ok(None) };
+            if left == 0 {
+                return Ok(None);
+            }
             left -= 1;
             let Some(block) = self.reader.block(next)? else { return Ok(None) };
             self.hashes.insert_hash(block.data().hash(), next);

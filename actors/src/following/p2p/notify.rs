@@ -59,7 +59,8 @@ impl Announcer {
 
     /// Checks that the block is stored and that the signed header belongs to it.
     pub(super) fn check_block(&self, signed: &SignedHeader, block: &Block) -> Result<(), NotPublished> {
-        let (height, hash) = (block.height(), block.hash());
+        let height = block.height();
+        let hash = block.hash();
         let stored = self.reader.hash(height).map_err(|error| NotPublished::Network(error.to_string()))?;
         if stored != Some(hash) || signed.header.hash() != hash {
             return Err(NotPublished::NotCommitted { height, hash });
@@ -93,10 +94,13 @@ impl Announcer {
         let Some(mut newest) = library.newest()? else { return Ok((messages, Height(0))) };
         newest = below.map_or(newest, |below| newest.min(below.previous()));
         let lowest = Height(newest.0.saturating_sub(self.tail - 1)).max(self.reader.initial_height());
-        let (mut blocks, mut bytes, mut height) = (vec![], 0, newest);
+        let mut blocks = vec![];
+        let mut bytes = 0;
+        let mut height = newest;
         while height >= lowest && bytes < MAX_TAIL {
             if let (Some(header), Some(data)) = (library.header(height)?, library.data(height)?) {
-                let (header, data) = (header.encode(), data.encode());
+                let header = header.encode();
+                let data = data.encode();
                 bytes += header.len() + data.len();
                 blocks.push((header, data));
             }

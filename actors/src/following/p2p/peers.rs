@@ -236,17 +236,17 @@ impl Peers {
     ///
     /// Has no effect on a peer that is already banned. Messages that the peer sent earlier may still be in
     /// validation when the ban begins, and their verdicts must not extend the ban.
-    pub fn did(&mut self, peer: &PeerId, deed: PeerBehaviour, now: Instant) -> Consequence {
+    pub fn did(&mut self, peer: &PeerId, behaviour: PeerBehaviour, now: Instant) -> Consequence {
         if self.is_banned(peer, now) {
             return Consequence::None;
         }
         let Some(known) = self.connected.get_mut(peer) else {
             // Ban a dishonest peer even if it has already disconnected.
-            return if deed == PeerBehaviour::Lied { self.ban(peer, now) } else { Consequence::None };
+            return if behaviour == PeerBehaviour::Lied { self.ban(peer, now) } else { Consequence::None };
         };
         // Behaviour that may be innocent lowers a peer's rank but never leads to a ban.
         let harmless = |change: i32, score: i32| (score + change).max(score.min(WORST / 2));
-        known.score = match deed {
+        known.score = match behaviour {
             PeerBehaviour::Gossiped(Verdict::Accept) => known.score + 1,
             PeerBehaviour::Gossiped(Verdict::Ignore) | PeerBehaviour::Told => known.score,
             PeerBehaviour::Gossiped(Verdict::Reject) => known.score - 25,
@@ -331,7 +331,8 @@ impl Peers {
             (peer.score < -20, speed)
         };
         fit.sort_by(|(_, one), (_, other)| {
-            let ((one_bad, one_speed), (other_bad, other_speed)) = (rank(one), rank(other));
+            let (one_bad, one_speed) = rank(one);
+            let (other_bad, other_speed) = rank(other);
             one_bad.cmp(&other_bad).then(other_speed.total_cmp(&one_speed))
         });
         let room = |peer: &Peer| self.config.asks_per_peer.saturating_sub(peer.open);
@@ -489,12 +490,14 @@ mod tests {
         assert!(peers.is_worth_a_look(&b, now), "others are heard");
         assert_eq!(peers.score(&a), Some(0));
         let later = now + Duration::from_secs(1);
-        let looks = (0..100).filter(|_| {
-            let look = peers.is_worth_a_look(&a, later);
+        let mut admitted = 0;
+        for _ in 0..100 {
+            if peers.is_worth_a_look(&a, later) {
+                admitted += 1;
+            }
             peers.forwarded_forged(&a, later);
-            look
-        });
-        assert_eq!(looks.count(), 20);
+        }
+        assert_eq!(admitted, 20);
     }
 
     #[test]
@@ -561,7 +564,8 @@ mod tests {
     #[test]
     fn fast_peers_are_queried_first_up_to_their_request_limit() {
         let (mut peers, now) = table(&["fast", "slow"]);
-        let (fast, slow) = (PeerId::from("fast"), PeerId::from("slow"));
+        let fast = PeerId::from("fast");
+        let slow = PeerId::from("slow");
         let served = |millis| PeerBehaviour::Served { bytes: 100_000, took: Duration::from_millis(millis) };
         peers.did(&fast, served(10), now);
         peers.did(&slow, served(1000), now);
@@ -592,7 +596,8 @@ mod tests {
     #[test]
     fn a_large_reply_counts_as_several_requests() {
         let (mut peers, now) = table(&["a"]);
-        let (a, per_second) = (PeerId::from("a"), Config::default().questions_per_second);
+        let a = PeerId::from("a");
+        let per_second = Config::default().questions_per_second;
         let asked = (0..per_second).take_while(|_| {
             let may = peers.may_ask(&a, now);
             peers.was_answered(&a, 4 << 20);

@@ -68,7 +68,7 @@ pub struct Range<T> {
     queried_peers: BTreeSet<PeerId>,
     bytes: usize,
     began: Instant,
-    trouble: Option<String>,
+    last_error: Option<String>,
     detects_stalls: bool,
 }
 
@@ -81,19 +81,23 @@ impl<T> Range<T> {
         let end = from.0.saturating_add(count);
         while next < end {
             let left = config.piece.min(end - next);
-            let (items, tried) = (vec![], BTreeSet::new());
-            pieces.push(Piece { from: Height(next), left, items, tried, ended: false });
+            pieces.push(Piece {
+                from: Height(next),
+                left,
+                items: vec![],
+                tried: BTreeSet::new(),
+                ended: false,
+            });
             next += left;
         }
-        let (open, queried_peers) = (BTreeMap::new(), BTreeSet::new());
         Self {
             config,
             pieces,
-            open,
-            queried_peers,
+            open: BTreeMap::new(),
+            queried_peers: BTreeSet::new(),
             bytes: 0,
             began: now,
-            trouble: None,
+            last_error: None,
             detects_stalls: false,
         }
     }
@@ -250,7 +254,7 @@ impl<T> Range<T> {
         let piece = &mut self.pieces[piece];
         piece.tried.insert(peer);
         piece.ended |= piece.left > 0 && piece.tried.len() >= tries;
-        self.trouble = Some(reason.to_owned());
+        self.last_error = Some(reason.to_owned());
     }
 
     /// Marks timed-out requests as failed, and returns them with their peers.
@@ -300,10 +304,10 @@ impl<T> Range<T> {
                 break;
             }
         }
-        match (run.is_empty(), self.trouble) {
+        match (run.is_empty(), self.last_error) {
             (false, _) => Ok(run),
             (true, _) if self.queried_peers.is_empty() => Err(FetchError::NoPeers),
-            (true, Some(trouble)) => Err(FetchError::Failed(trouble)),
+            (true, Some(error)) => Err(FetchError::Failed(error)),
             (true, None) => Err(FetchError::NotFound { asked: self.queried_peers.len() }),
         }
     }
@@ -364,7 +368,8 @@ mod tests {
 
     #[test]
     fn only_the_first_item_may_outlast_the_timeouts() {
-        let (config, began) = (Config::default(), Instant::now());
+        let config = Config::default();
+        let began = Instant::now();
         let mut range = Range::new(config, Height(1), 2, began).with_stall_detection(true);
         range.questions(&[(PeerId::from("slow"), 1)], began, || AskId(1));
         let late = began + config.end_after;

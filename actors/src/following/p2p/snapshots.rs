@@ -68,7 +68,8 @@ struct Budget {
 impl Budget {
     fn has_some(&mut self, per_second: u32, now: Instant) -> bool {
         let gained = now.duration_since(self.at).as_secs_f64() * f64::from(per_second);
-        (self.left, self.at) = ((self.left + gained).min(f64::from(per_second)), now);
+        self.left = (self.left + gained).min(f64::from(per_second));
+        self.at = now;
         self.left > 0.0
     }
 
@@ -404,7 +405,8 @@ async fn find(own: Addr<P2p>, reader: Reader, from: Height, until: Instant) -> V
         peers = own.send(ListPeers).await.unwrap_or_default();
     }
     let answers = peers.iter().map(|peer| ask(&own, peer, SnapshotRequest::Offers { from }));
-    let (mut found, mut notes) = (vec![], vec![]);
+    let mut found = vec![];
+    let mut notes = vec![];
     for (peer, answer) in peers.iter().zip(join_all(answers).await) {
         let offers = match answer {
             Ok(Ok(SnapshotAnswer::Offers(offers))) => offers,
@@ -507,7 +509,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn serving_is_limited_per_peer_in_total_and_by_byte_rate() {
-        let (mut exchange, now) = (exchange(), Instant::now());
+        let mut exchange = exchange();
+        let now = Instant::now();
         let [a, b, c] = ["a", "b", "c"].map(PeerId::from);
         for _ in 0..2 {
             assert!(exchange.has_room(&a, now));

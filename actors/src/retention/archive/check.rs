@@ -60,8 +60,9 @@ impl Head {
     /// Makes the archive begin after these lost blocks.
     pub(crate) fn lose(&mut self, from: Height, to: Height) {
         let gap = self.check.gap.get_or_insert(Gap { from, first: self.first, snapshots: vec![] });
-        (gap.from, gap.first, self.first) =
-            (gap.from.min(from), gap.first.min(from), self.first.max(to.next()));
+        gap.from = gap.from.min(from);
+        gap.first = gap.first.min(from);
+        self.first = self.first.max(to.next());
         gap.snapshots.extend(self.snapshots.extract_if(.., |listed| listed.height <= to));
         gap.snapshots.truncate(MAX_HIDDEN_SNAPSHOTS);
         if let Some(pass) = &mut self.check.pass {

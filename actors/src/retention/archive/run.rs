@@ -93,7 +93,8 @@ impl Run {
     /// Splits off the leading run that no later block can change. At least one block stays.
     pub(crate) fn seal(&mut self) -> Option<Self> {
         let bytes = |count: usize| self.blocks[..count].iter().flatten().map(Bytes::len).sum::<usize>();
-        let (aligned, len) = (1_usize << (self.first.0 | MAX_RUN_BLOCKS).trailing_zeros(), self.blocks.len());
+        let aligned = 1_usize << (self.first.0 | MAX_RUN_BLOCKS).trailing_zeros();
+        let len = self.blocks.len();
         if len < 2 || (len <= aligned && bytes(len) <= MAX_RUN_BYTES) {
             return None;
         }
@@ -150,7 +151,9 @@ mod tests {
 
     /// Returns the sealed runs of a leader that gets `batch` blocks at a time.
     fn sealed(first: u64, sizes: &[usize], batch: usize) -> Vec<(Height, Height)> {
-        let (zeros, mut open, mut runs) = (Bytes::from(vec![0; 2 << 20]), Run::new(Height(first)), vec![]);
+        let zeros = Bytes::from(vec![0; 2 << 20]);
+        let mut open = Run::new(Height(first));
+        let mut runs = vec![];
         for sizes in sizes.chunks(batch) {
             open.blocks.extend(sizes.iter().map(|size| [Bytes::new(), zeros.slice(..size)]));
             runs.extend(std::iter::from_fn(|| open.seal()).map(|run| (run.first, run.end())));

@@ -37,19 +37,27 @@ impl Step {
         if (&head.check, head.first, head.repair_from) != (&before.check, before.first, before.repair_from) {
             return;
         }
-        if let Some((from, to)) = after.lost().filter(|_| after.first > before.first) {
+        if let Some((from, to)) = after.lost()
+            && after.first > before.first
+        {
             error!(from = from.0, to = to.0, "the archive has lost pruned blocks: it begins after them");
         }
         if after.check.completed != before.check.completed {
             info!(first = after.first.0, "checked the archive");
         }
         // A chore may have listed or retired snapshots during the step.
-        after.snapshots.retain(|it| head.snapshots.contains(it) || !before.snapshots.contains(it));
-        let added =
-            head.snapshots.drain(..).filter(|it| !before.snapshots.contains(it) && it.height >= after.first);
+        after
+            .snapshots
+            .retain(|snapshot| head.snapshots.contains(snapshot) || !before.snapshots.contains(snapshot));
+        let added = head
+            .snapshots
+            .drain(..)
+            .filter(|snapshot| !before.snapshots.contains(snapshot) && snapshot.height >= after.first);
         after.snapshots.extend(added);
-        (head.check, head.first, head.repair_from, head.snapshots) =
-            (after.check, after.first, after.repair_from, after.snapshots);
+        head.check = after.check;
+        head.first = after.first;
+        head.repair_from = after.repair_from;
+        head.snapshots = after.snapshots;
     }
 }
 
@@ -61,7 +69,8 @@ impl Task {
         now: Timestamp,
         spots: bool,
     ) -> Result<Option<Step>, Error> {
-        let (archive, mut head) = (&self.setup.archive, before.clone());
+        let archive = &self.setup.archive;
+        let mut head = before.clone();
         let mut is_due = head.repair_from.is_some()
             || head.check.completed.is_none_or(|began| now.distance(began) >= self.setup.check_interval);
         let mut needs_rewrite = false;
@@ -79,7 +88,9 @@ impl Task {
             head.check.pass = Some(Pass { began: now, until: head.last, ..Pass::default() });
         }
         let deadline = Instant::now() + self.setup.interval * STEP_ROUNDS;
-        while let Some(pass) = head.check.pass.clone().filter(|_| Instant::now() < deadline) {
+        while let Some(pass) = head.check.pass.clone()
+            && Instant::now() < deadline
+        {
             match pass.snapshot {
                 None => self.check_run(&mut head, pass).await?,
                 Some(next) => self.check_snapshot(&mut head, pass, next, deadline).await?,
@@ -116,7 +127,8 @@ impl Task {
         self.pace(run.as_ref().map_or(0, |run| run.bytes())).await;
         let header = |height| Some(run.as_ref()?.header(height)?.signed.header);
         let block = run.as_ref().map_or_else(|| self.after_lost(height), |run| run.end());
-        let lost = match (header(height), pass.parent.as_ref().filter(|_| pass.block == height)) {
+        let expected_parent = if pass.block == height { pass.parent.as_ref() } else { None };
+        let lost = match (header(height), expected_parent) {
             (None, _) if planted(Mutation::LossUnreported) => None,
             (None, _) => Some((height, block.previous().min(head.sealed))),
             // Only the hashes from the members' own blocks downwards show that a pruned run is of this chain.
@@ -142,13 +154,15 @@ impl Task {
     ) -> Result<(), Error> {
         let heights = head.snapshots.iter().map(|listed| listed.height);
         let Some(height) = heights.filter(|height| (from..=pass.until).contains(height)).min() else {
-            (head.check.completed, head.check.pass) = (Some(pass.began), None);
+            head.check.completed = Some(pass.began);
+            head.check.pass = None;
             if head.repair_from.take().is_some() {
                 head.check.gap = None;
             }
             return Ok(());
         };
-        let (archive, skipped) = (&self.setup.archive, if height == from { chunk as usize } else { 0 });
+        let archive = &self.setup.archive;
+        let skipped = if height == from { chunk as usize } else { 0 };
         let read = async {
             for (index, hash) in (0..).zip(archive.offer(height).await?.manifest.chunks).skip(skipped) {
                 self.pace(archive.chunk(height, index, hash).await?.len()).await;

@@ -41,19 +41,20 @@ impl Task {
         let height = if head.snapshots.is_empty() && !has_failed { heights.min() } else { heights.max() };
         let Some(height) = height else { return Ok(None) };
         let Some(next) = self.reader.header(height.next())? else { return Ok(None) };
-        let (time, proposer) = (next.time, hex::encode(&next.proposer_address));
+        let time = next.time;
+        let proposer = hex::encode(&next.proposer_address);
         // Across a rotation, those two blocks prove nothing.
         let is_provable = self
             .reader
             .header(height.next().next())?
-            .is_some_and(|it| it.proposer_address == next.proposer_address);
+            .is_some_and(|header| header.proposer_address == next.proposer_address);
         if !is_due(&next) || !is_provable {
             return Ok(None);
         }
         let Some(offer) = snapshots.offer(height)? else { return Ok(None) };
         self.upload_snapshot(snapshots, &offer).await?;
-        let (listed, mut planned) =
-            (Listed { height, time, proposer, point: head.point.clone() }, head.clone());
+        let listed = Listed { height, time, proposer, point: head.point.clone() };
+        let mut planned = head.clone();
         self.setup.retention.add(&mut planned, listed.clone(), head.last);
         // Without the chain's first blocks, a restore depends on the oldest snapshot that stays.
         if planned.first > self.reader.initial_height()
@@ -72,11 +73,13 @@ impl Task {
         snapshots: &Snapshots,
         Offer { manifest, next }: &Offer,
     ) -> Result<(), Error> {
-        let (archive, height) = (&self.setup.archive, manifest.height);
+        let archive = &self.setup.archive;
+        let height = manifest.height;
         let chunks = futures::stream::iter((0..).zip(manifest.chunks.iter().copied())).map(Ok);
         let upload = async |(index, hash)| {
             let chunk = snapshots.chunk(height, index, hash).map_err(SnapshotError::from)?;
-            let (name, chunk) = (chunk_name(height, index), chunk.ok_or(Error::SnapshotGone(height))?);
+            let name = chunk_name(height, index);
+            let chunk = chunk.ok_or(Error::SnapshotGone(height))?;
             // Among thousands of requests one fails, and the others should not be repeated for it.
             if archive.put(&name, chunk.clone()).await.is_err() {
                 archive.put(&name, chunk).await?;
@@ -111,7 +114,10 @@ impl Task {
         let kept: Vec<_> = hidden.chain(&head.snapshots).map(|listed| listed.height).collect();
         self.remove("snapshots", 1, |height| Some(&height) < kept.iter().max() && !kept.contains(&height))
             .await?;
-        let Some(anchor) = anchor.filter(|_| self.setup.retention.blocks > 0) else { return Ok(None) };
+        if self.setup.retention.blocks == 0 {
+            return Ok(None);
+        }
+        let Some(anchor) = anchor else { return Ok(None) };
         // No run crosses such a multiple.
         let end = head.owed_from().min(anchor).0 / MAX_RUN_BLOCKS * MAX_RUN_BLOCKS;
         self.remove("blocks", 2, |first| first.0 < end).await.map(|()| None)

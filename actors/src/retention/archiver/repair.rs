@@ -17,11 +17,11 @@ impl Task {
         let Some(run) = unless_lost(self.setup.archive.run_with(height, head).await)? else {
             return Ok(None);
         };
-        Ok(self.is_right(&run, height)?.then_some(run))
+        Ok(self.is_valid_run(&run, height)?.then_some(run))
     }
 
     /// Compares a run with the store, and verifies the blocks that the store lacks.
-    pub(super) fn is_right(&self, run: &Run, from: Height) -> Result<bool, Error> {
+    pub(super) fn is_valid_run(&self, run: &Run, from: Height) -> Result<bool, Error> {
         let mut parent = None;
         for height in (from.0..run.end().0).map(Height) {
             let mut own = Run::new(height);
@@ -36,7 +36,7 @@ impl Task {
                     (own.chain_id, own.proposer_address) == (header.chain_id, header.proposer_address);
                 return if is_fork { Err(Error::Fork(height)) } else { Ok(false) };
             }
-            parent = Some(header).filter(|_| !is_stored);
+            parent = if is_stored { None } else { Some(header) };
         }
         Ok(true)
     }
@@ -46,7 +46,8 @@ impl Task {
         if let Some(run) = self.read_run(height, head).await? {
             return Ok(Some(run));
         }
-        let (name, mut open) = (run_name(height), Run::new(height));
+        let name = run_name(height);
+        let mut open = Run::new(height);
         while self.extend(&mut open)? {
             if let Some(run) = open.seal() {
                 self.replace(&name, run.encode()).await?;

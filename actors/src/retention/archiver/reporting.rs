@@ -10,34 +10,36 @@ use crate::retention::archive::Head;
 
 impl Archiver {
     pub(super) fn view(&self) -> ArchiveView {
-        let (reader, mut view) = (&self.task.reader, ArchiveView::default());
+        let reader = &self.task.reader;
+        let mut view = ArchiveView::default();
         view.height = self.head.as_ref().map(|head| head.last);
         view.snapshot = self.head.as_ref().and_then(|head| head.snapshots.last()).map(|listed| listed.height);
-        view.trouble = [&self.round_trouble, &self.chore_trouble, &self.reading_trouble]
+        view.trouble = [&self.round_error, &self.chore_error, &self.reading_error]
             .iter()
-            .find_map(|it| it.0.clone());
+            .find_map(|error| error.message.clone());
         view.lost = self.head.as_ref().and_then(Head::lost);
         let completed = self.head.as_ref().and_then(|head| head.check.completed);
         view.check_age_seconds = completed.map(|began| self.world.now().distance(began).as_secs());
         if view.height.unwrap_or_default() < reader.tip().height {
             let next = view.height.and_then(|last| reader.header(last.next()).ok().flatten());
             view.lag_seconds =
-                next.map_or(self.began.elapsed(), |it| self.world.now().distance(it.time)).as_secs();
+                next.map_or(self.began.elapsed(), |header| self.world.now().distance(header.time)).as_secs();
         }
         view
     }
 
     pub(super) fn report(&mut self, _: &mut Context<Self>) {
-        let (view, Setup { metrics, has_room, .. }) = (self.view(), &self.task.setup);
-        let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        metrics.height.set(whole(view.height.unwrap_or_default().0));
-        metrics.snapshot.set(whole(view.snapshot.unwrap_or_default().0));
-        metrics.lag.set(whole(view.lag_seconds));
+        let view = self.view();
+        let Setup { metrics, has_room, .. } = &self.task.setup;
+        let to_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+        metrics.height.set(to_gauge(view.height.unwrap_or_default().0));
+        metrics.snapshot.set(to_gauge(view.snapshot.unwrap_or_default().0));
+        metrics.lag.set(to_gauge(view.lag_seconds));
         metrics.failing.set(i64::from(view.trouble.is_some()));
         let pass = self.head.as_ref().and_then(|head| head.check.pass.as_ref());
         let unchecked = pass.map_or(self.began.elapsed(), |pass| self.world.now().distance(pass.began));
-        metrics.check_age.set(whole(view.check_age_seconds.unwrap_or(unchecked.as_secs())));
-        metrics.lost.set(whole(view.lost.map_or(0, |(from, to)| to.next().0.saturating_sub(from.0))));
+        metrics.check_age.set(to_gauge(view.check_age_seconds.unwrap_or(unchecked.as_secs())));
+        metrics.lost.set(to_gauge(view.lost.map_or(0, |(from, to)| to.next().0.saturating_sub(from.0))));
         let sealed = self.head.as_ref().map_or(Height(0), |head| head.sealed);
         let limit = has_room().then_some(sealed.min(self.release.height));
         if limit.is_none() && view.trouble.is_some() && self.room_throttle.should_log("no room") {

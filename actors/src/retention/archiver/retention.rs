@@ -42,7 +42,8 @@ impl Retention {
             return;
         }
         head.snapshots.push(snapshot);
-        let (depth, anchor) = (self.depth(), self.anchor(head, last));
+        let depth = self.depth();
+        let anchor = self.anchor(head, last);
         let recent_from = head.snapshots[head.snapshots.len().saturating_sub(self.snapshots.max(1))].height;
         // The anchor and its successors are at least half the depth apart.
         let mut keep_from = anchor.unwrap_or_default();
@@ -67,8 +68,8 @@ mod tests {
     #[test]
     fn a_restore_always_finds_its_blocks_and_the_archive_stays_bounded() {
         for (blocks, member_blocks) in [(0, 0), (0, 50_000), (300, 0), (80_000, 2_000), (2_000, 80_000)] {
-            let (retention, depth) =
-                (Retention { snapshots: 2, blocks, member_blocks }, blocks.max(member_blocks));
+            let retention = Retention { snapshots: 2, blocks, member_blocks };
+            let depth = blocks.max(member_blocks);
             let mut head = Head { first: Height(1), ..Head::default() };
             for height in (1..400).map(|number| number * 1_000) {
                 head.last = Height(height + 30);

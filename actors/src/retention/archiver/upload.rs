@@ -48,7 +48,8 @@ impl Task {
             Some(before) if stored.as_ref() == Some(&before.head) => (before, false),
             _ => (Box::new(self.resume(stored, is_deleted, owed_from).await?), true),
         };
-        let (old, point) = (upload.head.clone(), self.restore_point());
+        let old = upload.head.clone();
+        let point = self.restore_point();
         self.append(&mut upload, executed, may_skip).await?;
         let Upload { head, open, .. } = &mut *upload;
         let last = open.end().previous();
@@ -56,7 +57,8 @@ impl Task {
         if last != head.last || is_resumed || rewrites {
             archive.put(NEWEST, open.encode()).await?;
         }
-        (head.sealed, head.last) = (open.first().previous(), last);
+        head.sealed = open.first().previous();
+        head.last = last;
         head.proposer = hex::encode(newest.signed.header.proposer_address);
         for point in [upload.point.take(), point].into_iter().flatten() {
             if point.height <= last {
@@ -106,12 +108,15 @@ impl Task {
         is_deleted: bool,
         owed_from: Option<Height>,
     ) -> Result<Upload, Error> {
-        let (archive, genesis, has_head) = (&self.setup.archive, self.reader.genesis(), stored.is_some());
+        let archive = &self.setup.archive;
+        let genesis = self.reader.genesis();
+        let has_head = stored.is_some();
         let head = if has_head { stored } else { unless_lost(archive.head_in(HEAD_COPY).await)? };
-        let (head, newest) = (head.map(|head| head.of(genesis)).transpose()?, archive.run_in(NEWEST).await);
-        let (newest, lost_head) = (unless_lost(newest)?, !has_head && head.is_some());
+        let head = head.map(|head| head.of(genesis)).transpose()?;
+        let newest = unless_lost(archive.run_in(NEWEST).await)?;
+        let lost_head = !has_head && head.is_some();
         let last =
-            newest.as_ref().and_then(|run| run.header(run.end().previous())).map(|it| it.signed.header);
+            newest.as_ref().and_then(|run| run.header(run.end().previous())).map(|last| last.signed.header);
         let highest = head.iter().map(|head| head.last).chain(last.iter().map(|last| last.height)).max();
         if let Some(highest) = highest.filter(|highest| *highest > self.reader.tip().height) {
             return Err(Error::Ahead(highest));
@@ -124,7 +129,7 @@ impl Task {
         let (mut head, open) = match head {
             Some(head) => {
                 let open = match newest.filter(|run| run.first() > head.sealed) {
-                    Some(run) if self.is_right(&run, run.first())? => run,
+                    Some(run) if self.is_valid_run(&run, run.first())? => run,
                     _ => Run::new(head.sealed.next()),
                 };
                 (head, open)
@@ -144,8 +149,10 @@ impl Task {
         };
         if lost_head {
             warn!("the archive's head.json is missing or damaged: checking all objects");
-            (head.profile, head.repair_from) = (String::new(), is_deleted.then_some(head.first));
-            (head.check.completed, head.check.pass) = (None, None);
+            head.profile = String::new();
+            head.repair_from = is_deleted.then_some(head.first);
+            head.check.completed = None;
+            head.check.pass = None;
         }
         Ok(Upload { head, open, point: None, has_backlog: false })
     }
@@ -162,7 +169,8 @@ impl Task {
             upload.head.lose(upload.open.first(), first.previous());
             upload.open = Run::new(first);
         }
-        let (next, mut sealed) = (upload.open.end(), 0);
+        let next = upload.open.end();
+        let mut sealed = 0;
         while sealed < RUNS_PER_ROUND && upload.open.end() <= executed && self.extend(&mut upload.open)? {
             while let Some(run) = upload.open.seal() {
                 self.setup.archive.put(&run_name(run.first()), run.encode()).await?;

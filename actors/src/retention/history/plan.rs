@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn batches_descend_to_the_retention_limit() {
-        let (records, blocks) = (Parts::Records, Parts::RecordsAndBlocks);
+        let records = Parts::Records;
+        let blocks = Parts::RecordsAndBlocks;
         for (case, [tip, wanted, first_record, first_body, pruned], expected) in [
             ("complete", [900, 1, 1, 1, 0], None),
             ("a member after a snapshot", [900, 1, 801, 1, 0], Some((800, 545, records))),

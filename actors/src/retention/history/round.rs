@@ -118,7 +118,8 @@ pub(super) async fn run(
     store: Recipient<StoreHistory>,
     attempt: u32,
 ) -> Result<Outcome, Error> {
-    let (completion, mut began) = (local.reader.completion(), Instant::now());
+    let completion = local.reader.completion();
+    let mut began = Instant::now();
     let planner = local.clone();
     let verified = match blocking(completion, move || planner.plan()).await? {
         None => return Ok(Outcome::Idle),
@@ -197,10 +198,13 @@ impl Local {
 
     /// Reads the blocks of a batch, up to its limits.
     fn stored_blocks(&self, wanted: ReadHistory) -> Result<Vec<Arc<Block>>, StoreError> {
-        let (mut blocks, mut bytes, mut txs) = (vec![], 0, 0);
+        let mut blocks = vec![];
+        let mut bytes = 0;
+        let mut txs = 0;
         for height in (wanted.down_to.0..=wanted.from.0).rev() {
             let Some(block) = self.reader.block(Height(height))? else { break };
-            (bytes, txs) = (bytes + block.tx_bytes(), txs + block.txs().len());
+            bytes += block.tx_bytes();
+            txs += block.txs().len();
             blocks.push(block);
             if bytes >= MAX_BYTES || txs >= MAX_TXS {
                 break;
@@ -211,7 +215,8 @@ impl Local {
 
     /// Reads the unverified records of `blocks`, up to the size limit of a batch.
     fn stored_records(&self, blocks: &[Arc<Block>]) -> Result<Vec<Bytes>, EngineError> {
-        let (mut records, mut bytes) = (vec![], 0);
+        let mut records = vec![];
+        let mut bytes = 0;
         for block in blocks {
             let Some(record) = self.engine.record(block.height())? else { break };
             bytes += record.len();
@@ -237,7 +242,8 @@ impl Local {
 
     /// Returns the key of a block's proposer, if it is known.
     fn signer_of(&self, block: &Block) -> Option<Signer> {
-        let (address, own) = (&block.header().proposer_address, &self.config.signer);
+        let address = &block.header().proposer_address;
+        let own = &self.config.signer;
         let is_own = own.address == *address && !own.pub_key.is_empty();
         is_own.then(|| own.clone()).or_else(|| self.reader.signer_of(address))
     }
@@ -284,7 +290,8 @@ impl Local {
             Parts::Records => stored,
             Parts::RecordsAndBlocks => self.restore(wanted.from, sent, &from)?,
         };
-        let (mut old, first) = (self.pair(&blocks, records)?, self.engine.range()?.first);
+        let mut old = self.pair(&blocks, records)?;
+        let first = self.engine.range()?.first;
         old.retain(|old| old.block.height() < first);
         self.engine.verify(&old).map_err(|error| match error {
             HistoryError::OtherBlock(height) => Error::OtherBlock { from, height },
@@ -316,8 +323,10 @@ impl Local {
             if is_forged && !is_member {
                 return Err(invalid(format!("the signature of block {} is invalid", block.height())));
             }
+            let signature = if is_forged { None } else { signature };
             // No header commits to DA heights, so they are accepted only from members.
-            Ok(Backfill { block, signature: signature.filter(|_| !is_forged), da: da.filter(|_| is_member) })
+            let da = if is_member { da } else { None };
+            Ok(Backfill { block, signature, da })
         };
         // A peer's batch ends before an unknown key, which the next round fetches. Members are trusted.
         let sent = sent.into_iter().take_while(|sent| is_member || self.signer_of(&sent.block).is_some());

@@ -15,7 +15,9 @@ const MAX_REPLY_BYTES: usize = MAX_SNAPSHOT_ANSWER - (64 << 10);
 /// Reads one batch. Unverified records are left out, because the receiver would penalise this node for them.
 pub(super) fn read(local: &Local, wanted: ReadHistory) -> Result<Vec<HistoryItem>, Error> {
     let lowest = wanted.down_to.max(local.engine.range()?.first);
-    let (mut items, mut bytes, mut txs) = (vec![], 0, 0);
+    let mut items = vec![];
+    let mut bytes = 0;
+    let mut txs = 0;
     for height in (lowest.0..=wanted.from.0).rev().take(MAX_BLOCKS).map(Height) {
         let Some(item) = item(local, height, wanted.parts)? else { break };
         bytes += item.weight();
@@ -47,6 +49,7 @@ fn item(local: &Local, height: Height, parts: Parts) -> Result<Option<HistoryIte
         return Ok(Some(HistoryItem { record, block: None }));
     }
     let Some(block) = reader.block(height)? else { return Ok(None) };
-    let (signature, da) = (reader.signature(height)?, reader.da_heights(height)?);
+    let signature = reader.signature(height)?;
+    let da = reader.da_heights(height)?;
     Ok(Some(HistoryItem { record, block: Some(FetchedBlock { block, signature, da }) }))
 }

@@ -83,7 +83,8 @@ impl Recent {
             return;
         }
         let before = self.leads.take().map(|leads| leads.leader);
-        let (leader, cause) = (leader.to_owned(), cause.to_owned());
+        let leader = leader.to_owned();
+        let cause = cause.to_owned();
         self.leads = Some(Leadership { term, leader, since, before, cause, takeover: None });
     }
 

@@ -82,6 +82,7 @@ const MOVED: &[(&str, &str)] = &[
     ("baton_actors::engine::kv", "baton_ports::engine::kv"),
     ("baton_actors::raft", "baton_actors::consensus::members"),
     ("baton_actors::signer::files", "baton_ports::signer::files"),
+    ("baton_actors::syncer::forced", "baton_actors::execution::syncer::follow::forced"),
     ("baton_core", "baton_runtime"),
     ("baton_core", "baton_tools"),
     ("baton_core", "baton_wiring"),
@@ -165,6 +166,22 @@ mod tests {
             ("baton_actors::lookout=debug", "baton_actors::leadership::tip_verifier::forks", true),
             ("baton_actors::executor=debug", "baton_actors::production::reaper", false),
             ("baton_actors=debug,baton_actors::p2p=warn", "baton_actors::following::p2p", false),
+            (
+                "baton_actors::syncer::forced=debug",
+                "baton_actors::execution::syncer::follow::forced::awaiting",
+                true,
+            ),
+            ("baton_actors::syncer::forced=debug", "baton_actors::execution::syncer::follow::storing", false),
+            (
+                "baton_actors::syncer::forced=warn,baton_actors::syncer=debug",
+                "baton_actors::execution::syncer::follow::forced",
+                false,
+            ),
+            (
+                "baton_actors::syncer=debug,baton_actors::syncer::follow=warn",
+                "baton_actors::execution::syncer::follow::forced",
+                true,
+            ),
             // A target is a prefix of the text, not of the path.
             ("baton_actors::da=debug", "baton_actors::following::da_retriever", true),
             (

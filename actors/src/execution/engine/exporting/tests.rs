@@ -67,7 +67,8 @@ impl Handler<EngineHealthChanged> for Supervisor {
 async fn blocks_are_executed_while_a_snapshot_is_completed() {
     let test = async {
         let chain = TestChain::new(Completion::Thread);
-        let ((gate, gated), (reached, is_reached)) = (mpsc::channel(), tokio::sync::watch::channel(false));
+        let (gate, gated) = mpsc::channel();
+        let (reached, is_reached) = tokio::sync::watch::channel(false);
         let files = Arc::new(Gated { files: MemoryFiles::default(), gate: Mutex::new(gated), reached });
         let snapshots = Snapshots::open(files, Hash::default(), 1).expect("memory");
         let address = chain.store.reader().genesis().proposer_address.clone();
@@ -84,7 +85,9 @@ async fn blocks_are_executed_while_a_snapshot_is_completed() {
         let root = execute(chain.commit(&root, vec![])).await;
         assert_eq!(engine.send(TakeSnapshot).await.unwrap(), Ok(Height(1)));
         let second = chain.commit(&root, vec![]);
-        let (height, hash, signature) = (second.height(), second.hash(), vec![9; 64].into());
+        let height = second.height();
+        let hash = second.hash();
+        let signature = vec![9; 64].into();
         let root = execute(second).await;
         chain.apply(Command::Signature(HeaderSignature { height, hash, signature }));
         for lane in [Lane::Header, Lane::Data] {

@@ -33,16 +33,16 @@ impl Following {
 
     /// Saves the DA cursor before a snapshot import completes, in case the snapshot is rejected.
     pub(in crate::execution::syncer) fn hold_cursor(&mut self) {
-        if self.held.is_none() {
-            self.held = Some(self.update_record().cursor);
+        if self.held_cursor.is_none() {
+            self.held_cursor = Some(self.update_record().cursor);
         }
     }
 
     /// Releases the saved DA cursor. If the snapshot was rejected, DA is read again from that height.
     pub(in crate::execution::syncer) fn release_cursor(&mut self, refused: bool) {
-        let held = self.held.take();
+        let held = self.held_cursor.take();
         if refused {
-            self.restart = self.restart.into_iter().chain(held).min();
+            self.reread_from = self.reread_from.into_iter().chain(held).min();
         }
     }
 
@@ -70,10 +70,15 @@ impl Following {
         if let Some(read) = self.read {
             let unrecorded = self.candidates.lowest_da().into_iter().chain(self.inclusion.lowest_da());
             let unrecorded = unrecorded.chain(self.standby.lowest_da()).chain(self.rewind);
-            let unrecorded =
-                unrecorded.chain(self.restart).chain(self.held).chain(self.gap.map(|gap| gap.from)).min();
-            let unrecorded = unrecorded.filter(|_| !planted(Mutation::CursorAhead));
-            self.record.cursor = unrecorded.map_or(read.next, |lowest| lowest.min(read.next));
+            let unrecorded = unrecorded
+                .chain(self.reread_from)
+                .chain(self.held_cursor)
+                .chain(self.gap.map(|gap| gap.from))
+                .min();
+            self.record.cursor = match unrecorded {
+                Some(lowest) if !planted(Mutation::CursorAhead) => lowest.min(read.next),
+                Some(_) | None => read.next,
+            };
             self.record.strict_from = self.record.strict_from.into_iter().chain(read.strict_from).min();
         }
         self.metrics.cursor.set(i64::try_from(self.record.cursor.0).unwrap_or(i64::MAX));
@@ -82,10 +87,11 @@ impl Following {
 
     /// Removes the standby pieces and marks that the chain has passed.
     fn expire_standby(&mut self) -> Result<(), StoreError> {
-        let (reader, floor) = (self.store.reader(), self.floor());
+        let reader = self.store.reader();
+        let floor = self.floor();
         self.standby.passed(floor);
         // The expiry of marks relies on the local clock, which is slow while the proposer's headers are early.
-        if self.standby.lowest_da().is_none() || self.future > floor {
+        if self.standby.lowest_da().is_none() || self.highest_future > floor {
             return Ok(());
         }
         let done = if self.is_headers_only() { floor } else { reader.da_progress().included };
@@ -128,7 +134,8 @@ impl Following {
     /// pieces to appear at later DA heights. The read must then move on, so that those blocks can become
     /// final (hazard H22).
     pub(super) fn schedule_reread(&mut self) {
-        let (tip, now) = (self.floor(), self.world.wall());
+        let tip = self.floor();
+        let now = self.world.wall();
         let reader = self.store.reader();
         let included = reader.da_progress().included.max(reader.initial_height().previous());
         let nothing_above = self.is_headers_only() || included >= tip;
@@ -139,24 +146,24 @@ impl Following {
         // fetches such single heights when a peer sends a DA height hint. Never start a reread at such a
         // height, because that skips the unread heights below it.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
-        self.restart = wanted.filter(behind).chain(self.restart).min();
+        self.reread_from = wanted.filter(behind).chain(self.reread_from).min();
         // Rewind the read position now, so that a crash before the reread does not skip these heights.
-        if let (Some(read), Some(from)) = (&mut self.read, self.restart) {
+        if let (Some(read), Some(from)) = (&mut self.read, self.reread_from) {
             read.next = read.next.min(from);
         }
     }
 
     /// Records the progress of the DA read. A pending reread stays in effect until the reader has rewound.
-    pub(super) fn has_read(&mut self, read: DaRead) {
-        self.restart.take_if(|from| read.next.0 <= from.0.saturating_add(1));
-        if self.restart.is_none() {
+    pub(super) fn record_da_read(&mut self, read: DaRead) {
+        self.reread_from.take_if(|from| read.next.0 <= from.0.saturating_add(1));
+        if self.reread_from.is_none() {
             self.read = Some(read);
         }
     }
 }
 
 impl Syncer {
-    pub(in crate::execution::syncer) fn write_progress(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn write_progress(&mut self, ctx: &mut Context<Self>) {
         // Write nothing once shutdown has begun. The node may be stopping in order to become a cluster
         // member, and Raft then owns the store.
         if self.closing.is_some() {
@@ -167,7 +174,7 @@ impl Syncer {
             return;
         }
         if let Err(error) = follow.record_progress() {
-            self.end_in_trouble(&Error::Store(error));
+            self.report_error(&Error::Store(error));
             self.begin_reopen(ctx);
         }
     }

@@ -48,7 +48,7 @@ pub use self::describe as said;
 ///
 /// Retries until the evidence is durable, because this node may hold the only copy. The syncer reopens a
 /// failed store in the meantime.
-pub(in crate::execution::syncer) async fn persist_evidence(
+pub(super) async fn persist_evidence(
     keep: impl AsyncFn() -> Result<(), StoreError>,
     notify: impl FnOnce(),
     pause: Duration,
@@ -68,7 +68,7 @@ pub(in crate::execution::syncer) async fn persist_evidence(
 
 impl Following {
     /// Records two conflicting headers of the expected key. Only the lowest conflicts are kept.
-    pub(super) fn note_conflict(&mut self, conflict: Evidence) {
+    pub(super) fn record_conflict(&mut self, conflict: Evidence) {
         if self.conflicts.iter().all(|known| known.second != conflict.second) {
             self.conflicts.push(conflict);
             self.conflicts.sort_by_key(|conflict| conflict.height);
@@ -79,7 +79,7 @@ impl Following {
 
 impl Syncer {
     /// Treats the conflicts whose key is confirmed as forks. A light node trusts one key at every height.
-    pub(super) fn keep_confirmed_forks(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn record_confirmed_forks(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let is_fork = |conflict: &Evidence| {
             follow.is_headers_only() || Some(conflict.height) <= follow.proposer.confirmed
@@ -87,12 +87,12 @@ impl Syncer {
         let count = follow.conflicts.partition_point(is_fork);
         let unconfirmed = follow.conflicts.split_off(count);
         for evidence in std::mem::replace(&mut follow.conflicts, unconfirmed) {
-            self.keep(evidence, ctx);
+            self.record_fork(evidence, ctx);
         }
     }
 
     /// Handles a signed header whose parent is not the stored tip.
-    pub(super) fn end_at_fork(
+    pub(super) fn halt_at_fork(
         &mut self,
         second: &SignedHeader,
         from: &Origin,
@@ -112,17 +112,17 @@ impl Syncer {
             found: follow.world.wall(),
         };
         let is_light_node = follow.is_headers_only();
-        self.keep(evidence, ctx);
+        self.record_fork(evidence, ctx);
         // On a full node, this error requires manual intervention. A light node keeps running, and only stops
         // accepting headers.
         if !is_light_node {
-            self.end_in_trouble(&Error::OtherParent { height: second.header.height, reason });
+            self.report_error(&Error::OtherParent { height: second.header.height, reason });
         }
     }
 
     /// Stores the evidence and notifies subscribers. A full node stops finalizing at the fork, and a light
     /// node stops following. Conflicts at or above a known fork are ignored.
-    pub(super) fn keep(&mut self, evidence: Evidence, ctx: &mut Context<Self>) {
+    pub(super) fn record_fork(&mut self, evidence: Evidence, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let height = evidence.height;
         // Two branches conflict at every later height. That evidence would leave no room for a lower fork's.
@@ -132,8 +132,11 @@ impl Syncer {
         follow.forked_at = Some(height);
         let reason = describe(&evidence, follow.is_headers_only());
         error!(%reason, "fork found");
-        let (writer, reader, metrics) = (follow.writer.clone(), self.reader.clone(), follow.metrics.clone());
-        let (forks, event) = (follow.links.forks.clone(), ForkFound { height, reason });
+        let writer = follow.writer.clone();
+        let reader = self.reader.clone();
+        let metrics = follow.metrics.clone();
+        let forks = follow.links.forks.clone();
+        let event = ForkFound { height, reason };
         let keep = async move || {
             let kept = writer.keep_evidence(evidence.clone()).await;
             metrics.forks.set(i64::try_from(reader.evidence().len()).unwrap_or(i64::MAX));

@@ -14,8 +14,8 @@ use baton_messages::types::{DaHeight, Height, Timestamp};
 use baton_storage::StoreError;
 use tracing::info;
 
-use super::super::{Syncer, forced};
-use super::Following;
+use super::super::Syncer;
+use super::{Following, forced};
 
 /// Time by which the proposer's clock may be ahead of the DA layer's.
 const CLOCK_MARGIN: Duration = Duration::from_secs(600);
@@ -45,8 +45,8 @@ impl Following {
     /// Sets the recipient of the reason why a gap makes the node unready.
     #[doc(hidden)]
     #[must_use]
-    pub fn reporting_gaps(self, observer: Recipient<DaGapChanged>) -> Self {
-        Self { gap_observer: Some(observer), ..self }
+    pub fn reporting_gaps(self, subscriber: Recipient<DaGapChanged>) -> Self {
+        Self { gap_subscriber: Some(subscriber), ..self }
     }
 
     fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
@@ -60,7 +60,7 @@ impl Following {
         }
         let newest = if time == Timestamp(0) { self.world.wall() } else { time }.plus(CLOCK_MARGIN);
         self.gap = Some(Gap { from, tail, newest });
-        self.restart = self.restart.map(|restart| restart.max(tail));
+        self.reread_from = self.reread_from.map(|from| from.max(tail));
         if let Some(check) = &mut self.check {
             check.await_recorded(&self.store.reader(), tail);
         }
@@ -95,8 +95,10 @@ impl Following {
                 gap.tail
             )
         });
-        self.gap_observer.iter().for_each(|observer| observer.do_send(DaGapChanged(reason.clone())));
-        self.gap.take_if(|_| crossing == Crossing::Complete);
+        self.gap_subscriber.iter().for_each(|subscriber| subscriber.do_send(DaGapChanged(reason.clone())));
+        if crossing == Crossing::Complete {
+            self.gap = None;
+        }
         Ok(())
     }
 
@@ -109,7 +111,7 @@ impl Following {
             return vec![];
         }
         // Only below this height has every blob been seen.
-        let unread = [Some(read.next), self.candidates.dropped_da(), self.restart, self.rewind];
+        let unread = [Some(read.next), self.candidates.dropped_da(), self.reread_from, self.rewind];
         let unread = unread.into_iter().flatten().min().unwrap_or_default();
         let is_old = |height| {
             height <= up_to

@@ -13,7 +13,7 @@ use baton_messages::wire::validate::NotNext;
 use tracing::{debug, warn};
 
 use super::super::Syncer;
-use super::storing::Stop;
+use super::storing::StoreFailure;
 use super::{Following, Source};
 use crate::support::rules;
 
@@ -39,7 +39,7 @@ impl Following {
     }
 
     /// Collects the buffered, valid headers that extend the tip.
-    fn run(&mut self) -> Result<Run, Stop> {
+    fn run(&mut self) -> Result<Run, StoreFailure> {
         let reader = self.store.reader();
         let mut run = Run { headers: vec![], from: vec![], tip: reader.tip() };
         let mut next = self.next_height();
@@ -53,8 +53,9 @@ impl Following {
                 // Store the headers collected so far. The next call reports the fork.
                 Err(NotNext::Parent { .. }) if !run.headers.is_empty() => break,
                 Err(not_next @ NotNext::Parent { .. }) => {
-                    let (tip, reason) = (run.tip, not_next.to_string());
-                    return Err(Stop::Parent { second: signed, from, tip, reason });
+                    let tip = run.tip;
+                    let reason = not_next.to_string();
+                    return Err(StoreFailure::Parent { second: signed, from, tip, reason });
                 }
                 Err(not_next) => {
                     warn!(%not_next, height = next.0, %from, "discarding a header: it does not extend the chain");
@@ -81,7 +82,7 @@ impl Following {
     }
 
     /// Stores one batch of headers that extend the tip.
-    fn take_headers(&mut self) -> Result<Option<Tip>, Stop> {
+    fn take_headers(&mut self) -> Result<Option<Tip>, StoreFailure> {
         let run = self.run()?;
         let Some((first, _)) = run.headers.first() else { return Ok(None) };
         if self.record.signer.pub_key.is_empty() {
@@ -97,22 +98,22 @@ impl Following {
 
 impl Syncer {
     /// Stores all buffered headers that extend the chain. Used on nodes without an engine.
-    pub(in crate::execution::syncer) fn enter_headers(&mut self, ctx: &mut Context<Self>) {
+    pub(in crate::execution::syncer) fn store_headers(&mut self, ctx: &mut Context<Self>) {
         loop {
             let Some(follow) = &mut self.follow else { return };
             if follow.reopening || !follow.is_headers_only() {
                 return;
             }
             if follow.is_halted() {
-                return self.end_of_trouble();
+                return self.clear_error();
             }
             match follow.take_headers() {
-                Ok(Some(tip)) => follow.entered(tip, true),
+                Ok(Some(tip)) => follow.on_stored(tip, true),
                 Ok(None) => {
                     follow.watch_for_successor();
-                    return self.end_of_trouble();
+                    return self.clear_error();
                 }
-                Err(stop) => return self.end_entering(stop, ctx),
+                Err(failure) => return self.on_store_failure(failure, ctx),
             }
         }
     }

@@ -10,8 +10,8 @@ use baton_messages::types::{DaHeight, Height};
 use tokio::sync::oneshot;
 
 use super::super::Syncer;
-use super::super::catch_up::Trigger;
 use super::Following;
+use super::catch_up::Trigger;
 
 /// An offer whose reply is delayed until the buffer has room.
 pub(super) struct DelayedOffer {
@@ -47,9 +47,9 @@ impl Following {
             }
         }
         for waiting in reading {
-            // Request the reread, but keep `restart` (the DA height of the pending reread) set until the DA
+            // Request the reread, but keep `reread_from` (the DA height of the pending reread) set until the DA
             // reader has actually rewound. The reader may have stopped or may ignore this reply.
-            let _ = waiting.reply.send(self.restart);
+            let _ = waiting.reply.send(self.reread_from);
         }
     }
 }
@@ -59,8 +59,8 @@ impl Syncer {
     ///
     /// Also replies if the syncer is idle or has failed. Such a syncer stores no blocks, so a further delay
     /// frees no room.
-    pub(in crate::execution::syncer) fn make_room(&mut self) {
-        let busy = self.busy && !self.in_trouble;
+    pub(in crate::execution::syncer) fn release_offers(&mut self) {
+        let busy = self.busy && !self.has_error;
         let Some(follow) = &mut self.follow else { return };
         if !busy || !follow.candidates.is_half_full() {
             follow.release(busy);
@@ -73,10 +73,10 @@ impl Handler<Offer> for Syncer {
 
     fn handle(&mut self, offer: Offer, ctx: &mut Context<Self>) -> Self::Result {
         let Offer { candidates, read } = offer;
-        let judged = self.judge(candidates, ctx);
+        let judged = self.validate_pieces(candidates, ctx);
         let reads = read.is_some();
         if let (Some(follow), Some(read)) = (&mut self.follow, read) {
-            follow.has_read(read);
+            follow.record_da_read(read);
         }
         if let Some(follow) = &mut self.follow {
             // Update the catch-up state before storing anything, so that even a short catch-up is reported.

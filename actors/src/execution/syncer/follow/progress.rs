@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::super::Syncer;
-use super::super::catch_up::{Change, Trigger};
 use super::Following;
+use super::catch_up::{Change, Trigger};
 
 /// Number of blocks per notification during a catch-up. Notifications are batched because each one wakes
 /// another thread.
@@ -23,7 +23,7 @@ impl Following {
     }
 
     /// Updates the catch-up state after a block or header was stored, and optionally notifies subscribers.
-    pub(super) fn entered(&mut self, tip: Tip, notify: bool) {
+    pub(super) fn on_stored(&mut self, tip: Tip, notify: bool) {
         if self.catch_up.is_on() && tip.height >= self.highest {
             self.update_catch_up(Trigger::Meanwhile);
         }
@@ -105,9 +105,19 @@ impl Following {
 }
 
 impl Syncer {
+    /// Notifies subscribers of the latest executed height, unless they already have it. During a catch-up,
+    /// full nodes skip the notification for most heights.
+    fn flush_notifications(&mut self) {
+        if let Some((height, root)) = self.position.clone()
+            && height != self.notified_height
+        {
+            self.notify(height, &root);
+        }
+    }
+
     /// Reports progress, and stores any progress that was not written together with a block. Runs once per
     /// second.
-    pub(in crate::execution::syncer) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         follow.update_catch_up(Trigger::Now);
         // A failing store is reported by the write below.
@@ -141,7 +151,7 @@ impl Handler<GetSyncView> for Syncer {
     fn handle(&mut self, _: GetSyncView, _: &mut Context<Self>) -> Self::Result {
         let Some(follow) = &self.follow else { return MessageResult(SyncView::default()) };
         MessageResult(SyncView {
-            highest: follow.highest.max(follow.future).max(self.reader.tip().height),
+            highest: follow.highest.max(follow.highest_future).max(self.reader.tip().height),
             proposer: follow.is_confirmed(follow.next_height()).then(|| follow.proposer.expected.clone()),
             pending: follow.candidates.len(),
             pending_bytes: follow.pending_bytes(),

@@ -72,12 +72,12 @@ impl Following {
         self
     }
 
-    pub(in crate::execution::syncer) fn next_proposer_link(&self) -> Option<Recipient<GetNextProposer>> {
+    pub(super) fn next_proposer_link(&self) -> Option<Recipient<GetNextProposer>> {
         self.proposer.link.clone()
     }
 
     /// Records the proposer that the engine has named after its last block.
-    pub(in crate::execution::syncer) const fn set_named(&mut self, named: Option<Hash>) {
+    pub(super) const fn set_next_proposer(&mut self, named: Option<Hash>) {
         self.proposer.named = named;
     }
 
@@ -141,14 +141,17 @@ impl Following {
             return Ok(());
         }
         let floor = self.floor();
-        let (from, to) = (hex::encode(&self.proposer.expected), hex::encode(&key));
+        let from = hex::encode(&self.proposer.expected);
+        let to = hex::encode(&key);
         info!(next_height = floor.next().0, from, to, "following another proposer's key");
         // The previous key may return, so its headers enter the standby buffer, or are read from DA again.
         let demoted = self.candidates.headers_of_peers();
         let lost = [self.candidates.retire(), self.standby.evicted_headers(floor), self.rewind];
         self.rewind = lost.into_iter().flatten().min();
-        (self.highest, self.future) = (self.tip().height, Height(0));
-        (self.prepared, self.searches) = (None, Default::default());
+        self.highest = self.tip().height;
+        self.highest_future = Height(0);
+        self.prepared = None;
+        self.searches = Default::default();
         for conflict in std::mem::take(&mut self.conflicts).iter().filter(|conflict| conflict.height <= floor)
         {
             self.ignore_retired(&conflict.second, &conflict.second_from);
@@ -158,14 +161,16 @@ impl Following {
         for header in demoted {
             self.standby.insert(header, self.world.wall());
         }
-        (self.proposer.expected, self.proposer.confirmed) = (key, None);
+        self.proposer.expected = key;
+        self.proposer.confirmed = None;
         self.proposer.trusted_height = Height(0);
-        self.judge_again(promoted)
+        self.revalidate(promoted)
     }
 
     /// Handles a validly signed header above the tip whose key is not the expected one.
-    pub(super) fn judge_other_key(&mut self, signed: Arc<SignedHeader>, origin: Origin) -> PieceStatus {
-        let (height, address) = (signed.header.height, signed.header.proposer_address.clone());
+    pub(super) fn validate_other_key(&mut self, signed: Arc<SignedHeader>, origin: Origin) -> PieceStatus {
+        let height = signed.header.height;
+        let address = signed.header.proposer_address.clone();
         self.metrics.refuse("proposer");
         self.proposer.claimed = self.proposer.claimed.max(height);
         if self.snapshot_key().as_ref() == Some(&address) {
@@ -180,7 +185,8 @@ impl Following {
         if !is_base && !self.is_confirmed(height) {
             return PieceStatus::Ignored;
         }
-        let (found, expected) = (hex::encode(address), hex::encode(&self.proposer.expected));
+        let found = hex::encode(address);
+        let expected = hex::encode(&self.proposer.expected);
         if self.proposer.unexpected_throttle.should_log(&expected) {
             warn!(height = height.0, found, expected, "discarding a header: its key is not the proposer's");
         }
@@ -201,7 +207,8 @@ impl Following {
     /// Logs a header by which a retired key contradicts a stored block.
     pub(super) fn ignore_retired(&mut self, signed: &SignedHeader, from: &dyn Display) -> PieceStatus {
         self.metrics.refuse("retired");
-        let (height, key) = (signed.header.height.0, hex::encode(&signed.header.proposer_address));
+        let height = signed.header.height.0;
+        let key = hex::encode(&signed.header.proposer_address);
         if self.proposer.retired_throttle.should_log(&key) {
             warn!(height, key, %from, "a retired key signed a second header for an old height: ignoring it; never use that key again");
         }
@@ -211,7 +218,8 @@ impl Following {
     /// Reports that only another key continues a light node's chain. Anyone can sign such a header, so the node keeps
     /// reading, and the proposer's next header withdraws the report.
     pub(super) fn watch_for_successor(&mut self) {
-        let (tip, height) = (self.tip(), self.next_height());
+        let tip = self.tip();
+        let height = self.next_height();
         let passed = self.proposer.successor.take_if(|successor| successor.height != height);
         if passed.is_some_and(|successor| successor.is_reported) {
             info!(height = tip.height.0, "the proposer has continued the chain: following again");
@@ -235,7 +243,7 @@ impl Following {
                  if the key was rotated, run a full node instead",
                 hex::encode(&successor.address)
             );
-            // The observer logs the reason.
+            // `FollowerHealth` logs the reason.
             self.links.rotation.do_send(RotationSuspected { reason: Some(reason) });
         }
     }

@@ -53,7 +53,7 @@ impl Following {
         {
             let key = &conflict.second.header.proposer_address;
             if *key == header.proposer_address && *key == self.proposer.expected {
-                self.note_conflict(conflict);
+                self.record_conflict(conflict);
             } else {
                 self.ignore_retired(&conflict.second, &conflict.second_from);
             }
@@ -78,7 +78,7 @@ impl Syncer {
             follow.skipped.proven = ancestor.clone().or(Some(proven));
             if let Some(ancestor) = ancestor {
                 follow.decide_skipped(&ancestor);
-                this.keep_confirmed_forks(ctx);
+                this.record_confirmed_forks(ctx);
                 this.begin_tracing_skipped(ctx);
             }
         }));

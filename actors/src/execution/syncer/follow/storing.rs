@@ -17,9 +17,9 @@ use baton_storage::{Base, StoreError};
 use bytes::Bytes;
 use tracing::{info, trace, warn};
 
-use super::super::candidates::Ready;
-use super::super::{Error, Syncer, forced};
-use super::{Following, Source, UNLINKED};
+use super::super::{Error, Syncer};
+use super::candidates::Ready;
+use super::{Following, Source, UNLINKED, forced};
 use crate::support::rules;
 
 /// While more blocks wait for execution, included blocks are finalized in batches of this size.
@@ -35,7 +35,8 @@ pub(super) struct Prepared {
 
 impl Prepared {
     fn of(ready: &Ready) -> Result<Self, Invalid> {
-        let (signed, data) = (ready.signed.clone(), ready.data.clone());
+        let signed = ready.signed.clone();
+        let data = ready.data.clone();
         signed.header.validate_data(&data)?;
         let block = Block::shared(signed.header.clone(), Data::clone(&data));
         let last_data = data.hash().to_bytes();
@@ -50,7 +51,7 @@ impl Prepared {
 
 /// The reason why no further block can be stored.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub(super) enum StoreFailure {
     /// The parent of the next header is not the tip.
     Parent { second: Arc<SignedHeader>, from: Origin, tip: Tip, reason: String },
     /// The state root in the next header differs from the engine's root.
@@ -59,7 +60,7 @@ pub(super) enum Stop {
     Store(StoreError),
 }
 
-impl From<StoreError> for Stop {
+impl From<StoreError> for StoreFailure {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
     }
@@ -97,10 +98,16 @@ impl Following {
         // For the snapshot's own block (the base), prefer unlinked data even if the block is empty. This node
         // can derive an empty block's data from the header. But the derived data of the base lacks the
         // correct hash of the previous data.
-        let (unlinked, is_base) =
-            (self.candidates.ready_unlinked(next), self.store.reader().expected_base().is_some());
+        let unlinked = self.candidates.ready_unlinked(next);
+        let is_base = self.store.reader().expected_base().is_some();
+        if !is_base {
+            return Ok(ready.or(unlinked));
+        }
         // An archive has that hash, and a sequencer that is restored from it must continue the right one.
-        Ok(if is_base { unlinked.or(ready.filter(|_| !self.has_archive)) } else { ready.or(unlinked) })
+        if self.has_archive {
+            return Ok(unlinked);
+        }
+        Ok(unlinked.or(ready))
     }
 
     /// Returns whether the data hash that the next block must reference is known. After a snapshot, the hash
@@ -111,23 +118,24 @@ impl Following {
     }
 
     /// Stores the next block if it is complete and valid. `root` is the engine's state root after the tip.
-    fn enter(&mut self, root: &StateRoot) -> Result<Option<Tip>, Stop> {
+    fn store_block(&mut self, root: &StateRoot) -> Result<Option<Tip>, StoreFailure> {
         let Some(ready) = self.next()? else { return Ok(None) };
         let header = &ready.signed.header;
         let height = header.height;
         let tip = self.tip();
         if let Some(base) = self.store.reader().expected_base() {
-            return self.enter_base(ready, base);
+            return self.store_base(ready, base);
         }
         match rules::next_by(self.store.reader().genesis(), &self.proposer.expected, &tip, root, header) {
             Ok(()) => {}
             Err(not_next @ NotNext::Parent { .. }) => {
-                let (second, from) = (ready.signed, ready.from);
-                return Err(Stop::Parent { second, from, tip, reason: not_next.to_string() });
+                let second = ready.signed;
+                let from = ready.from;
+                return Err(StoreFailure::Parent { second, from, tip, reason: not_next.to_string() });
             }
             Err(NotNext::StateRoot { .. }) => {
                 let chain = StateRoot(header.app_hash.clone());
-                return Err(Stop::Root { height: tip.height, own: root.clone(), chain });
+                return Err(StoreFailure::Root { height: tip.height, own: root.clone(), chain });
             }
             Err(not_next) => {
                 warn!(%not_next, height = height.0, from = %ready.from, "discarding a header: it does not extend the chain");
@@ -150,7 +158,7 @@ impl Following {
         let entry =
             BlockEntry { term: Term(0), block, tail: Some(signature), forced: ForcedPosition::default() };
         self.note_signer(&ready.signed.signer)?;
-        self.saw_on_da(&ready);
+        self.record_da_heights(&ready);
         self.candidates.passed(height);
         let mut commands = vec![Command::Block(entry)];
         commands.extend(self.inclusions(height));
@@ -166,14 +174,16 @@ impl Following {
                 trace!(height = height.0, hash = %ready.hash, txs = ready.data.txs.len(), from = %ready.from, "followed");
                 Ok(Some(*tip))
             }
-            Some(verdict) => Err(Stop::Store(StoreError::Corrupt(format!("block {height} was {verdict}")))),
-            None => Err(Stop::Store(StoreError::Corrupt("no result for a block".to_owned()))),
+            Some(verdict) => {
+                Err(StoreFailure::Store(StoreError::Corrupt(format!("block {height} was {verdict}"))))
+            }
+            None => Err(StoreFailure::Store(StoreError::Corrupt("no result for a block".to_owned()))),
         }
     }
 
     /// Stores the base block, which is the last block covered by an imported snapshot. The chain continues
     /// from there.
-    fn enter_base(&mut self, ready: Ready, base: Base) -> Result<Option<Tip>, Stop> {
+    fn store_base(&mut self, ready: Ready, base: Base) -> Result<Option<Tip>, StoreFailure> {
         let height = base.height;
         if ready.hash != base.hash {
             warn!(height = height.0, hash = %ready.hash, from = %ready.from, "discarding a block: it is not the block of the snapshot");
@@ -189,7 +199,7 @@ impl Following {
             }
         };
         self.note_signer(&ready.signed.signer)?;
-        self.saw_on_da(&ready);
+        self.record_da_heights(&ready);
         self.candidates.passed(height);
         self.skip_conflicts(block.header());
         let record = self.update_record();
@@ -208,10 +218,13 @@ impl Following {
     }
 
     /// Records the DA heights of the header and data of a block that is being stored.
-    fn saw_on_da(&mut self, ready: &Ready) {
-        let (height, empty) = (ready.signed.header.height, ready.data.txs.is_empty());
+    fn record_da_heights(&mut self, ready: &Ready) {
+        let height = ready.signed.header.height;
+        let empty = ready.data.txs.is_empty();
         for (lane, at) in [(Lane::Header, ready.header_da), (Lane::Data, ready.data_da)] {
-            if let Some(at) = at.filter(|_| lane == Lane::Header || !empty) {
+            if let Some(at) = at
+                && (lane == Lane::Header || !empty)
+            {
                 self.inclusion.saw(lane, height, at, empty);
             }
         }
@@ -249,8 +262,9 @@ impl Following {
             if let (Origin::Peer(peer), Some(report)) = (origin, &self.links.report) {
                 // This is only a minor offence, because an honest peer may have accepted the data from
                 // another node.
-                let (peer, offence, reason) = (PeerId(peer), Offence::Useless, UNLINKED.to_owned());
-                report.do_send(ReportPeer { peer, offence, reason });
+                let peer = PeerId(peer);
+                let reason = UNLINKED.to_owned();
+                report.do_send(ReportPeer { peer, offence: Offence::Useless, reason });
             }
         }
     }
@@ -259,10 +273,11 @@ impl Following {
 impl Syncer {
     /// Stores the next block if the engine has executed the tip. Returns `false` after a failure. The caller
     /// must then not start the syncer's next step, such as an engine call.
-    pub(in crate::execution::syncer) fn enter_next(&mut self, ctx: &mut Context<Self>) -> bool {
-        let Some((at, root)) = self.position.clone().filter(|_| self.follow.is_some()) else { return true };
+    pub(super) fn store_next_block(&mut self, ctx: &mut Context<Self>) -> bool {
+        let Some((at, root)) = self.position.clone() else { return true };
         let included = self.reader.da_progress().included.min(at);
-        let (tip, final_height) = (self.reader.tip().height, self.final_height);
+        let tip = self.reader.tip().height;
+        let final_height = self.final_height;
         let finality_is_due = included.0.saturating_sub(final_height.0) >= FINALITY_BATCH;
         loop {
             let Some(follow) = &mut self.follow else { return true };
@@ -270,18 +285,18 @@ impl Syncer {
                 return !follow.reopening;
             }
             if let Err(error) = follow.confirm_proposer() {
-                self.end_entering(Stop::Store(error), ctx);
+                self.on_store_failure(StoreFailure::Store(error), ctx);
                 return false;
             }
-            self.keep_confirmed_forks(ctx);
+            self.record_confirmed_forks(ctx);
             let Some(follow) = &mut self.follow else { return true };
             if finality_is_due || self.recheck || follow.check.as_ref().is_some_and(forced::Check::is_halted)
             {
                 return true;
             }
-            match follow.enter(&root) {
+            match follow.store_block(&root) {
                 Ok(Some(tip)) => {
-                    follow.entered(tip, follow.should_notify(tip.height));
+                    follow.on_stored(tip, follow.should_notify(tip.height));
                     // A block above the engine's height must be executed before the next block can be stored,
                     // so return. The block of an imported snapshot needs no execution, because the engine's
                     // state already covers it. In that case the loop continues.
@@ -290,8 +305,8 @@ impl Syncer {
                     }
                 }
                 Ok(None) => return true,
-                Err(stop) => {
-                    self.end_entering(stop, ctx);
+                Err(failure) => {
+                    self.on_store_failure(failure, ctx);
                     return false;
                 }
             }
@@ -299,16 +314,16 @@ impl Syncer {
     }
 
     /// Handles a failure that blocks the sync until its cause is fixed.
-    pub(super) fn end_entering(&mut self, stop: Stop, ctx: &mut Context<Self>) {
-        match stop {
-            Stop::Root { height, own, chain } => {
-                self.end_in_trouble(&Error::OtherRoot { height, own, chain });
+    pub(super) fn on_store_failure(&mut self, failure: StoreFailure, ctx: &mut Context<Self>) {
+        match failure {
+            StoreFailure::Root { height, own, chain } => {
+                self.report_error(&Error::OtherRoot { height, own, chain });
             }
-            Stop::Parent { second, from, tip, reason } => {
-                self.end_at_fork(&second, &from, tip, reason, ctx);
+            StoreFailure::Parent { second, from, tip, reason } => {
+                self.halt_at_fork(&second, &from, tip, reason, ctx);
             }
-            Stop::Store(error) => {
-                self.end_in_trouble(&Error::Store(error));
+            StoreFailure::Store(error) => {
+                self.report_error(&Error::Store(error));
                 self.begin_reopen(ctx);
             }
         }

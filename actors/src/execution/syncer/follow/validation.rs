@@ -11,8 +11,8 @@ use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use baton_messages::wire::validate::Payload;
 use baton_storage::{Base, Evidence, StoreError};
 
-use super::super::candidates::{InsertOutcome, belongs, links};
 use super::super::{Error, Syncer};
+use super::candidates::{InsertOutcome, belongs, links};
 use super::{Following, UNLINKED};
 use crate::support::rules::{self, Wrong, is_empty};
 
@@ -21,34 +21,35 @@ const FOREIGN: &str = "the header at its height commits to other data";
 
 impl Following {
     /// Validates one piece, and returns the verdict.
-    fn judge_one(&mut self, candidate: Candidate, now: Timestamp) -> Result<PieceStatus, StoreError> {
+    fn validate_piece(&mut self, candidate: Candidate, now: Timestamp) -> Result<PieceStatus, StoreError> {
         let Candidate { piece, origin } = candidate;
         match piece {
-            Piece::Header(signed) => self.judge_header(signed, false, origin, now),
-            Piece::Checked(signed) => self.judge_header(signed, true, origin, now),
+            Piece::Header(signed) => self.validate_header(signed, false, origin, now),
+            Piece::Checked(signed) => self.validate_header(signed, true, origin, now),
             // A light node has no use for data.
             Piece::Data(_) | Piece::Posted { .. } if self.is_headers_only() => Ok(PieceStatus::Ignored),
             Piece::Posted { data, key } if self.proposer.expected != key.0[..] => {
-                self.judge_unsigned(data, key, origin, now)
+                self.validate_unsigned(data, key, origin, now)
             }
-            Piece::Data(data) | Piece::Posted { data, .. } => self.judge_data(data, origin, now),
+            Piece::Data(data) | Piece::Posted { data, .. } => self.validate_data(data, origin, now),
         }
     }
 
     /// Validates pieces from the standby buffer, which can now be authenticated.
-    pub(super) fn judge_again(&mut self, candidates: Vec<Candidate>) -> Result<(), StoreError> {
+    pub(super) fn revalidate(&mut self, candidates: Vec<Candidate>) -> Result<(), StoreError> {
         let now = self.world.wall();
-        candidates.into_iter().try_for_each(|candidate| self.judge_one(candidate, now).map(drop))
+        candidates.into_iter().try_for_each(|candidate| self.validate_piece(candidate, now).map(drop))
     }
 
-    fn judge_header(
+    fn validate_header(
         &mut self,
         signed: Arc<SignedHeader>,
         checked: bool,
         origin: Origin,
         now: Timestamp,
     ) -> Result<PieceStatus, StoreError> {
-        let (height, hash) = (signed.header.height, signed.header.hash());
+        let height = signed.header.height;
+        let hash = signed.header.hash();
         let reader = self.store.reader();
         let tip = reader.tip().height;
         let stored_hash = if height <= tip { reader.hash(height)? } else { None };
@@ -80,7 +81,7 @@ impl Following {
         let is_signed = payload.as_ref().err().is_none_or(Wrong::may_pass);
         if is_signed && stored_hash.is_none() && signed.header.proposer_address != self.proposer.expected {
             if reader.expected_base() != Some(Base { height, hash }) {
-                return Ok(self.judge_other_key(signed, origin));
+                return Ok(self.validate_other_key(signed, origin));
             }
             // The snapshot names this header by its hash.
             self.rotate_to(signed.header.proposer_address.clone())?;
@@ -94,7 +95,7 @@ impl Following {
             Err(wrong) if wrong.may_pass() => {
                 self.metrics.refuse("future");
                 // The signature is valid, so the chain has reached this height.
-                self.future = self.future.max(height);
+                self.highest_future = self.highest_future.max(height);
                 self.candidates.not_yet(height, signed.header.time, &origin);
                 return Ok(PieceStatus::Ignored);
             }
@@ -104,14 +105,19 @@ impl Following {
             }
         };
         match stored_hash {
-            Some(_) => self.judge_conflict(&signed, &origin),
+            Some(_) => self.validate_conflict(&signed, &origin),
             None => self.buffer_header(signed, hash, payload, origin),
         }
     }
 
     /// Handles a validly signed header that differs from the stored one at its height.
-    fn judge_conflict(&mut self, signed: &SignedHeader, origin: &Origin) -> Result<PieceStatus, StoreError> {
-        let (height, proposer) = (signed.header.height, &signed.header.proposer_address);
+    fn validate_conflict(
+        &mut self,
+        signed: &SignedHeader,
+        origin: &Origin,
+    ) -> Result<PieceStatus, StoreError> {
+        let height = signed.header.height;
+        let proposer = &signed.header.proposer_address;
         let reader = self.store.reader();
         if reader.header(height)?.is_none_or(|stored| stored.proposer_address != *proposer) {
             self.metrics.refuse("invalid");
@@ -145,7 +151,7 @@ impl Following {
                 }
                 let data =
                     self.standby.take_data(height, |data| belongs(&signed.header, data, data.commitment()));
-                self.judge_again(data)?;
+                self.revalidate(data)?;
                 PieceStatus::New
             }
             InsertOutcome::Known => PieceStatus::Known,
@@ -170,9 +176,11 @@ impl Following {
         second: &SignedHeader,
         from: &Origin,
     ) -> PieceStatus {
-        let (height, found) = (second.header.height, self.world.wall());
-        let (second, second_from) = (second.clone(), from.to_string());
-        self.note_conflict(Evidence { height, first, first_from, second, second_from, found });
+        let height = second.header.height;
+        let found = self.world.wall();
+        let second = second.clone();
+        let second_from = from.to_string();
+        self.record_conflict(Evidence { height, first, first_from, second, second_from, found });
         PieceStatus::Fork
     }
 
@@ -189,7 +197,7 @@ impl Following {
 
     /// Validates data from DA that another key than the proposer's has signed. It counts only if a header commits to
     /// it, and it never proves its link to the previous data.
-    fn judge_unsigned(
+    fn validate_unsigned(
         &mut self,
         data: Arc<Data>,
         key: Hash,
@@ -231,7 +239,7 @@ impl Following {
     }
 
     /// Validates data from a peer, or data from DA with the proposer's signature.
-    fn judge_data(
+    fn validate_data(
         &mut self,
         data: Arc<Data>,
         origin: Origin,
@@ -339,27 +347,27 @@ impl Following {
 
 impl Syncer {
     /// Validates pieces in order and returns their verdicts.
-    pub(in crate::execution::syncer) fn judge(
+    pub(super) fn validate_pieces(
         &mut self,
         candidates: Vec<Candidate>,
         ctx: &mut Context<Self>,
     ) -> Vec<PieceStatus> {
-        let mut judged = Vec::with_capacity(candidates.len());
+        let mut statuses = Vec::with_capacity(candidates.len());
         for candidate in candidates {
             let Some(follow) = &mut self.follow else { break };
             let now = follow.world.wall();
-            match follow.judge_one(candidate, now) {
+            match follow.validate_piece(candidate, now) {
                 Ok(verdict) => {
-                    judged.push(verdict);
-                    self.keep_confirmed_forks(ctx);
+                    statuses.push(verdict);
+                    self.record_confirmed_forks(ctx);
                 }
                 Err(error) => {
-                    judged.push(PieceStatus::Ignored);
-                    self.end_in_trouble(&Error::Store(error));
+                    statuses.push(PieceStatus::Ignored);
+                    self.report_error(&Error::Store(error));
                     self.begin_reopen(ctx);
                 }
             }
         }
-        judged
+        statuses
     }
 }

@@ -24,8 +24,8 @@ use baton_storage::{LeftOut, MAX_EVIDENCE, Reader, StoreError};
 use futures::StreamExt;
 use tracing::{debug, error, info, warn};
 
-use super::Syncer;
-use super::follow::forks::persist_evidence;
+use super::super::Syncer;
+use super::forks::persist_evidence;
 use super::inclusion::{Inclusion, UNKNOWN};
 use crate::availability::da_reader::DaReader;
 use crate::availability::da_tail;
@@ -89,7 +89,7 @@ struct PendingCheck {
 struct Progress {
     epochs: Epochs,
     /// Last DA height of the newest checked epoch. `None` if no epoch has been checked.
-    judged: Option<DaHeight>,
+    checked_to: Option<DaHeight>,
     /// The epoch whose grace period has been extended, if any. The pair is the epoch's last DA height and the
     /// grace period's last DA height.
     extended: Option<(DaHeight, DaHeight)>,
@@ -107,20 +107,20 @@ impl Progress {
     /// are checked again.
     fn new(epochs: Epochs, included: Height, at: Option<DaHeight>) -> Self {
         let longest = epochs.size().saturating_mul(MAX_GRACE_EPOCHS);
-        let judged = at.and_then(|at| at.0.checked_sub(longest)).and_then(|over| {
+        let checked_to = at.and_then(|at| at.0.checked_sub(longest)).and_then(|over| {
             let epoch = epochs.at(DaHeight(over));
             // The epoch that contains `over` may still be in its grace period. Count only the epochs before
             // it as checked.
             (epoch.number > 1).then(|| DaHeight(epoch.start.0 - 1))
         });
-        Self { epochs, judged, extended: None, admitted: included, recent: BTreeMap::new(), wanted: None }
+        Self { epochs, checked_to, extended: None, admitted: included, recent: BTreeMap::new(), wanted: None }
     }
 
     /// Returns the epoch that must be checked before a block at this DA height may become final.
     fn due(&self, da: DaHeight) -> Option<Epoch> {
-        let epoch = match self.judged {
+        let epoch = match self.checked_to {
             None => self.epochs.first(),
-            Some(judged) => self.epochs.at(DaHeight(judged.0.saturating_add(1))),
+            Some(checked_to) => self.epochs.at(DaHeight(checked_to.0.saturating_add(1))),
         };
         let usual = epoch.end.0.saturating_add(self.epochs.size().max(1));
         let grace = self.extended.filter(|(end, _)| *end == epoch.end).map_or(usual, |(_, until)| until.0);
@@ -183,18 +183,20 @@ impl Check {
         let mut progress = Progress::new(Epochs::of(reader.genesis()), included, at);
         // The store holds a violation, but the operator has allowed the node to continue. Do not check that
         // violation's epoch again.
-        if let Some(passed) = reader.left_out().filter(|_| reader.held_by().is_none()) {
-            progress.judged = progress.judged.max(Some(passed.to));
+        if let Some(passed) = reader.left_out()
+            && reader.held_by().is_none()
+        {
+            progress.checked_to = progress.checked_to.max(Some(passed.to));
         }
         Ok(progress)
     }
 
     /// Returns the highest block, at most `to`, that no check reads any more, even after a restart.
     pub(super) fn released(reader: &Reader, to: Height) -> Result<Height, StoreError> {
-        let (judged, mut released) =
-            (Self::progress(reader)?.judged, reader.pruned().max(reader.initial_height().previous()));
+        let checked_to = Self::progress(reader)?.checked_to;
+        let mut released = reader.pruned().max(reader.initial_height().previous());
         for height in (released.next().0..=to.0).take(RELEASE_STEP).map(Height) {
-            if reader.da_heights(height)?.map(|(header, data)| header.max(data)) > judged {
+            if reader.da_heights(height)?.map(|(header, data)| header.max(data)) > checked_to {
                 break;
             }
             released = height;
@@ -203,8 +205,9 @@ impl Check {
     }
 
     /// Resets the progress to the state recorded in the store.
-    pub(super) fn start_over(&mut self, reader: &Reader) -> Result<(), StoreError> {
-        (self.progress, self.awaited) = (Self::progress(reader)?, None);
+    pub(super) fn reset(&mut self, reader: &Reader) -> Result<(), StoreError> {
+        self.progress = Self::progress(reader)?;
+        self.awaited = None;
         Ok(())
     }
 
@@ -226,11 +229,11 @@ impl Check {
 }
 
 /// The result of checking an epoch.
-enum Judgement {
+enum EpochOutcome {
     /// All forced transactions are in the chain.
     Complete,
     /// Some transactions are missing, but the grace period lasts until this DA height.
-    Later(DaHeight),
+    GraceExtended(DaHeight),
     /// These transactions are missing after the end of the grace period.
     LeftOut(Vec<Hash>),
     /// The DA node has no block below this height.
@@ -265,16 +268,16 @@ struct EpochCheck {
 }
 
 impl EpochCheck {
-    async fn judge(self) -> Result<Judgement, Error> {
+    async fn run(self) -> Result<EpochOutcome, Error> {
         let da = DaReader::new(&self.links.get, &[self.config.namespace], self.config.reply_within);
         let mut missing = match self.forced(&da).await {
             Err(Error::Da(DaError::Pruned(_))) => {
-                return Ok(Judgement::Pruned(da.tail(self.wanted.epoch.start, self.wanted.da).await?));
+                return Ok(EpochOutcome::Pruned(da.tail(self.wanted.epoch.start, self.wanted.da).await?));
             }
             forced => forced?,
         };
         if missing.is_empty() {
-            return Ok(Judgement::Complete);
+            return Ok(EpochOutcome::Complete);
         }
         let bytes = match self.scan_chain(&mut missing).await {
             // The node pruned it before the check was switched on, or under an earlier release.
@@ -283,24 +286,24 @@ impl EpochCheck {
                     to = self.wanted.epoch.end.0,
                     "forced inclusion is not checked for an epoch whose blocks are pruned"
                 );
-                return Ok(Judgement::Complete);
+                return Ok(EpochOutcome::Complete);
             }
             Err(error @ Error::NoPlace) => {
                 info!(to = self.wanted.epoch.end.0, "forced inclusion is not checked for an epoch: {error}");
-                return Ok(Judgement::Complete);
+                return Ok(EpochOutcome::Complete);
             }
             scanned => scanned?,
         };
         if missing.is_empty() {
-            return Ok(Judgement::Complete);
+            return Ok(EpochOutcome::Complete);
         }
         let PendingCheck { epoch, da, .. } = self.wanted;
         let size = self.epochs.size().max(1);
         let until = epoch.end.0.saturating_add(grace(bytes, size).saturating_mul(size));
         Ok(if until >= da.0 {
-            Judgement::Later(DaHeight(until))
+            EpochOutcome::GraceExtended(DaHeight(until))
         } else {
-            Judgement::LeftOut(missing.into_iter().collect())
+            EpochOutcome::LeftOut(missing.into_iter().collect())
         })
     }
 
@@ -308,7 +311,8 @@ impl EpochCheck {
     async fn forced(&self, da: &DaReader<'_>) -> Result<BTreeSet<Hash>, Error> {
         let Epoch { start, end, .. } = self.wanted.epoch;
         let mut answers = da.blocks(start.0.max(1)..=end.0, IN_FLIGHT);
-        let (mut txs, mut bytes) = (vec![], 0);
+        let mut txs = vec![];
+        let mut bytes = 0;
         while let Some((_, blobs)) = answers.next().await {
             let most = self.config.max_tx_bytes.min(OWED_BYTES);
             for blob in blobs?.into_iter().filter(|blob| !blob.data.is_empty() && blob.data.len() <= most) {
@@ -333,7 +337,10 @@ impl EpochCheck {
     /// Returns the total transaction size of the scanned blocks that reached DA during the epoch.
     async fn scan_chain(&self, missing: &mut BTreeSet<Hash>) -> Result<u64, Error> {
         let PendingCheck { epoch, height: from, da } = self.wanted;
-        let (mut height, mut below, mut bytes, mut turn) = (from, 0, 0_u64, 0);
+        let mut height = from;
+        let mut below = 0;
+        let mut bytes = 0_u64;
+        let mut turn = 0;
         let mut earliest = da;
         while height >= self.reader.initial_height() && below < OUT_OF_ORDER && !missing.is_empty() {
             let at = match self.recent.get(&height) {
@@ -342,7 +349,8 @@ impl EpochCheck {
                 None => self.reader.da_heights(height)?.map(|(header, data)| header.max(data)),
             };
             if at.is_some_and(|at| at >= epoch.start) {
-                (below, earliest) = (0, at.unwrap_or(earliest));
+                below = 0;
+                earliest = at.unwrap_or(earliest);
                 let block = self.reader.block(height)?.ok_or(Error::NoBlock(height))?;
                 if at.is_some_and(|at| at <= epoch.end) {
                     bytes += block.tx_bytes() as u64;
@@ -368,12 +376,14 @@ impl EpochCheck {
 
 impl Syncer {
     /// Starts to check the epoch that holds up finality, unless a check is already running.
-    pub(super) fn begin_judging(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn begin_epoch_check(&mut self, ctx: &mut Context<Self>) {
         let Some(check) = self.follow.as_mut().and_then(|follow| follow.check.as_mut()) else { return };
-        let is_idle = !check.busy && !check.left_out && check.awaited.is_none();
-        let Some(wanted) = check.progress.wanted.filter(|_| is_idle) else { return };
+        if check.busy || check.holds_finality() {
+            return;
+        }
+        let Some(wanted) = check.progress.wanted else { return };
         check.busy = true;
-        let judging = EpochCheck {
+        let epoch_check = EpochCheck {
             config: check.config,
             links: check.links.clone(),
             reader: self.reader.clone(),
@@ -381,14 +391,14 @@ impl Syncer {
             wanted,
             recent: check.progress.recent.clone(),
         };
-        let judged = judging.judge().into_actor(self);
-        ctx.spawn(judged.map(move |judged, this, ctx| this.end_judging(wanted, judged, ctx)));
+        let task = epoch_check.run().into_actor(self);
+        ctx.spawn(task.map(move |outcome, this, ctx| this.end_epoch_check(wanted, outcome, ctx)));
     }
 
-    fn end_judging(
+    fn end_epoch_check(
         &mut self,
         wanted: PendingCheck,
-        judged: Result<Judgement, Error>,
+        outcome: Result<EpochOutcome, Error>,
         ctx: &mut Context<Self>,
     ) {
         let Some(follow) = &mut self.follow else { return };
@@ -396,19 +406,19 @@ impl Syncer {
         check.busy = false;
         let PendingCheck { epoch, .. } = wanted;
         if check.progress.wanted.is_none_or(|now| now.epoch != epoch) {
-            return self.judge_on(ctx);
+            return self.resume_finality(ctx);
         }
-        match judged {
-            Ok(Judgement::Complete) => {
+        match outcome {
+            Ok(EpochOutcome::Complete) => {
                 debug!(
                     from = epoch.start.0,
                     to = epoch.end.0,
                     "all forced transactions of this epoch are in the chain"
                 );
                 check.throttle.is_over();
-                check.progress.judged = Some(epoch.end);
+                check.progress.checked_to = Some(epoch.end);
             }
-            Ok(Judgement::Pruned(tail)) => {
+            Ok(EpochOutcome::Pruned(tail)) => {
                 check.await_recorded(&self.reader, tail);
                 if check.awaited.is_none() {
                     let to = DaHeight(da_tail::first_whole_epoch(check.progress.epochs, tail).0 - 1);
@@ -417,10 +427,10 @@ impl Syncer {
                         to = to.0,
                         "forced inclusion is not checked for epochs that DA has pruned"
                     );
-                    check.progress.judged = Some(to);
+                    check.progress.checked_to = Some(to);
                 }
             }
-            Ok(Judgement::Later(until)) => {
+            Ok(EpochOutcome::GraceExtended(until)) => {
                 info!(
                     to = epoch.end.0,
                     until = until.0,
@@ -428,8 +438,8 @@ impl Syncer {
                 );
                 check.progress.extended = Some((epoch.end, until));
             }
-            Ok(Judgement::LeftOut(missing)) => {
-                return self.end_left_out(wanted, missing, ctx);
+            Ok(EpochOutcome::LeftOut(missing)) => {
+                return self.report_omission(wanted, missing, ctx);
             }
             Err(error) => {
                 if check.throttle.should_log(&error.to_string()) {
@@ -437,22 +447,24 @@ impl Syncer {
                 } else {
                     debug!(%error, from = epoch.start.0, to = epoch.end.0, "cannot check forced inclusion yet")
                 }
-                ctx.run_later(self.config.retry_after, Self::begin_judging);
+                ctx.run_later(self.config.retry_after, Self::begin_epoch_check);
                 return;
             }
         }
-        self.judge_on(ctx);
+        self.resume_finality(ctx);
     }
 
-    fn judge_on(&mut self, ctx: &mut Context<Self>) {
+    fn resume_finality(&mut self, ctx: &mut Context<Self>) {
         self.write_progress(ctx);
         self.resume(ctx);
     }
 
     /// Handles censorship by the proposer: stops or waits, stores the evidence and alerts the operator.
-    fn end_left_out(&mut self, wanted: PendingCheck, missing: Vec<Hash>, ctx: &mut Context<Self>) {
+    fn report_omission(&mut self, wanted: PendingCheck, missing: Vec<Hash>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
-        let (writer, found, pause) = (follow.writer(), follow.wall(), follow.reopen_after());
+        let writer = follow.writer();
+        let found = follow.wall();
+        let pause = follow.reopen_after();
         if self.reader.left_out().is_none_or(|known| known.to != wanted.epoch.end) {
             follow.count_left_out(missing.len() as u64);
         }
@@ -516,7 +528,7 @@ mod tests {
         assert_eq!(progress.up_to(&inclusion, Height(0), Height(9)), Height(2), "19 is within the grace");
         let wanted = progress.wanted.expect("the first epoch");
         assert_eq!((wanted.epoch.end, wanted.height, wanted.da), (DaHeight(14), Height(3), DaHeight(20)));
-        progress.judged = Some(wanted.epoch.end);
+        progress.checked_to = Some(wanted.epoch.end);
         assert_eq!(progress.up_to(&inclusion, Height(0), Height(9)), Height(3));
         assert_eq!(progress.wanted.map(|wanted| wanted.epoch.end), Some(DaHeight(19)));
         progress.extended = Some((DaHeight(19), DaHeight(29)));
@@ -535,9 +547,9 @@ mod tests {
 
     #[test]
     fn a_restart_rechecks_epochs_that_may_be_in_an_extended_grace_period() {
-        let judged = |at| Progress::new(EPOCHS, Height(7), Some(DaHeight(at))).judged;
-        assert_eq!([12, 34, 35].map(judged), [None, None, Some(DaHeight(14))]);
-        assert_eq!(judged(44), Some(DaHeight(19)));
+        let checked_to = |at| Progress::new(EPOCHS, Height(7), Some(DaHeight(at))).checked_to;
+        assert_eq!([12, 34, 35].map(checked_to), [None, None, Some(DaHeight(14))]);
+        assert_eq!(checked_to(44), Some(DaHeight(19)));
         let progress = Progress::new(EPOCHS, Height(7), Some(DaHeight(35)));
         assert_eq!(progress.due(DaHeight(36)).map(|epoch| epoch.end), Some(DaHeight(19)));
     }

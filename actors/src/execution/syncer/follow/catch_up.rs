@@ -91,13 +91,14 @@ impl CatchUp {
         self.began.get_or_insert(mark);
         let (older, newer) = self.marks.get_or_insert((mark, mark));
         if now.saturating_sub(newer.at) >= WINDOW {
-            (*older, *newer) = (*newer, mark);
+            *older = *newer;
+            *newer = mark;
         }
         let since = *older;
         let spent = now.saturating_sub(since.at).as_secs_f64();
         let per_second = |done: u64| if spent > 0.0 { as_float(done) / spent } else { 0.0 };
-        let (blocks, da) =
-            (per_second(tip.0 - since.tip.0.min(tip.0)), per_second(mark.da.saturating_sub(since.da)));
+        let blocks = per_second(tip.0 - since.tip.0.min(tip.0));
+        let da = per_second(mark.da.saturating_sub(since.da));
         // Estimate the remaining time from the missing blocks and from the unread DA heights, and use the
         // longer estimate. The DA estimate alone is unreliable, because a reread rewinds the DA position. The
         // block estimate alone is incomplete, because unread DA heights contain an unknown number of blocks.
@@ -150,38 +151,38 @@ mod tests {
     #[test]
     fn the_remaining_time_is_estimated_from_the_recent_rate() {
         let mut catch_up = CatchUp::default();
-        let mut look = |seconds, tip| {
+        let mut update = |seconds, tip| {
             let change = catch_up.look(Trigger::Now, second(seconds), (Height(tip), Height(1000)), None);
             (change, catch_up.view())
         };
-        let (began, view) = look(0, 0);
+        let (began, view) = update(0, 0);
         assert_eq!(began, Change::Began);
         assert_eq!(view.and_then(|view| view.seconds_left), None, "nothing is known yet");
-        let (change, view) = look(2, 200);
+        let (change, view) = update(2, 200);
         assert_eq!(change, Change::None);
         let view = view.expect("it is behind");
         assert_eq!((view.blocks_left, view.milliblocks_per_second), (800, 100_000));
         assert_eq!(view.seconds_left, Some(8));
         // After a slowdown, the earlier rate drops out of the window.
-        let views = [(12, 210), (22, 220), (32, 230)].map(|(at, tip)| look(at, tip).1);
+        let views = [(12, 210), (22, 220), (32, 230)].map(|(at, tip)| update(at, tip).1);
         assert_eq!(views[2].expect("behind").milliblocks_per_second, 1_000);
-        assert_eq!(look(40, 999), (Change::Done(999, second(40)), None));
-        assert_eq!(look(41, 1000), (Change::None, None));
+        assert_eq!(update(40, 999), (Change::Done(999, second(40)), None));
+        assert_eq!(update(41, 1000), (Change::None, None));
         assert_eq!((Change::rate(999, second(40)), Change::rate(500, Duration::ZERO)), (24, 500_000));
     }
 
     #[test]
     fn a_catch_up_between_two_periodic_updates_is_still_reported() {
         let mut catch_up = CatchUp::default();
-        let mut look = |milliseconds, tip, highest| {
+        let mut update = |milliseconds, tip, highest| {
             let now = Duration::from_millis(milliseconds);
             catch_up.look(Trigger::Meanwhile, now, (Height(tip), Height(highest)), None)
         };
-        assert_eq!(look(0, 0, 99), Change::None, "a DA block brings as many");
-        assert_eq!(look(1, 0, 1_000), Change::Began);
-        assert_eq!(look(2, 980, 1_000), Change::None, "it is not over before it is level");
+        assert_eq!(update(0, 0, 99), Change::None, "a DA block brings as many");
+        assert_eq!(update(1, 0, 1_000), Change::Began);
+        assert_eq!(update(2, 980, 1_000), Change::None, "it is not over before it is level");
         let took = Duration::from_millis(699);
-        assert_eq!(look(700, 997, 1_000), Change::Done(997, took), "between two looks of a second");
+        assert_eq!(update(700, 997, 1_000), Change::Done(997, took), "between two looks of a second");
     }
 
     #[test]

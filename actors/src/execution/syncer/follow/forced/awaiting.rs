@@ -33,27 +33,39 @@ impl Awaited {
 
 impl Check {
     /// Makes the node wait for late transactions instead of stopping. A stored omission is found again.
-    pub(in crate::execution::syncer) fn wait_for_late(&mut self, included: Recipient<ForcedIncluded>) {
-        (self.included, self.left_out) = (Some(included), false);
+    pub(in crate::execution::syncer::follow) fn wait_for_late(
+        &mut self,
+        included: Recipient<ForcedIncluded>,
+    ) {
+        self.included = Some(included);
+        self.left_out = false;
     }
 
     /// Waits for the transactions in the stored evidence, if DA has pruned their epoch. A censor must not get its
     /// blocks final by waiting for that.
-    pub(in crate::execution::syncer) fn await_recorded(&mut self, reader: &Reader, tail: DaHeight) {
-        let open = reader.held_by().filter(|it| it.from < tail && self.progress.judged < Some(it.to));
-        if let Some(it) = open.filter(|_| !self.holds_finality()) {
-            let wanted =
-                PendingCheck { epoch: self.progress.epochs.at(it.to), height: it.height, da: it.da_height };
-            self.awaited = Some(Awaited::new(wanted, &it.txs));
+    pub(in crate::execution::syncer::follow) fn await_recorded(&mut self, reader: &Reader, tail: DaHeight) {
+        if let Some(omission) = reader.held_by()
+            && omission.from < tail
+            && self.progress.checked_to < Some(omission.to)
+            && !self.holds_finality()
+        {
+            let wanted = PendingCheck {
+                epoch: self.progress.epochs.at(omission.to),
+                height: omission.height,
+                da: omission.da_height,
+            };
+            self.awaited = Some(Awaited::new(wanted, &omission.txs));
         }
     }
 
     /// Searches new blocks for the late transactions, once the evidence of their omission is stored.
-    pub(in crate::execution::syncer) fn search_late(&mut self, reader: &Reader) {
-        let is_recorded =
-            |awaited: &&mut Awaited| reader.left_out().is_some_and(|it| it.height >= awaited.wanted.height);
+    pub(in crate::execution::syncer::follow) fn search_late(&mut self, reader: &Reader) {
+        let is_recorded = |awaited: &&mut Awaited| {
+            reader.left_out().is_some_and(|omission| omission.height >= awaited.wanted.height)
+        };
         let Some(awaited) = self.awaited.as_mut().filter(is_recorded) else { return };
-        let (mut blocks, mut bytes) = (0, 0);
+        let mut blocks = 0;
+        let mut bytes = 0;
         // An unreadable block is retried by the next search.
         while !awaited.missing.is_empty()
             && blocks < SEARCH_LIMIT.0
@@ -63,11 +75,16 @@ impl Check {
             for tx in block.txs() {
                 awaited.missing.remove(&tx.hash());
             }
-            (awaited.searched, blocks, bytes) = (block.height(), blocks + 1, bytes + block.tx_bytes());
+            awaited.searched = block.height();
+            blocks += 1;
+            bytes += block.tx_bytes();
         }
-        if let Some(Awaited { wanted, searched, .. }) = self.awaited.take_if(|it| it.missing.is_empty()) {
+        if let Some(Awaited { wanted, searched, .. }) =
+            self.awaited.take_if(|awaited| awaited.missing.is_empty())
+        {
             info!(height = searched.0, "the chain now has the forced transactions that were left out");
-            (self.progress.judged, self.progress.wanted) = (Some(wanted.epoch.end), None);
+            self.progress.checked_to = Some(wanted.epoch.end);
+            self.progress.wanted = None;
             self.included.iter().for_each(|included| included.do_send(ForcedIncluded));
         }
     }

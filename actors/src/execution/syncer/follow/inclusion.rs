@@ -59,7 +59,9 @@ impl Inclusion {
     /// Stops at the first incomplete block, or after height `up_to`.
     pub fn take(&mut self, progress: &DaProgress, up_to: Height) -> Vec<Command> {
         let mut commands = vec![];
-        let (mut headers, mut data, mut included) = (progress.headers, progress.data, progress.included);
+        let mut headers = progress.headers;
+        let mut data = progress.data;
+        let mut included = progress.included;
         self.seen = self.seen.split_off(&included.next());
         while let Some((height, places)) = self.seen.first_key_value() {
             let height = *height;
@@ -98,8 +100,8 @@ impl Inclusion {
         is_old: impl Fn(Height) -> bool,
     ) -> Vec<Command> {
         let unread = self.refused.map_or(unread, |refused| refused.min(unread));
-        let (next, is_read) =
-            (progress.included.next().max(first), |at: DaHeight| at > UNKNOWN && at < unread);
+        let next = progress.included.next().max(first);
+        let is_read = |at: DaHeight| at > UNKNOWN && at < unread;
         let header = self.seen.range(next..).find(|(_, places)| places.header.is_some_and(is_read));
         let Some(to) = header.map(|(height, _)| height.previous()) else { return vec![] };
         if to >= next {
@@ -156,7 +158,7 @@ impl Inclusion {
 
     /// Returns the DA height from which to reread skipped blobs, once the tracker is at most half full.
     pub fn reread(&mut self) -> Option<DaHeight> {
-        self.refused.take_if(|_| self.seen.len() <= self.most / 2)
+        if self.seen.len() <= self.most / 2 { self.refused.take() } else { None }
     }
 }
 

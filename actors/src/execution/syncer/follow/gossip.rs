@@ -7,7 +7,7 @@ use baton_messages::follow::{Candidate, DaHint, Origin, Piece, PieceStatus};
 use baton_messages::p2p::{Gossiped, Item, Verdict};
 use baton_messages::types::DaHeight;
 
-use super::Syncer;
+use super::super::Syncer;
 
 impl Handler<Gossiped> for Syncer {
     type Result = MessageResult<Gossiped>;
@@ -24,8 +24,9 @@ impl Handler<Gossiped> for Syncer {
             }
             Item::Data(data) => (Piece::Data(Arc::new(data.data.clone())), DaHeight(data.da_height_hint)),
         };
-        let judged = self.judge(vec![Candidate { piece, origin: Origin::Peer(publisher.0) }], ctx).pop();
-        let verdict = match judged {
+        let status =
+            self.validate_pieces(vec![Candidate { piece, origin: Origin::Peer(publisher.0) }], ctx).pop();
+        let verdict = match status {
             // Forward a conflicting header too. Other nodes have already received the first header, so they
             // can then detect the fork.
             Some(PieceStatus::New | PieceStatus::Fork) => Verdict::Accept,

@@ -10,7 +10,7 @@ use baton_messages::p2p::{FetchData, FetchHeaders, FromPeer, Offence, PeerId, Re
 use baton_messages::snapshot::RequireTrial;
 use baton_messages::types::{Height, StateRoot};
 
-use super::Syncer;
+use super::super::Syncer;
 use crate::support::rules::is_empty;
 
 /// Timeout for a fetch, which may try several peers.
@@ -21,12 +21,12 @@ const MAX_FALSE_REPLIES: usize = 4;
 
 /// Links to the peers and the engine of a full node that downloads snapshots.
 #[derive(Clone, Debug)]
-pub(super) struct Proofs {
+pub(in crate::execution::syncer) struct Proofs {
     headers: Recipient<FetchHeaders>,
     data: Recipient<FetchData>,
     report: Recipient<ReportPeer>,
     history: Recipient<GetEngineHistory>,
-    pub(super) require_trial: Recipient<RequireTrial>,
+    pub(in crate::execution::syncer) require_trial: Recipient<RequireTrial>,
 }
 
 impl Syncer {
@@ -51,12 +51,12 @@ impl Syncer {
 
 impl Proofs {
     /// Returns whether the engine's snapshots may hold records of blocks, which are outside the state root.
-    pub(super) async fn needs_trial(&self) -> bool {
+    pub(in crate::execution::syncer) async fn needs_trial(&self) -> bool {
         !matches!(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await, Ok(None))
     }
 
     /// Fetches the block of a trusted header, and the state root that the same key has signed after it.
-    pub(super) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
+    pub(in crate::execution::syncer) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
         let root = self.root_after(header).await?;
         Some(RequireTrial::new(Block::shared(header.clone(), self.data_of(header).await?), root))
     }
@@ -72,7 +72,7 @@ impl Proofs {
             {
                 return Some(StateRoot(child.app_hash.clone()));
             }
-            self.prefer_others(peer);
+            self.demote_peer(peer);
         }
         None
     }
@@ -87,7 +87,7 @@ impl Proofs {
             if header.validate_data(&item.data).is_ok() {
                 return Some(Arc::unwrap_or_clone(item).data);
             }
-            self.prefer_others(peer);
+            self.demote_peer(peer);
         }
         None
     }
@@ -102,7 +102,7 @@ impl Proofs {
         }
         fetched.into_iter().try_rfold(descendant, |child, FromPeer { peer, item }| {
             if child.last_header_hash != item.signed.header.hash().0[..] {
-                self.prefer_others(peer);
+                self.demote_peer(peer);
                 return None;
             }
             Some(item.signed.header.clone())
@@ -110,7 +110,7 @@ impl Proofs {
     }
 
     /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
-    fn prefer_others(&self, peer: PeerId) {
+    fn demote_peer(&self, peer: PeerId) {
         let reason = "a block that does not belong to the snapshot".to_owned();
         let report = ReportPeer { peer, offence: Offence::Useless, reason };
         // The first report only cancels the credit for the reply.

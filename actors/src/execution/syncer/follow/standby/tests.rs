@@ -15,7 +15,8 @@ fn standby() -> Standby {
 }
 
 fn header(height: u64, proposer: u8, da: u64) -> Candidate {
-    let (height, time) = (Height(height), Timestamp(height));
+    let time = Timestamp(height);
+    let height = Height(height);
     let header = Header { height, time, proposer_address: vec![proposer].into(), ..Header::default() };
     let piece = Piece::Header(Arc::new(SignedHeader { header, ..SignedHeader::default() }));
     Candidate { piece, origin: Origin::Da(DaHeight(da)) }
@@ -44,7 +45,8 @@ fn an_evicted_header_leaves_its_da_height() {
 
 #[test]
 fn a_flood_is_bounded_and_every_piece_keeps_a_mark() {
-    let (mut standby, last) = (standby(), MAX_MARKS as u64 + 20);
+    let mut standby = standby();
+    let last = MAX_MARKS as u64 + 20;
     for at in (10..=last).chain([3, 2, 1]) {
         standby.insert(data(at, at), NOW);
     }
@@ -56,7 +58,8 @@ fn a_flood_is_bounded_and_every_piece_keeps_a_mark() {
 
 #[test]
 fn a_distant_piece_holds_the_cursor_for_a_limited_time() {
-    let (mut standby, limit) = (standby(), NOW.plus(MAX_MARK_LEAD));
+    let mut standby = standby();
+    let limit = NOW.plus(MAX_MARK_LEAD);
     standby.insert(data(u64::MAX, 7), NOW);
     standby.insert(data(u64::MAX, 7), limit);
     standby.expire(Height(9), limit);
@@ -67,7 +70,8 @@ fn a_distant_piece_holds_the_cursor_for_a_limited_time() {
 
 #[test]
 fn the_search_doubles_its_radius_and_ends() {
-    let (mut standby, mut search) = (standby(), DataSearch::default());
+    let mut standby = standby();
+    let mut search = DataSearch::default();
     for height in 5..8 {
         standby.insert(data(height, 80), NOW);
     }

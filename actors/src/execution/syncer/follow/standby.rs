@@ -90,7 +90,8 @@ impl Standby {
                 (metadata.height, metadata.time, data.hash(), data.weight())
             }
         };
-        let (da, limit) = (candidate.origin.da(), now.plus(MAX_MARK_LEAD));
+        let da = candidate.origin.da();
+        let limit = now.plus(MAX_MARK_LEAD);
         let mut expiry = time;
         if let Some(da) = da {
             if time > limit {
@@ -139,7 +140,8 @@ impl Standby {
             }
         }
         let mark = self.marks.entry(da).or_insert(moved.unwrap_or_default());
-        (mark.highest, mark.expiry) = (mark.highest.max(height), mark.expiry.max(expiry));
+        mark.highest = mark.highest.max(height);
+        mark.expiry = mark.expiry.max(expiry);
         mark
     }
 
@@ -154,8 +156,9 @@ impl Standby {
 
     /// Removes and returns the headers of a proposer, lowest first.
     pub(super) fn take_headers(&mut self, proposer: &[u8]) -> Vec<Candidate> {
-        let is_wanted =
-            |item: &Item| header_of(&item.candidate).is_some_and(|it| it.proposer_address == proposer);
+        let is_wanted = |item: &Item| {
+            header_of(&item.candidate).is_some_and(|header| header.proposer_address == proposer)
+        };
         let keys = self.items.iter().filter(|(_, item)| is_wanted(item)).map(|(key, _)| *key).collect();
         self.take(keys)
     }

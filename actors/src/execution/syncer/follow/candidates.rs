@@ -253,8 +253,10 @@ impl Candidates {
                 self.data.insert(height, fit);
             }
         }
-        let (may_have_a_twin, twin_da) = (false, None);
-        self.headers.insert(height, HeaderAt { signed, hash, bytes, from, da, may_have_a_twin, twin_da });
+        self.headers.insert(
+            height,
+            HeaderAt { signed, hash, bytes, from, da, may_have_a_twin: false, twin_da: None },
+        );
         InsertOutcome::New
     }
 
@@ -363,12 +365,14 @@ impl Candidates {
         if waiting.len() < self.limits.per_height {
             return true;
         }
-        let unsigned = waiting.iter().position(|known| known.da.is_none() || (is_signed && !known.is_signed));
-        let evicted = unsigned.filter(|_| from.da().is_some()).map(|place| waiting.swap_remove(place));
-        if let Some(evicted) = &evicted {
-            self.forget(evicted);
+        if from.da().is_none() {
+            return false;
         }
-        evicted.is_some()
+        let unsigned = waiting.iter().position(|known| known.da.is_none() || (is_signed && !known.is_signed));
+        let Some(place) = unsigned else { return false };
+        let evicted = waiting.swap_remove(place);
+        self.forget(&evicted);
+        true
     }
 
     /// Drops the data that peers supplied for `height` if it does not reference `last_data_hash`, the hash of
@@ -448,14 +452,18 @@ impl Candidates {
     pub(super) fn headers_of_peers(&self) -> Vec<Candidate> {
         let headers = self.headers.values().filter(|header| header.from.da().is_none());
         headers
-            .map(|it| Candidate { piece: Piece::Header(it.signed.clone()), origin: it.from.clone() })
+            .map(|header| Candidate {
+                piece: Piece::Header(header.signed.clone()),
+                origin: header.from.clone(),
+            })
             .collect()
     }
 
     /// Removes all pieces but the peers' data, which relies on no key. Returns the lowest DA height of the pieces that
     /// were removed or dropped.
     pub fn retire(&mut self) -> Option<DaHeight> {
-        let (lowest, mut data) = (self.lowest_da(), std::mem::take(&mut self.data));
+        let lowest = self.lowest_da();
+        let mut data = std::mem::take(&mut self.data);
         data.retain(|_, waiting| {
             waiting.retain(|data| data.da.is_none());
             !waiting.is_empty()
