@@ -62,7 +62,7 @@ mutations! {
         "The parent hash of a block is not compared with the tip.";
     Register: "register FSM", "E10, S4", "storage/src/writer.rs",
         "The store keeps the body of the newest block only.";
-    ExitOnDemotion: "exit on demotion", "E11, S12", "actors/src/leadership/supervisor.rs",
+    ExitOnDemotion: "exit on demotion", "E11, S12", "actors/src/leadership/supervisor/producers.rs",
         "The process exits when it stops its producers.";
     NoDaFence: "no DA fence", "E12, D1, I5", "actors/src/availability/da.rs",
         "The DA adapter accepts blobs under a grant of an older term.";
@@ -106,7 +106,7 @@ mutations! {
         "Blocks are posted to DA up to the tip, even if they are not executed yet.";
     TellBeforeExecution: "tell before execution", "P10, I3", "actors/src/production/executor/publish_queue.rs",
         "A signed block is published to peers before it is executed.";
-    LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/leadership/supervisor/leading.rs",
+    LeadWithoutGuard: "lead without a guard", "L3, S3", "actors/src/leadership/supervisor/checks.rs",
         "A leader stays healthy although its guard refuses to sign.";
     StrangerForEver: "stranger for ever", "B15, L1", "actors/src/production/sequencer/handlers.rs",
         "A node whose membership was once denied rejects transactions even after the denial ends.";

@@ -182,7 +182,7 @@ pub struct Raft {
     /// therefore waits until the old state machine has dropped its clone.
     machine: Arc<()>,
     /// The reason why no instance is running.
-    trouble: Option<String>,
+    stop_reason: Option<String>,
     failures: u32,
     /// Generation number of the openraft instance, used to ignore events from earlier instances.
     instance: u64,
@@ -213,7 +213,7 @@ pub struct Raft {
     /// State of the rounds that determine the commit index for reads.
     read_rounds: requests::read_index::ReadRounds,
     /// State of the record of the cluster's settings.
-    keeper: settings_record::Keeper,
+    settings_recorder: settings_record::SettingsRecorder,
     record: third_vote::RecordKeeper,
     /// Tracks which members reject this node as a non-member.
     removal: removal::Removal,
@@ -285,7 +285,7 @@ impl Raft {
             services,
             machine: Arc::default(),
             raft: None,
-            trouble: None,
+            stop_reason: None,
             failures: 0,
             instance: 0,
             opened_at: None,
@@ -304,7 +304,7 @@ impl Raft {
             maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
             read_rounds: requests::read_index::ReadRounds::default(),
-            keeper: settings_record::Keeper::default(),
+            settings_recorder: settings_record::SettingsRecorder::default(),
             record: third_vote::RecordKeeper::new(record_queue),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
@@ -365,7 +365,7 @@ impl Raft {
                 let changes = state_watch::spawn(raft.metrics(), self.metrics.clone());
                 self.run(raft, ctx);
                 self.opened_at = Some(tokio::time::Instant::now());
-                if self.trouble.take().is_some() {
+                if self.stop_reason.take().is_some() {
                     self.links.health.do_send(RaftHealthChanged { trouble: None });
                 }
                 self.observe(changes, self.instance, ctx);
@@ -398,15 +398,15 @@ impl Raft {
     /// waits to join a cluster, openraft writes nothing.
     fn check_store(&mut self, ctx: &mut Context<Self>) {
         if self.raft.is_some()
-            && let Some(trouble) = self.store.trouble()
+            && let Some(cause) = self.store.trouble()
         {
-            error!(%trouble, "the store failed: stopping raft");
-            self.begin_reopen(trouble.to_string(), ctx);
+            error!(trouble = %cause, "the store failed: stopping raft");
+            self.begin_reopen(cause.to_string(), ctx);
         }
     }
 
     /// Stops the instance and reopens the store after a delay. The node reports no leader in the meantime.
-    fn begin_reopen(&mut self, trouble: String, ctx: &mut Context<Self>) {
+    fn begin_reopen(&mut self, cause: String, ctx: &mut Context<Self>) {
         if self.closing {
             return;
         }
@@ -420,13 +420,13 @@ impl Raft {
         self.failures += 1;
         self.notified_term = None;
         self.notify_no_leader();
-        let trouble = self.store.trouble().map_or(trouble, |trouble| trouble.to_string());
-        self.links.health.do_send(RaftHealthChanged { trouble: Some(trouble.clone()) });
-        self.trouble = Some(trouble);
-        if let Some(trouble @ (StoreError::Corrupt(_) | StoreError::Newer(_))) = self.store.trouble() {
+        let cause = self.store.trouble().map_or(cause, |cause| cause.to_string());
+        self.links.health.do_send(RaftHealthChanged { trouble: Some(cause.clone()) });
+        self.stop_reason = Some(cause);
+        if let Some(cause @ (StoreError::Corrupt(_) | StoreError::Newer(_))) = self.store.trouble() {
             // Do not reopen the store. A reopen can hide corruption. It also cannot make data from a newer
             // version of Baton readable.
-            let reason = match trouble {
+            let reason = match cause {
                 StoreError::Corrupt(reason) => reason,
                 other => other.to_string(),
             };
@@ -435,7 +435,8 @@ impl Raft {
         let pause =
             (self.config.reopen_after * 2u32.pow(self.failures.min(16) - 1)).min(self.config.longest_pause);
         warn!(?pause, "reopening the store after a pause");
-        let (store, machine) = (self.store.clone(), self.machine.clone());
+        let store = self.store.clone();
+        let machine = self.machine.clone();
         let reopened = async move {
             if let Some(raft) = raft {
                 let _ = raft.shutdown().await;

@@ -29,7 +29,8 @@ impl DaClock {
             return;
         }
         if let Some((first, began)) = self.advances.front() {
-            let (shown, passed) = (head.time.distance(*first), at.saturating_sub(*began));
+            let shown = head.time.distance(*first);
+            let passed = at.saturating_sub(*began);
             if shown.abs_diff(passed) <= passed / 4 + POLL_ERROR {
                 self.live = Some((head.time, at));
             }

@@ -67,15 +67,18 @@ impl Timekeeper {
 
     /// Compares the clocks and updates the metrics and the alarm. Frequent checks also let `World` notice a
     /// jump early.
-    fn look(&mut self, ctx: &mut Context<Self>) {
+    fn check_clock(&mut self, ctx: &mut Context<Self>) {
         let chain = self.following.time(self.world.elapsed());
         let is_confirmed = self.comparison.as_ref().is_some_and(Comparison::is_confirmed);
-        if let Some(chain) = chain.filter(|_| !is_confirmed) {
+        if let Some(chain) = chain
+            && !is_confirmed
+        {
             self.world.follow(chain);
         }
         self.begin_round(ctx);
         let doubt = self.comparison.as_ref().and_then(Comparison::doubt);
-        let (wall, held_back) = (self.world.wall(), self.world.held_back());
+        let wall = self.world.wall();
+        let held_back = self.world.held_back();
         let ahead = chain.map(|chain| Duration::from_nanos(chain.0.saturating_sub(wall.0)));
         let behind = chain.map(|chain| Duration::from_nanos(wall.0.saturating_sub(chain.0)));
         self.metrics.held_back.set(held_back.as_secs_f64());
@@ -129,7 +132,7 @@ impl Actor for Timekeeper {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        ctx.run_interval(CHECK_INTERVAL, Self::look);
+        ctx.run_interval(CHECK_INTERVAL, Self::check_clock);
         self.begin_round(ctx);
     }
 }

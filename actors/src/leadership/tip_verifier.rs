@@ -1,7 +1,7 @@
-//! The lookout confirms that this member's last block is the end of the chain, and watches for forks (P13, ADR 55).
+//! The tip verifier confirms that this member's last block is the end of the chain, and watches for forks (P13, ADR 55).
 //!
 //! A disk proves nothing about the present. After a start, and after a long time without a leader, the tip is
-//! *unconfirmed*: the lookout polls the members, DA and the peers until `verdict.rs` is satisfied, and the supervisor
+//! *unconfirmed*: the tip verifier polls the members, DA and the peers until `verdict.rs` is satisfied, and the supervisor
 //! issues no grant. Afterwards all members keep comparing their chains, and the leader keeps reading DA (`forks.rs`).
 
 mod forks;
@@ -58,7 +58,7 @@ crate::metrics! {
     }
 }
 
-/// The lookout's settings, and its outputs beyond the actors.
+/// The tip verifier's settings, and its outputs beyond the actors.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Setup {
@@ -73,7 +73,7 @@ pub struct Setup {
     pub audit: Option<(Recipient<CommandAudited>, Principal)>,
 }
 
-/// The lookout's outgoing messages.
+/// The tip verifier's outgoing messages.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Links {
@@ -97,7 +97,7 @@ pub struct Links {
     pub archive: Option<(Archive, Recipient<GetArchiveView>)>,
 }
 
-/// The lookout actor.
+/// The tip verifier actor.
 #[derive(Debug)]
 pub struct TipVerifier {
     setup: Setup,
@@ -127,13 +127,13 @@ pub struct TipVerifier {
 }
 
 impl TipVerifier {
-    /// Creates a lookout with an unconfirmed tip.
+    /// Creates a tip verifier with an unconfirmed tip.
     #[doc(hidden)]
     #[must_use]
     pub fn new(setup: Setup, links: Links, world: World, store: Store) -> Self {
         let reader = store.reader();
         Self {
-            forked_at: reader.evidence().iter().map(|it| (it.found, it.height)).max(),
+            forked_at: reader.evidence().iter().map(|evidence| (evidence.found, evidence.height)).max(),
             setup,
             links,
             world,
@@ -183,8 +183,10 @@ impl TipVerifier {
         let is_contradicted = self.survey.as_ref().is_some_and(|survey| survey.is_contradicted);
         if self.confirmed_at.is_some() && (is_contradicted || !is_recent(self.confirmed_at.max(self.led_at)))
         {
-            (self.confirmed_at, self.doubted_since) = (None, Instant::now());
-            (self.survey, self.inquiry) = (None, Inquiry::default());
+            self.confirmed_at = None;
+            self.doubted_since = Instant::now();
+            self.survey = None;
+            self.inquiry = Inquiry::default();
         }
     }
 
@@ -192,7 +194,8 @@ impl TipVerifier {
         self.expire();
         // The last survey may have named a block that was still on its way.
         self.review();
-        let (survey, sources) = (self.survey(self.reader.tip().height), self.links.sources.clone());
+        let survey = self.survey(self.reader.tip().height);
+        let sources = self.links.sources.clone();
         let known = self.inquiry.shared.header.clone();
         let examined = async move {
             let survey = survey.await;
@@ -242,7 +245,9 @@ impl TipVerifier {
         let logged = ends.fold(log_end(&self.store), Height::max);
         let pause = move |this: &Self| if this.confirmed_at.is_some() { watch_every } else { this.pause() };
         // Either time changes when a new inquiry begins, which must not use an older head.
-        let (inquiry, next, reading) = ((self.doubted_since, self.confirmed_at), from.next, sources.clone());
+        let inquiry = (self.doubted_since, self.confirmed_at);
+        let next = from.next;
+        let reading = sources.clone();
         let search = sources.clone().da_head().into_actor(self).then(move |head, this, _| {
             if inquiry == (this.doubted_since, this.confirmed_at) {
                 this.inquiry.note_head(head.as_ref().ok().copied());
@@ -263,7 +268,8 @@ impl TipVerifier {
     }
 
     fn end_search(&mut self, mut search: Search, sources: Sources, ctx: &mut Context<Self>) {
-        let (since, is_confirmed) = (self.doubted_since, self.confirmed_at.is_some());
+        let since = self.doubted_since;
+        let is_confirmed = self.confirmed_at.is_some();
         // A confirmed node has raised the alert, and reads on.
         search.cursor.found.take_if(|_| is_confirmed);
         if search.finding == Finding::Clear && self.inquiry.header.is_none() {
@@ -286,9 +292,12 @@ impl TipVerifier {
     }
 
     fn poll_peers(&mut self, ctx: &mut Context<Self>) {
-        let Some(sources) = self.links.sources.clone().filter(|_| self.confirmed_at.is_none()) else {
-            ctx.run_later(MAX_PAUSE, Self::poll_peers);
-            return;
+        let sources = match &self.links.sources {
+            Some(sources) if self.confirmed_at.is_none() => sources.clone(),
+            _ => {
+                ctx.run_later(MAX_PAUSE, Self::poll_peers);
+                return;
+            }
         };
         let is_patient = self.links.expects_peers && self.doubted_since.elapsed() < PATIENCE / 2;
         ctx.spawn(sources.search_peers(is_patient).into_actor(self).map(|search, this, ctx| {
@@ -379,7 +388,8 @@ impl TipVerifier {
     /// Returns the code that overrules a doubt. It names the store, so that a script cannot repeat it on an emptied
     /// host. One that was given out for lack of evidence does not overrule evidence.
     fn code(&self, doubt: &Doubt) -> String {
-        let (tip, storage) = (self.reader.tip(), self.store.identity().storage);
+        let tip = self.reader.tip();
+        let storage = self.store.identity().storage;
         let is_blind = matches!(doubt, Doubt::Looking | Doubt::Blind(_));
         let code = Hash::of(&[&storage.as_bytes()[..], &tip.hash.0, &[u8::from(is_blind)]].concat());
         format!("{}-{}", tip.height, hex::encode(&code.0[..4]))
@@ -396,7 +406,8 @@ impl TipVerifier {
         if !is_member {
             self.verified_at = Some(Instant::now());
         }
-        (self.confirmed_at, self.inquiry) = (Some(Instant::now()), Inquiry::default());
+        self.confirmed_at = Some(Instant::now());
+        self.inquiry = Inquiry::default();
         TipDoubted::default()
     }
 

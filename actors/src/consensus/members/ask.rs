@@ -30,7 +30,8 @@ impl ClusterState {
         if member.is_record() {
             return Err(CallError::Unreachable("the vote record serves no requests".to_owned()));
         }
-        let (class, bytes) = (question.class, question.request.len());
+        let class = question.class;
+        let bytes = question.request.len();
         let limit = self.transport.limit(class);
         if bytes > limit {
             return Err(CallError::TooLarge { bytes, limit });
@@ -108,7 +109,8 @@ impl ClusterState {
         notice: &Question<()>,
         done: impl FnOnce(Result<(), CallError>) + 'static,
     ) {
-        let (cluster, notice) = (self.clone(), notice.clone());
+        let cluster = self.clone();
+        let notice = notice.clone();
         actix::spawn(async move { done(cluster.ask(&member, &notice).await) });
     }
 }

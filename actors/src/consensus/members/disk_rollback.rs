@@ -126,7 +126,8 @@ impl RollbackDetector {
             return Ok(());
         }
         if boot > known.boot {
-            (known.boot, known.before) = (boot, known.before.max(known.term));
+            known.boot = boot;
+            known.before = known.before.max(known.term);
         }
         known.term = known.term.max(term);
         let stored = end.zip(committed).filter(|(end, committed)| end.term == committed.term);
@@ -179,7 +180,7 @@ impl RollbackDetector {
         let mut all = self.known();
         let Some(known) = all.get_mut(&member) else { return Ok(()) };
         let Some(entry) = entry else { return Ok(()) };
-        let committed = known.at.filter(|_| boot > known.boot).map(|at| at.index);
+        let committed = if boot > known.boot { known.at.map(|at| at.index) } else { None };
         let acknowledged = known.acknowledged.filter(|one| boot > one.boot && term == one.term);
         let had = committed.max(acknowledged.map(|one| one.index));
         if let Some(had) = had.filter(|had| entry.index <= *had) {

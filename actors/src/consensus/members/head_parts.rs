@@ -27,7 +27,8 @@ pub struct HeadPart {
 
 /// Returns the parts of an encoded snapshot, in order.
 pub(crate) fn split(head: Bytes) -> impl Iterator<Item = HeadPart> {
-    let (hash, total) = (Hash::of(&head), head.len());
+    let hash = Hash::of(&head);
+    let total = head.len();
     (0..total).step_by(PART_BYTES).map(move |offset| {
         let bytes = head.slice(offset..total.min(offset + PART_BYTES));
         HeadPart { hash, total: total as u64, offset: offset as u64, bytes }
@@ -81,7 +82,8 @@ mod tests {
 
     #[test]
     fn parts_join_although_an_older_transfer_interferes() {
-        let ((head, new), (_, old)) = (parts(1), parts(2));
+        let (head, new) = parts(1);
+        let (_, old) = parts(2);
         let mut assembly = Assembly::default();
         assert_eq!(assembly.add(&old[0]), Ok(None));
         assert_eq!(assembly.add(&new[0]), Ok(None));

@@ -26,7 +26,8 @@ impl ClusterState {
 
     /// Returns the leader, unless its heartbeats or its status reports have stopped.
     pub(crate) fn live_leader(&self, view: &View) -> Option<MemberId> {
-        let (leader, limit) = (view.current_leader?, self.silent_after());
+        let leader = view.current_leader?;
+        let limit = self.silent_after();
         let leads = self.last_leader_contact().is_some_and(|(id, at)| id == leader && at.elapsed() <= limit);
         let reports = self.report_age(leader).is_none_or(|age| age <= limit);
         (leader == self.id() || (leads && reports)).then_some(leader)
@@ -34,7 +35,8 @@ impl ClusterState {
 
     /// Returns the state of the voters, or `None` if this node has no membership.
     pub(crate) fn quorum(&self, view: &View) -> Option<Quorum> {
-        let (membership, limit) = (view.membership_config.membership(), self.silent_after());
+        let membership = view.membership_config.membership();
+        let limit = self.silent_after();
         let is_silent =
             |id: &MemberId| *id != self.id() && self.report_age(*id).is_none_or(|age| age > limit);
         let silent = membership.voter_ids().filter(is_silent);

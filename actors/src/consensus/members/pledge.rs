@@ -193,7 +193,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_pledge_in_a_normal_election_is_brief() {
-        let (pledges, own) = (Pledges::new(EARLY, NORMAL), normal(2, 4));
+        let pledges = Pledges::new(EARLY, NORMAL);
+        let own = normal(2, 4);
         assert!(pledges.collect(&own) && pledges.collect(&own), "once per voter");
         assert!(!pledges.on_pre_vote(&normal(3, 4), true) && !pledges.has_yielded(&own));
         assert!(pledges.on_pre_vote(&normal(1, 4), true) && pledges.has_yielded(&own));

@@ -188,7 +188,9 @@ impl ProcessVoter {
     }
 
     async fn send_entries(&mut self, append: Append, within: Duration) -> Result<Appended, CallError> {
-        let (entries, previous, term) = (append.entries.len(), append.previous, append.vote.term);
+        let entries = append.entries.len();
+        let previous = append.previous;
+        let term = append.vote.term;
         let last = append.entries.last().map(|entry| entry.id.index);
         let (request, last_sent) = self.fitting(append)?;
         let within = match self.class {
@@ -200,11 +202,13 @@ impl ProcessVoter {
                 self.calls.append_within.max(within) + transfer_time(request.len())
             }
         };
-        let (began, bytes) = (Instant::now(), request.len());
+        let began = Instant::now();
+        let bytes = request.len();
         let reply = self.send(self.class, request, within).await;
         self.batch_limit = next_batch_limit(self.batch_limit, entries.min(self.batch_limit), bytes, &reply);
         let (boot, answer) = reply?;
-        let (rollbacks, target) = (&self.calls.rollbacks, self.target());
+        let rollbacks = &self.calls.rollbacks;
+        let target = self.target();
         self.reject_rollback(match answer {
             Answer::Append(Appended::Conflict) => rollbacks.on_conflict(target, boot, term, previous),
             _ => rollbacks.check(target, boot),
@@ -287,7 +291,8 @@ mod tests {
 
     #[test]
     fn what_took_too_long_is_sent_in_parts() {
-        let (late, done) = (Err::<(), _>(CallError::TimedOut(Duration::ZERO)), Ok(()));
+        let late = Err::<(), _>(CallError::TimedOut(Duration::ZERO));
+        let done = Ok(());
         let away = Err::<(), _>(CallError::Unreachable(String::new()));
         assert_eq!(next_batch_limit(MAX_BATCH, 20, SMALL_BATCH_BYTES, &late), 20, "the disk is slow");
         let next_batch_limit =

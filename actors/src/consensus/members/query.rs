@@ -94,7 +94,8 @@ mod tests {
     #[test]
     fn the_encoding_of_queries_is_stable() {
         let mut report = TipReport::default();
-        (report.tip, report.vouches) = (Height(7), true);
+        report.tip = Height(7);
+        report.vouches = true;
         for (query, golden) in [
             (Query::Clock, "010e"),
             (Query::Tip(report), "010e070001"),

@@ -61,57 +61,65 @@ macro_rules! questions {
 
 questions! {
     // Membership and elections.
-    identify() -> Identity = Bulk(Request::Identify), Answer::Identity(it) => it;
-    join(member: Member) -> Result<(), JoinRefusal> = Bulk(Request::Join { member }), Answer::Join(it) => it;
+    identify() -> Identity = Bulk(Request::Identify), Answer::Identity(reply) => reply;
+    join(member: Member) -> Result<(), JoinRefusal> =
+        Bulk(Request::Join { member }), Answer::Join(reply) => reply;
     status(report: Condition, is_typed: bool) -> Option<(Denial, String)> =
         Urgent(if is_typed { Request::Status(report.clone(), report.space) } else { Request::Condition(report) }),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
     typed_status(report: Condition) -> Option<(Denial, String)> = Urgent(Query::Status(Box::new(report.into()))),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
-    step_times() -> Option<StepTimes> = Urgent(Query::StepTimes), Answer::App(it) => codec::decode(&it).ok();
+    step_times() -> Option<StepTimes> =
+        Urgent(Query::StepTimes), Answer::App(reply) => codec::decode(&reply).ok();
     pre_vote(cluster: Uuid, ballot: Ballot) -> bool =
         Urgent(Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) })),
         Answer::Vote { granted, .. } => granted;
     cluster_settings() -> Option<ClusterSettings> =
-        Bulk(Request::ClusterSettings), Answer::ClusterSettings(it) => it;
-    clock() -> Option<ClockReading> = Urgent(Query::Clock), Answer::App(it) => codec::decode(&it).ok();
-    tip(own: TipReport) -> Option<TipReport> = Urgent(Query::Tip(own)), Answer::App(it) => codec::decode(&it).ok();
-    evidence() -> Option<DaEvidence> = Urgent(Query::Evidence), Answer::App(it) => codec::decode(&it).ok();
+        Bulk(Request::ClusterSettings), Answer::ClusterSettings(reply) => reply;
+    clock() -> Option<ClockReading> = Urgent(Query::Clock), Answer::App(reply) => codec::decode(&reply).ok();
+    tip(own: TipReport) -> Option<TipReport> =
+        Urgent(Query::Tip(own)), Answer::App(reply) => codec::decode(&reply).ok();
+    evidence() -> Option<DaEvidence> = Urgent(Query::Evidence), Answer::App(reply) => codec::decode(&reply).ok();
     fresh_evidence(check: Hash) -> Option<DaEvidence> =
-        Urgent(Query::FreshEvidence(check)), Answer::App(it) => codec::decode(&it).ok();
+        Urgent(Query::FreshEvidence(check)), Answer::App(reply) => codec::decode(&reply).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
-        Bulk(Request::Forward { txs, checked }), Answer::Forward(it) => it;
-    admit(posts: AdmitPosts) -> Result<Admitted, RelayError> = Bulk(Request::Admit(posts)), Answer::Admit(it) => it;
-    accepted() -> Option<u64> = Bulk(Request::Accepted), Answer::Accepted(it) => it;
+        Bulk(Request::Forward { txs, checked }), Answer::Forward(reply) => reply;
+    admit(posts: AdmitPosts) -> Result<Admitted, RelayError> =
+        Bulk(Request::Admit(posts)), Answer::Admit(reply) => reply;
+    accepted() -> Option<u64> = Bulk(Request::Accepted), Answer::Accepted(reply) => reply;
     hint(hint: BuildHint) -> () = Urgent(Request::Hint(hint)), Answer::Taken => ();
-    app(request: Bytes) -> Bytes = Bulk(Request::App(request)), Answer::App(it) => it;
+    app(request: Bytes) -> Bytes = Bulk(Request::App(request)), Answer::App(reply) => reply;
 
     // Catching up.
     blocks(from: Height, hash: Hash, max_bytes: u64, down_to: Height) -> Result<Vec<FetchedBlock>, FetchError> =
-        Bulk(Request::Fetch { from, hash, max_bytes, down_to }), Answer::Fetch(it) => it;
-    offers(from: Height) -> Vec<Offer> = Bulk(Request::Offers { from }), Answer::Offers(it) => it;
+        Bulk(Request::Fetch { from, hash, max_bytes, down_to }), Answer::Fetch(reply) => reply;
+    offers(from: Height) -> Vec<Offer> = Bulk(Request::Offers { from }), Answer::Offers(reply) => reply;
     chunk(height: Height, index: u32, hash: Hash) -> Option<Bytes> =
-        Bulk(Request::Chunk { height, index, hash }), Answer::Chunk(it) => it;
-    history(wanted: ReadHistory) -> Vec<HistoryItem> = Bulk(Request::History(wanted)), Answer::History(it) => it;
+        Bulk(Request::Chunk { height, index, hash }), Answer::Chunk(reply) => reply;
+    history(wanted: ReadHistory) -> Vec<HistoryItem> =
+        Bulk(Request::History(wanted)), Answer::History(reply) => reply;
 
     // DA and peers.
-    da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(it) => it;
-    da_network() -> Option<String> = Bulk(Query::DaNetwork), Answer::App(it) => codec::decode(&it).unwrap_or(None);
-    da_reading() -> Option<DaReading> = Bulk(Query::DaReading), Answer::App(it) => codec::decode(&it).unwrap_or(None);
+    da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(reply) => reply;
+    da_network() -> Option<String> =
+        Bulk(Query::DaNetwork), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+    da_reading() -> Option<DaReading> =
+        Bulk(Query::DaReading), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
     peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
 
     // Operators' commands.
-    control(request: Bytes) -> Bytes = Bulk(Request::Control(request)), Answer::Control(it) => it;
+    control(request: Bytes) -> Bytes = Bulk(Request::Control(request)), Answer::Control(reply) => reply;
     pause(reason: Option<String>) -> Result<LogIndex, ChangeError> =
-        Bulk(Request::Pause { reason }), Answer::Pause(it) => it;
-    settings() -> MemberSettings = Bulk(Request::Settings), Answer::Settings(it) => it;
-    history_view() -> Option<HistoryView> = Bulk(Request::HistoryView), Answer::HistoryView(it) => it;
-    keys() -> (Option<Vec<KeyView>>, Vec<Signer>) = Bulk(Request::Keys), Answer::Keys { keys, known } => (keys, known);
+        Bulk(Request::Pause { reason }), Answer::Pause(reply) => reply;
+    settings() -> MemberSettings = Bulk(Request::Settings), Answer::Settings(reply) => reply;
+    history_view() -> Option<HistoryView> = Bulk(Request::HistoryView), Answer::HistoryView(reply) => reply;
+    keys() -> (Option<Vec<KeyView>>, Vec<Signer>) =
+        Bulk(Request::Keys), Answer::Keys { keys, known } => (keys, known);
     timing(millis: u64) -> Result<Measurement, TimingError> =
-        Bulk(Request::Timing { millis }), Answer::Timing(it) => it;
+        Bulk(Request::Timing { millis }), Answer::Timing(reply) => reply;
     ping() -> () = Urgent(Request::Identify), Answer::Identity(_) => ();
 }
 
@@ -122,11 +130,13 @@ mod tests {
     #[test]
     fn the_encoding_of_a_tip_report_is_stable() {
         let mut report = TipReport::default();
-        (report.tip, report.vouches) = (Height(7), true);
+        report.tip = Height(7);
+        report.vouches = true;
         assert_eq!(tip(report).request[..], [1, 14, 7, 0, 1]);
         assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
         let mut shown = DaEvidence::default();
-        (shown.log_end, shown.is_highest) = (Height(7), true);
+        shown.log_end = Height(7);
+        shown.is_highest = true;
         assert_eq!(evidence().request[..], [1, 26, 2]);
         assert_eq!(fresh_evidence(Hash([7; 32])).request[..], [&[1, 26, 6][..], &[7; 32]].concat());
         assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
@@ -148,7 +158,8 @@ mod tests {
 
     #[test]
     fn a_question_accepts_only_its_own_kind_of_reply() {
-        let (question, body) = (control("a".into()), Bytes::from("b"));
+        let question = control("a".into());
+        let body = Bytes::from("b");
         assert_eq!(Inquiry::decode(&question.request), Ok(Request::Control("a".into()).into()));
         assert_eq!((question.reply)(Answer::App(body.clone())), None);
         assert_eq!((question.reply)(Answer::Control(body.clone())), Some(body));

@@ -84,7 +84,10 @@ mod tests {
     use crate::consensus::members::wire::{self, Request};
 
     fn report(reasons: &[&str]) -> Condition {
-        Condition { reasons: reasons.iter().map(|it| (*it).to_owned()).collect(), ..Condition::default() }
+        Condition {
+            reasons: reasons.iter().map(|reason| (*reason).to_owned()).collect(),
+            ..Condition::default()
+        }
     }
 
     fn received(bytes: &[u8]) -> Condition {

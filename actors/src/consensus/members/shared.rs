@@ -85,7 +85,7 @@ struct State {
     /// The last leader that contacted this node, and the time of that contact.
     led_by: Option<(MemberId, Instant)>,
     /// The DA problem in the latest DA report, with the report's sender and this node's term at its arrival.
-    da_trouble: Option<(MemberId, u64, String)>,
+    da_error: Option<(MemberId, u64, String)>,
     /// Members whose process ended. An entry is removed when the member contacts this node as leader.
     gone: BTreeSet<MemberId>,
     /// The member that was the leader when this node stopped. Waiting clients are redirected to that member.
@@ -321,15 +321,15 @@ impl ClusterState {
     }
 
     /// Returns the DA problem that the current leader has reported in its term.
-    pub(crate) fn da_trouble(&self, view: &View) -> Option<String> {
-        let (by, term, trouble) = self.state().da_trouble.clone()?;
-        (self.live_leader(view) == Some(by) && term == view.current_term).then_some(trouble)
+    pub(crate) fn da_error(&self, view: &View) -> Option<String> {
+        let (by, term, error) = self.state().da_error.clone()?;
+        (self.live_leader(view) == Some(by) && term == view.current_term).then_some(error)
     }
 
     /// Stores the DA problem that a member reports, if that member is the leader.
-    pub(crate) fn set_da_trouble(&self, by: MemberId, trouble: Option<String>) {
+    pub(crate) fn set_da_error(&self, by: MemberId, error: Option<String>) {
         if let Some(view) = self.view().filter(|view| view.current_leader == Some(by)) {
-            self.state().da_trouble = trouble.map(|trouble| (by, view.current_term, trouble));
+            self.state().da_error = error.map(|error| (by, view.current_term, error));
         }
     }
 
@@ -434,7 +434,8 @@ impl ClusterState {
 
     /// Returns the addresses of the other members, the leader's first.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let (leader, mut others) = (self.view().and_then(|view| view.current_leader), self.others());
+        let leader = self.view().and_then(|view| view.current_leader);
+        let mut others = self.others();
         others.sort_by_key(|member| (leader != Some(MemberId::of(member.storage)), member.address.clone()));
         others.into_iter().map(|member| member.address).collect()
     }
@@ -478,7 +479,7 @@ impl ClusterState {
         let command_version = self.reader().command_version();
         // The membership of a removed node is outdated, and its members would all look silent.
         let removal = self.removal();
-        let view = self.view().filter(|_| removal.is_none());
+        let view = if removal.is_none() { self.view() } else { None };
         let waits_for = removal.or_else(|| self.waiting());
         let Some(view) = view else {
             let leader = self.state().last_leader.clone();
@@ -512,7 +513,8 @@ impl ClusterState {
         let refusal = || {
             let last =
                 self.reader().last_log().map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
-            self.record.refusal(last).filter(|_| self.live_leader(&view).is_none())
+            let refusal = self.record.refusal(last)?;
+            if self.live_leader(&view).is_none() { Some(refusal) } else { None }
         };
         ClusterView {
             cluster,
@@ -523,8 +525,8 @@ impl ClusterState {
             members: members.collect(),
             waits_for,
             silent_after_ms: u64::try_from(self.silent_after().as_millis()).unwrap_or(u64::MAX),
-            da_trouble: self.da_trouble(&view),
-            record_trouble: self.record.trouble().or_else(refusal),
+            da_trouble: self.da_error(&view),
+            record_trouble: self.record.error().or_else(refusal),
             record_asked: self.record.is_asked(),
         }
     }

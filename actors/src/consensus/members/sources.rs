@@ -35,7 +35,8 @@ impl ClusterState {
         attempt: u32,
         has: impl Fn(&Condition) -> bool,
     ) -> Vec<Member> {
-        let (reports, leader) = (self.conditions(), self.view().and_then(|view| view.current_leader));
+        let reports = self.conditions();
+        let leader = self.view().and_then(|view| view.current_leader);
         let judge = |member: Member| {
             let id = MemberId::of(member.storage);
             let is_recent = reports.get(&id).is_some_and(|(_, age)| *age <= self.times.election_max);

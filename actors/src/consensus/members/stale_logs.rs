@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// Time for which a contradiction counts. Its leader repeats the call more often.
 const CONTRADICTED_FOR: Duration = Duration::from_secs(5);
 
-/// The state that the lookout's messages and the requests of other members share.
+/// The state that the tip verifier's messages and the requests of other members share.
 #[derive(Debug, Default)]
 pub(crate) struct StaleLogs(Mutex<State>);
 

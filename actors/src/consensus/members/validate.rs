@@ -153,7 +153,8 @@ fn entries(append: &Append, known: &Known) -> Result<(), Fault> {
     position("the previous entry", append.previous, term)?;
     position("the last committed entry", append.committed, term)?;
     // A deposed leader may have such entries. Raft refuses it, and tells it the new term.
-    let known = &Known { committed: known.committed.filter(|_| term >= known.term), ..*known };
+    let committed = if term >= known.term { known.committed } else { None };
+    let known = &Known { committed, ..*known };
     agrees(append.previous, known)?;
     agrees(append.committed, known)?;
     let mut previous = append.previous;

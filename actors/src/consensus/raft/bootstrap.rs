@@ -180,7 +180,8 @@ fn form(bootstrap: &Bootstrap, peers: &[Peer], own: &Member, empty: &[(&String, 
     let mut members = BTreeMap::from([(own.name.clone(), own.clone())]);
     for (address, identity) in empty {
         let name = &identity.member.name;
-        let (address, theirs) = ((*address).clone(), identity.forming.clone());
+        let address = (*address).clone();
+        let theirs = identity.forming.clone();
         if theirs != names {
             let waiting = WaitReason::OtherList { address, name: name.clone(), theirs, ours: names };
             return Step::Wait(waiting);

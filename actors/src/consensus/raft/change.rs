@@ -51,9 +51,9 @@ async fn prepare(
     if let Some(identity) = &identified {
         check_version(shared, &identity.member).await?;
     }
-    let holds = match leaver(change).filter(|_| !force) {
-        Some(name) => accepted(shared, name).await,
-        None => None,
+    let holds = match leaver(change) {
+        Some(name) if !force => accepted(shared, name).await,
+        _ => None,
     };
     // Check leadership again, because it may have been lost during the requests above.
     let (raft, view) = leading(shared)?;
@@ -66,7 +66,11 @@ async fn prepare(
     let situation = Situation { holds, ..situation(shared, &view) };
     let keeps_spare = returns_vote(shared, &situation, change);
     let change = situation.plan(change, force, identified.as_ref())?;
-    Ok(Prepared { raft, view, change: change.map(|it| Change { retain: it.retain || keeps_spare, ..it }) })
+    Ok(Prepared {
+        raft,
+        view,
+        change: change.map(|change| Change { retain: change.retain || keeps_spare, ..change }),
+    })
 }
 
 /// Returns whether a change gives the vote of a running spare to a preferred member. The spare then stays a learner.
@@ -74,8 +78,10 @@ fn returns_vote(shared: &ClusterState, situation: &Situation, change: &MemberCha
     let (MemberChange::Replace { old, new }, Some(roster)) = (change, shared.reader().roster()) else {
         return false;
     };
-    let runs =
-        situation.membership.nodes().any(|(id, it)| it.name == *old && situation.reachable.contains(id));
+    let runs = situation
+        .membership
+        .nodes()
+        .any(|(id, member)| member.name == *old && situation.reachable.contains(id));
     runs && roster.repair_after.is_some() && roster.names(old) && roster.priority(new) > roster.priority(old)
 }
 
@@ -139,12 +145,15 @@ pub(crate) async fn repair(shared: &ClusterState, order: RepairMembers) -> Resul
     }
     let _lock = shared.changing.try_lock().map_err(|_| ChangeError::InProgress)?;
     let (raft, view) = leading(shared)?;
-    let (current, expected) = (shared::version(&view), order.version);
+    let current = shared::version(&view);
+    let expected = order.version;
     if current != expected {
         return Err(ChangeError::Version { current, expected });
     }
-    let is_wanted =
-        shared.reader().roster().is_some_and(|it| it.repair_after.is_some() && !it.in_maintenance);
+    let is_wanted = shared
+        .reader()
+        .roster()
+        .is_some_and(|roster| roster.repair_after.is_some() && !roster.in_maintenance);
     match situation(shared, &view).plan_repair(order.step, found.as_ref())? {
         Some(planned) if is_wanted => commit(shared, &raft, &view, planned).await,
         _ => Err(ChangeError::Refused("the member replies, or repairs are off".to_owned())),
@@ -159,7 +168,8 @@ pub(super) async fn commit(
     planned: Change,
 ) -> Result<LogIndex, ChangeError> {
     let after = |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];
-    let (current, mut last) = (view.membership_config.membership(), *view.membership_config.log_id());
+    let current = view.membership_config.membership();
+    let mut last = *view.membership_config.log_id();
     let goal = planned.change.clone().apply(current, planned.retain);
     let goal = goal.map_err(|error| ChangeError::Refused(error.to_string()))?;
     // openraft would change a single voter in one step, without a quorum of the old voters (I12).
@@ -231,7 +241,9 @@ pub(crate) fn reachable(shared: &ClusterState, view: &View) -> BTreeSet<MemberId
         .filter(|(_, at)| at.as_ref().is_some_and(|at| openraft::Instant::elapsed(&**at) < fresh));
     let mut reachable: BTreeSet<_> = answered.map(|(id, _)| *id).chain([shared.id()]).collect();
     // While the record is not needed, its heartbeats are answered without the store.
-    if let Some(record) = super::third_vote::record_of(view).filter(|_| !shared.record.is_usable()) {
+    if let Some(record) = super::third_vote::record_of(view)
+        && !shared.record.is_usable()
+    {
         reachable.remove(&MemberId::of(record.storage));
     }
     reachable
@@ -266,7 +278,8 @@ async fn accepted(shared: &ClusterState, name: &str) -> Option<QueueLength> {
     let view = shared.view()?;
     let membership = view.membership_config.membership();
     // Of two disks under one name, an operator means the lost one.
-    let (named, reachable) = (membership.nodes().filter(|(_, it)| it.name == name), reachable(shared, &view));
+    let named = membership.nodes().filter(|(_, member)| member.name == name);
+    let reachable = reachable(shared, &view);
     let (id, member) = named.min_by_key(|(id, _)| reachable.contains(id))?;
     if *id == shared.id() || member.is_record() {
         return None;
@@ -374,7 +387,8 @@ pub(crate) async fn finish(shared: Arc<ClusterState>) {
 /// For example, a single node may have been started without an address. Other nodes can join it only after an
 /// address has been added to its entry.
 async fn update_own_entry(shared: &ClusterState, raft: &Openraft, view: &View) {
-    let (own, id) = (shared.own.clone(), shared.id());
+    let own = shared.own.clone();
+    let id = shared.id();
     let known = view.membership_config.membership().get_node(&id);
     if !known.is_some_and(|known| known.storage == own.storage && *known != own) {
         return;

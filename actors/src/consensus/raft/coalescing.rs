@@ -31,25 +31,29 @@ fn class(entry: &Entry) -> usize {
 }
 
 /// The requests to one member.
-struct Paced<S> {
+struct Coalescer<S> {
     requests: S,
     member: MemberId,
     awaited: watch::Receiver<Indexes>,
     /// The commit index in the last request. `None` before the first, which may be a probe.
-    told: Option<u64>,
+    sent_commit: Option<u64>,
     /// The last sent entry of each class.
     last: [u64; HOLDS.len()],
 }
 
-impl<S: Stream<Item = Request> + Unpin> Paced<S> {
+impl<S: Stream<Item = Request> + Unpin> Coalescer<S> {
     async fn next(&mut self) -> Option<Request> {
-        let (mut request, since) = (self.requests.next().await?, Instant::now());
-        while let Some(told) = self.told.filter(|_| request.entries.is_empty()) {
-            let hold = self.last.iter().position(|last| *last > told).map_or(HOLDS[2], |class| HOLDS[class]);
+        let mut request = self.requests.next().await?;
+        let since = Instant::now();
+        while let Some(sent_commit) = self.sent_commit
+            && request.entries.is_empty()
+        {
+            let hold =
+                self.last.iter().position(|last| *last > sent_commit).map_or(HOLDS[2], |class| HOLDS[class]);
             if hold.is_zero() {
                 break;
             }
-            let is_awaited = |all: &Indexes| all.get(&self.member).is_some_and(|index| *index > told);
+            let is_awaited = |all: &Indexes| all.get(&self.member).is_some_and(|index| *index > sent_commit);
             tokio::select! {
                 biased;
                 later = self.requests.next() => request = later?,
@@ -57,12 +61,12 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
                 () = sleep_until(since + hold) => break,
             }
         }
-        if self.told.is_none() {
+        if self.sent_commit.is_none() {
             // The kinds of the entries that an earlier stream has sent are unknown.
             self.last[0] = request.prev_log_id.map_or(0, |id| id.index);
         }
         request.entries.iter().for_each(|entry| self.last[class(entry)] = entry.log_id.index);
-        self.told = Some(request.leader_commit.map_or(0, |id| id.index));
+        self.sent_commit = Some(request.leader_commit.map_or(0, |id| id.index));
         Some(request)
     }
 }
@@ -76,7 +80,7 @@ pub(super) fn gathered<S>(
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,
 {
-    let paced = Paced { requests, member, awaited, told: None, last: [0; HOLDS.len()] };
+    let paced = Coalescer { requests, member, awaited, sent_commit: None, last: [0; HOLDS.len()] };
     Box::pin(stream::unfold(paced, |mut paced| async move { Some((paced.next().await?, paced)) }))
 }
 
@@ -91,7 +95,8 @@ mod tests {
 
     /// Returns a request that commits `index`, and appends the commands after it.
     fn request(index: u64, commands: Vec<Command>) -> Request {
-        let (vote, id) = (Vote::new(1, MemberId::default()), Some(log_id(1, index)));
+        let vote = Vote::new(1, MemberId::default());
+        let id = Some(log_id(1, index));
         let entry = |(index, command)| Entry { log_id: log_id(1, index), payload: Payload::Normal(command) };
         let entries = (index + 1..).zip(commands).map(entry).collect();
         Request { vote, prev_log_id: id, leader_commit: id, entries }
@@ -109,8 +114,8 @@ mod tests {
 
     /// Returns the time at which member 1 gets its second request, and that request's number of entries.
     async fn second(requests: Vec<Request>, (waiting, index): (u64, u64)) -> (Duration, usize) {
-        let ((_sender, awaited), began) =
-            (watch::channel([(MemberId(waiting), index)].into()), Instant::now());
+        let (_sender, awaited) = watch::channel([(MemberId(waiting), index)].into());
+        let began = Instant::now();
         let paced = gathered(stream::iter(requests).chain(stream::pending()), MemberId(1), awaited);
         let request = paced.skip(1).next().await.expect("a request");
         (began.elapsed(), request.entries.len())

@@ -61,48 +61,49 @@ macro_rules! delegate {
 
 delegate! { async:
     // Requests that end in a log entry.
-    ChangeMembers => |shared, it| change::carry_out(&shared, &it.change, it.version, it.force, None);
-    DaNetworkSeen => |services, it| da_network::review(&services, it);
-    PlanChange => |shared, it| change::plan(&shared, &it.0);
-    RepairMembers => |shared, it| change::repair(&shared, it);
-    Pause => |shared, it| pausing::send(&shared, Some(it.reason));
-    PauseInTerm => |shared, it| pausing::record(&shared, Some(it.term), it.reason);
+    ChangeMembers => |shared, message|
+        change::carry_out(&shared, &message.change, message.version, message.force, None);
+    DaNetworkSeen => |services, message| da_network::review(&services, message);
+    PlanChange => |shared, message| change::plan(&shared, &message.0);
+    RepairMembers => |shared, message| change::repair(&shared, message);
+    Pause => |shared, message| pausing::send(&shared, Some(message.reason));
+    PauseInTerm => |shared, message| pausing::record(&shared, Some(message.term), message.reason);
     Resume => |shared, _| pausing::send(&shared, None);
     FinishResume => |shared, _| pausing::finish_resume(&shared);
-    Repost => |shared, it| reposting::note(&shared, it);
-    SendToLeader => |services, it| relaying::send(&services, it.0);
-    WriteKey => |shared, it| control::write_key(&shared, it.0);
+    Repost => |shared, message| reposting::note(&shared, message);
+    SendToLeader => |services, message| relaying::send(&services, message.0);
+    WriteKey => |shared, message| control::write_key(&shared, message.0);
 
     // Other parts' traffic.
-    CallApp => |shared, it| app_calls::call_app(&shared, it);
-    CallControl => |shared, it| app_calls::call_control(&shared, it);
+    CallApp => |shared, message| app_calls::call_app(&shared, message);
+    CallControl => |shared, message| app_calls::call_control(&shared, message);
     CollectDaHeads => |services, _| da_heads::collect(&services);
-    CollectFreshEvidence => |shared, it| fresh_evidence::collect(&shared, it);
+    CollectFreshEvidence => |shared, message| fresh_evidence::collect(&shared, message);
     CollectDaReadings => |services, _| da_reads::collect(&services);
     CompareHistory => |services, _| history::compare(&services);
     CompareSettings => |services, _| compare_settings::collect(&services);
-    FetchBlocks => |services, it| blocks::fetch(&services, it);
-    FetchChunk => |shared, it| snapshots::fetch(&shared, it);
-    FetchHistory => |shared, it| history::fetch(&shared, it);
-    FindSnapshots => |shared, it| snapshots::find(&shared, it.from);
-    ForwardTxs => |shared, it| forwarding::send(&shared, it);
-    MeasureTiming => |services, it| timing::run(services, it.duration);
+    FetchBlocks => |services, message| blocks::fetch(&services, message);
+    FetchChunk => |shared, message| snapshots::fetch(&shared, message);
+    FetchHistory => |shared, message| history::fetch(&shared, message);
+    FindSnapshots => |shared, message| snapshots::find(&shared, message.from);
+    ForwardTxs => |shared, message| forwarding::send(&shared, message);
+    MeasureTiming => |services, message| timing::run(services, message.duration);
     ReadClocks => |shared, _| clocks::collect(&shared);
     SurveyKeys => |services, _| keys::survey(&services);
     SurveyStepTimes => |shared, _| step_times::survey(&shared);
-    SurveyTips => |shared, it| tips::survey(&shared, it.own);
+    SurveyTips => |shared, message| tips::survey(&shared, message.own);
 }
 
 delegate! { ():
-    DaReport => |services, it| reporting::broadcast(services, it);
-    ServeApp => |services, it| drop(services.registered.app.set(it.0));
-    ServeControl => |services, it| drop(services.registered.control.set(it.0));
-    ShareHint => |services, it| hints::share(services, it.0);
-    SupportWitnesses => |shared, it| shared.stale_logs.support(it);
+    DaReport => |services, message| reporting::broadcast(services, message);
+    ServeApp => |services, message| drop(services.registered.app.set(message.0));
+    ServeControl => |services, message| drop(services.registered.control.set(message.0));
+    ShareHint => |services, message| hints::share(services, message.0);
+    SupportWitnesses => |shared, message| shared.stale_logs.support(message);
 }
 
 delegate! { MessageResult<ExchangePeerAddresses>:
-    ExchangePeerAddresses => |shared, it| MessageResult(peer_addresses::exchange(shared, &it.own));
+    ExchangePeerAddresses => |shared, message| MessageResult(peer_addresses::exchange(shared, &message.own));
 }
 
 impl Raft {
@@ -135,9 +136,9 @@ impl Raft {
 
     /// Enables comparing this node's chain with those of other members.
     #[must_use]
-    pub fn serving_tips(self, lookout: Option<Recipient<MemberTip>>) -> Self {
-        if let Some(lookout) = lookout {
-            self.services.registered.tips.get_or_init(|| lookout);
+    pub fn serving_tips(self, tip_verifier: Option<Recipient<MemberTip>>) -> Self {
+        if let Some(tip_verifier) = tip_verifier {
+            self.services.registered.tips.get_or_init(|| tip_verifier);
         }
         self
     }
@@ -145,8 +146,11 @@ impl Raft {
     /// Enables sharing what this node's DA node has shown, and checking the tip before a resume.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_lookout(self, lookout: Option<(Recipient<GetDaEvidence>, Recipient<CheckResume>)>) -> Self {
-        if let Some((evidence, check_resume)) = lookout {
+    pub fn with_lookout(
+        self,
+        tip_verifier: Option<(Recipient<GetDaEvidence>, Recipient<CheckResume>)>,
+    ) -> Self {
+        if let Some((evidence, check_resume)) = tip_verifier {
             self.services.registered.evidence.get_or_init(|| evidence);
             self.shared.check_resume.get_or_init(|| check_resume);
             self.shared.stale_logs.support(SupportWitnesses::Only(vec![]));
@@ -157,9 +161,9 @@ impl Raft {
     /// Enables reading DA anew for the leader's check of a resume.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_fresh_evidence(self, lookout: Option<Recipient<GetFreshEvidence>>) -> Self {
-        if let Some(lookout) = lookout {
-            self.services.registered.fresh_evidence.get_or_init(|| lookout);
+    pub fn with_fresh_evidence(self, tip_verifier: Option<Recipient<GetFreshEvidence>>) -> Self {
+        if let Some(tip_verifier) = tip_verifier {
+            self.services.registered.fresh_evidence.get_or_init(|| tip_verifier);
         }
         self
     }

@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn one_upgraded_member_challenges_an_old_differing_leader() {
-        let (old, new) = (Hash::of(b"old"), Hash::of(b"new"));
+        let old = Hash::of(b"old");
+        let new = Hash::of(b"new");
         let report = |id, command_version, config| Condition {
             member: MemberId(id),
             command_version,

@@ -89,7 +89,8 @@ impl Raft {
         let rank = view.membership_config.membership().voter_ids().position(|voter| voter == own);
         // A voter that has become a learner must still return to the configured timeouts.
         let Some(rank) = rank.or((self.backoff.factor > 1).then_some(0)) else { return };
-        let (term, role) = (Term(view.current_term), role(view.state));
+        let term = Term(view.current_term);
+        let role = role(view.state);
         let rank = u32::try_from(rank).unwrap_or(u32::MAX);
         let changed = self.backoff.update(Instant::now(), term, view.current_leader, role, rank);
         let Some(factor) = changed else { return };

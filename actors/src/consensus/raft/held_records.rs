@@ -117,9 +117,12 @@ mod tests {
 
     #[test]
     fn only_the_notes_of_a_first_attempt_can_wait() {
-        let (lane, at, da_height) = (Lane::Data, Height(3), DaHeight(7));
+        let lane = Lane::Data;
+        let at = Height(3);
+        let da_height = DaHeight(7);
         let noting = |note| Command::Submitted(Submitted::noting(lane, (at, at), note));
-        let (idle, open) = (Submitting::No, Submitting::Since(da_height));
+        let idle = Submitting::No;
+        let open = Submitting::Since(da_height);
         for (command, submitting, expected) in [
             (noting(DaNote::Submitting(da_height)), idle, true),
             (Command::Submitted(Submitted { lane, from: at, to: at, da_height }), open, true),

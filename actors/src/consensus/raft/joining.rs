@@ -38,14 +38,17 @@ impl Raft {
     /// Spawns a task that runs until this node has a membership.
     pub(crate) fn begin_joining(&mut self, raft: Openraft, ctx: &mut Context<Self>) {
         let shared = self.shared.clone();
-        let (bootstrap, cluster) = (self.config.bootstrap.clone(), self.config.fresh_cluster);
+        let bootstrap = self.config.bootstrap.clone();
+        let cluster = self.config.fresh_cluster;
         ctx.spawn(form_or_join(shared, raft, bootstrap, cluster).into_actor(self));
     }
 }
 
 async fn form_or_join(shared: Arc<ClusterState>, raft: Openraft, bootstrap: Bootstrap, fresh: Uuid) {
     let mut pause = FIRST_PAUSE;
-    let (mut last_reason, mut quiet, began) = (None, LogThrottle::default(), Instant::now());
+    let mut last_reason = None;
+    let mut quiet = LogThrottle::default();
+    let began = Instant::now();
     // The loop also ends when the openraft instance stops. The next instance starts a new loop.
     while let Ok(led) = raft.is_initialized().await
         && shared.reader().has_belonged() == Ok(false)
@@ -119,8 +122,8 @@ async fn supports_sharing(shared: &ClusterState, founder: &Member) -> Result<boo
     if founder.storage == shared.own.storage {
         return Ok(shared.store.known_command_version() >= SHARED_VERSION);
     }
-    let (request, within) =
-        (wire::encode(&Request::ReadIndex), shared.times.request_timeout.min(REPLY_TIMEOUT));
+    let request = wire::encode(&Request::ReadIndex);
+    let within = shared.times.request_timeout.min(REPLY_TIMEOUT);
     match shared.transport.call(founder.clone(), Class::Urgent, request, within).await {
         Ok(_) => Ok(true),
         Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => Ok(false),

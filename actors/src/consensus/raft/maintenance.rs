@@ -98,7 +98,7 @@ impl Raft {
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
             self.begin_purge(&view, ctx);
             self.begin_announcing(&view, ctx);
-            reporting::repeat_trouble(&self.services, &view);
+            reporting::repeat_da_error(&self.services, &view);
             if let Some(took) = self.maintenance.round_trips.take(membership.voter_ids()) {
                 Step::Link.report(took, self.services.registered.timed.get());
             }
@@ -141,14 +141,16 @@ impl Raft {
         let log = self.store.log();
         let (purged, newest_within) = log.newest_within(self.config.keep_bytes);
         let reader = self.shared.reader();
-        let (own, last) = (self.shared.id(), view.last_log_index.unwrap_or(0));
+        let own = self.shared.id();
+        let last = view.last_log_index.unwrap_or(0);
         let conditions = self.shared.conditions();
         let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
         let membership = view.membership_config.membership();
         let members = membership.nodes().map(|(id, _)| {
             let voter = membership.voter_ids().any(|voter| voter == *id);
             if *id == own {
-                let (first_body, tip) = (reader.complete_from(), reader.tip().height);
+                let first_body = reader.complete_from();
+                let tip = reader.tip().height;
                 return Holder { voter, last_log: Some(last), first_body, tip };
             }
             let report = conditions.get(id).filter(|(_, age)| *age < fresh);
@@ -281,7 +283,9 @@ impl Raft {
                 self.metrics.conditions_dropped.inc();
                 continue;
             }
-            let (shared, member, id) = (self.shared.clone(), member.clone(), *id);
+            let shared = self.shared.clone();
+            let member = member.clone();
+            let id = *id;
             let is_typed = self.shared.reader().command_version() >= SHARED_VERSION;
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
             let has_kinds = reasons::needs_types(&condition) && !self.maintenance.untyped.contains_key(&id);
@@ -356,7 +360,7 @@ impl Raft {
     fn notify_denial(&mut self, leads: bool) {
         let led_by = self.shared.last_leader_contact();
         let removed_by = self.removal.by(led_by, Instant::now(), self.config.election_timeout_max);
-        self.shared.set_removed_by(removed_by.filter(|_| !leads));
+        self.shared.set_removed_by(if leads { None } else { removed_by });
         // A member may also reject this node because its disk has lost acknowledged entries. Treat that like
         // a rejection as a non-member, until this node has caught up.
         let max_age = self.config.election_timeout_max * ROLLBACK_REPORT_TIMEOUTS;
@@ -367,7 +371,8 @@ impl Raft {
             .values()
             .find(is_recent)
             .map(|(reason, _)| reason.as_str()));
-        let denial = MembershipDenialChanged { stranger_to: by.filter(|_| !leads).map(str::to_owned) };
+        let stranger_to = if leads { None } else { by.map(str::to_owned) };
+        let denial = MembershipDenialChanged { stranger_to };
         // Notify only when this node starts or stops being rejected. It does not matter which member rejects
         // it.
         if denial.stranger_to.is_some() != self.notified_denial.stranger_to.is_some() {

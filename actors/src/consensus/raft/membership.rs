@@ -174,7 +174,8 @@ impl Situation {
         let member = Member { name: name.to_owned(), address: address.to_owned(), ..found.member.clone() };
         let id = MemberId::of(member.storage);
         if found.member.name != name {
-            let (address, found) = (address.to_owned(), found.member.name.clone());
+            let address = address.to_owned();
+            let found = found.member.name.clone();
             return Err(Refusal::OtherName { address, found, name: name.to_owned() });
         }
         if let Some(known) = self.membership.get_node(&id) {
@@ -182,7 +183,8 @@ impl Situation {
                 return Ok(None);
             }
             if known.name != name {
-                let (address, member) = (address.to_owned(), known.name.clone());
+                let address = address.to_owned();
+                let member = known.name.clone();
                 return Err(Refusal::KnownStorage { address, member });
             }
             // The member has moved: its storage is known, but its address is new.
@@ -257,7 +259,8 @@ impl Situation {
         if votes(new) && !votes(old) && is_gone {
             return self.remove(old, force);
         }
-        let (out, into) = (self.voter(old)?, self.learner(new)?);
+        let out = self.voter(old)?;
+        let into = self.learner(new)?;
         self.not_the_leader(out, old)?;
         self.check_queue_empty(old, force)?;
         self.check_caught_up(into, new, force)?;

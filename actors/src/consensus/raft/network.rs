@@ -98,7 +98,8 @@ impl Network {
     /// Returns a client whose appends use the transport class `class`.
     fn client(&self, target: MemberId, member: &Member, class: Class) -> MemberClient {
         let voter: Box<dyn RemoteVoter> = if member.is_record() {
-            let (link, store) = (self.record.clone(), self.calls.store.clone());
+            let link = self.record.clone();
+            let store = self.calls.store.clone();
             Box::new(RecordVoter { link, store, identity: member.storage, class })
         } else {
             Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class))
@@ -276,7 +277,8 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (from, last) = ((*request.from_leader()).into(), request.last_log_id().copied().map(Into::into));
+        let from = (*request.from_leader()).into();
+        let last = request.last_log_id().copied().map(Into::into);
         match self.voter.transfer(from, *request.to_node_id(), last, option.soft_ttl()).await {
             Ok(taken) => Ok(taken.map_err(Into::into)),
             Err(error) => Err(self.failed(RPCTypes::TransferLeader, error)),

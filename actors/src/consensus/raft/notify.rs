@@ -141,7 +141,8 @@ impl Raft {
             Some(_) | None => (term, now),
         });
         // If no quorum has acknowledged this leader yet, use the time since it became leader.
-        let last_ack = self.leads_since.filter(|_| !sole).map(|(_, since)| age.unwrap_or(now - since));
+        let last_ack =
+            if sole { None } else { self.leads_since.map(|(_, since)| age.unwrap_or(now - since)) };
         let appends_paused = !self.heartbeats || last_ack.is_some_and(|age| should_pause(age, longest));
         if self.appends_paused.swap(appends_paused, Ordering::Relaxed) != appends_paused {
             let change = if appends_paused { "paused" } else { "resumed" };

@@ -48,9 +48,11 @@ pub(crate) async fn open(
         for link in &applied {
             link.do_send(Applied { tip: event.tip });
         }
-        for link in records.iter().filter(|_| !event.blocks.is_empty()) {
-            if link.try_send(BlocksApplied { blocks: event.blocks.clone() }).is_err() {
-                debug!(tip = event.tip.height.0, "the journal is busy: it skips these blocks");
+        if !event.blocks.is_empty() {
+            for link in &records {
+                if link.try_send(BlocksApplied { blocks: event.blocks.clone() }).is_err() {
+                    debug!(tip = event.tip.height.0, "the journal is busy: it skips these blocks");
+                }
             }
         }
     }));

@@ -23,8 +23,8 @@ impl Raft {
         command: Command,
     ) -> impl Future<Output = Result<(LogIndex, Verdict), ProposeError>> + use<> {
         let raft = self.raft.clone();
-        let trouble = self.trouble.clone().unwrap_or_else(|| "it has not started yet".to_owned());
-        async move { write(raft.ok_or(ProposeError::Stopped(trouble))?, term, command).await }
+        let cause = self.stop_reason.clone().unwrap_or_else(|| "it has not started yet".to_owned());
+        async move { write(raft.ok_or(ProposeError::Stopped(cause))?, term, command).await }
     }
 
     /// Returns the error for a proposal that arrives while the previous one is still in flight.
@@ -65,7 +65,8 @@ pub(crate) async fn confirmed(
     term: Term,
     command: Command,
 ) -> Result<(LogIndex, Verdict), ChangeError> {
-    let (within, began) = (shared.times.request_timeout, tokio::time::Instant::now());
+    let within = shared.times.request_timeout;
+    let began = tokio::time::Instant::now();
     let written = async {
         loop {
             match write(raft.clone(), term, command.clone()).await {
@@ -90,11 +91,15 @@ impl Handler<ProposeBlock> for Raft {
         let term = message.grant.term;
         // Refuse new blocks if too many voters are low on disk space. A retry of the last proposed block is
         // still allowed: that block is already in the log, and the executor needs its outcome.
-        if let Some(names) = self.full.as_ref().filter(|_| self.appended != Some(message.block.hash())) {
+        if let Some(names) = &self.full
+            && self.appended != Some(message.block.hash())
+        {
             return Box::pin(std::future::ready(Err(ProposeError::NoRoom(names.clone()))));
         }
         let conflict = self.rules_conflict(message.block.header());
-        if let Some(conflict) = conflict.filter(|_| self.appended != Some(message.block.hash())) {
+        if let Some(conflict) = conflict
+            && self.appended != Some(message.block.hash())
+        {
             return Box::pin(std::future::ready(Err(ProposeError::OtherRules(conflict.to_string()))));
         }
         if self.proposing.replace(true) {
@@ -107,7 +112,8 @@ impl Handler<ProposeBlock> for Raft {
         let proposed = self.proposed.clone();
         let written = self.write(term, Command::Block(BlockEntry { term, block, tail, forced }));
         let metrics = self.metrics.clone();
-        let (proposing, settled) = (self.proposing.clone(), self.settled.clone());
+        let proposing = self.proposing.clone();
+        let settled = self.settled.clone();
         let began = tokio::time::Instant::now();
         Box::pin(async move {
             let outcome = match written.await {
@@ -144,7 +150,8 @@ impl Handler<Settle> for Raft {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: Settle, _: &mut Context<Self>) -> Self::Result {
-        let (proposing, settled) = (self.proposing.clone(), self.settled.clone());
+        let proposing = self.proposing.clone();
+        let settled = self.settled.clone();
         Box::pin(async move {
             while proposing.get() {
                 settled.notified().await;

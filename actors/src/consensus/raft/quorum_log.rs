@@ -66,9 +66,9 @@ impl Raft {
         let Some(view) = self.shared.view() else { return };
         let Some(Quorum { voters, silent }) = self.shared.quorum(&view) else { return };
         // Voters with stalled disks still send status reports, but acknowledge nothing to the leader.
-        let last_ack = view.last_quorum_acked.as_ref().filter(|_| voters > 1);
-        let is_acknowledged =
-            last_ack.is_none_or(|at| openraft::Instant::elapsed(&**at) <= self.shared.silent_after());
+        let last_ack = view.last_quorum_acked.as_ref();
+        let is_acknowledged = voters <= 1
+            || last_ack.is_none_or(|at| openraft::Instant::elapsed(&**at) <= self.shared.silent_after());
         match self.quorum_log.update(Instant::now(), silent.len() * 2 < voters && is_acknowledged) {
             Some(QuorumEvent::Lost) => warn!(
                 voters,
@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn a_lasting_loss_and_its_end_are_each_logged_once() {
-        let (mut log, start) = (QuorumLog::default(), Instant::now());
+        let mut log = QuorumLog::default();
+        let start = Instant::now();
         let mut update = |ms, is_held| log.update(start + Duration::from_millis(ms), is_held);
         assert_eq!([update(0, false), update(9_000, false), update(9_050, true)], [None; 3], "a start");
         assert_eq!([update(10_000, false), update(10_450, false), update(10_500, true)], [None; 3]);
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn a_start_without_a_quorum_is_logged() {
-        let (mut log, start) = (QuorumLog::default(), Instant::now());
+        let mut log = QuorumLog::default();
+        let start = Instant::now();
         assert_eq!(log.update(start, false), None);
         assert_eq!(log.update(start + CONFIRM_AFTER_START, false), Some(QuorumEvent::Lost));
     }

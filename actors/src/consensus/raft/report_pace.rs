@@ -62,7 +62,9 @@ mod tests {
 
     #[test]
     fn only_a_recent_accepted_equal_report_is_omitted() {
-        let (ms, start, to) = (Duration::from_millis, Instant::now(), MemberId(2));
+        let ms = Duration::from_millis;
+        let start = Instant::now();
+        let to = MemberId(2);
         let times = |beat, max| Times { heartbeat: ms(beat), election_max: ms(max), request_timeout: ms(1) };
         let report = |at, last_log, committed| SentReport {
             condition: Condition { last_log: LogIndex(last_log), ..Condition::default() },

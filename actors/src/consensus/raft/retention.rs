@@ -84,7 +84,8 @@ fn is_complete_on_a_majority(now: &Situation) -> bool {
             && member.first_body <= lowest
             && member.tip.0.saturating_add(MAX_TIP_LAG) >= now.tip.0
     };
-    let (all, good) = (voters.clone().count(), voters.filter(complete).count());
+    let all = voters.clone().count();
+    let good = voters.filter(complete).count();
     good > all / 2
 }
 
@@ -117,7 +118,9 @@ mod tests {
     #[test]
     fn a_long_log_is_purged_in_bounded_steps() {
         let mut now = situation(vec![voter(100_000)]);
-        (now.last, now.snapshot, now.newest_within) = (100_000, 100_000, 100_000);
+        now.last = 100_000;
+        now.snapshot = 100_000;
+        now.newest_within = 100_000;
         now.purged = 10;
         assert_eq!(purge_to(&LIMITS, &now), Some(10 + MAX_PURGE_ENTRIES));
     }

@@ -21,9 +21,9 @@ pub(super) fn check_versions(shared: &ClusterState, view: &View) -> Result<(), C
         own.or_else(|| shared.reported_version(id))
     };
     // A stolen voter must not prevent its own revocation. With an earlier release, it stops at this entry.
-    let ready = nodes().filter(|(id, it)| it.is_record() || version(**id) >= Some(ROSTER_VERSION));
+    let ready = nodes().filter(|(id, member)| member.is_record() || version(**id) >= Some(ROSTER_VERSION));
     let has_quorum = is_quorum(view, &ready.map(|(id, _)| *id).collect());
-    for (id, member) in nodes().filter(|(_, it)| !it.is_record()) {
+    for (id, member) in nodes().filter(|(_, member)| !member.is_record()) {
         let remedy = match version(*id) {
             Some(ROSTER_VERSION..) => continue,
             None if has_quorum => continue,
@@ -45,7 +45,8 @@ pub(super) fn check_revocations(shared: &ClusterState, view: &View, value: &[u8]
     if roster.revoked.is_subset(&shared.reader().idempotency_keys().roster().unwrap_or_default().revoked) {
         return Ok(());
     }
-    let names = view.membership_config.membership().nodes().map(|(_, it)| (it.storage, it.name.clone()));
+    let names =
+        view.membership_config.membership().nodes().map(|(_, member)| (member.storage, member.name.clone()));
     let revoked = names.chain(shared.transport.certificates()).filter(|(_, label)| roster.revokes(label));
     let revoked: BTreeSet<_> = revoked.map(|(storage, _)| MemberId::of(storage)).collect();
     if revoked.contains(&shared.id()) {

@@ -57,9 +57,9 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
                 services.cluster.metrics.deny(denial);
             }
             debug!(%name, class = class.name(), %reason, "denied a call");
-            match denial.filter(|_| is_typed) {
-                Some(denial) => Ok(wire::encode(&Answer::Denied { denial, reason })),
-                None => Err(reason),
+            match denial {
+                Some(denial) if is_typed => Ok(wire::encode(&Answer::Denied { denial, reason })),
+                _ => Err(reason),
             }
         })
     })
@@ -177,7 +177,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         }
         Request::Admit(posts) => {
             let admitted = relaying::admit(services, posts).await;
-            Ok(Answer::Admit(admitted.inspect(|it| shared.awaited.note(caller.id, it.index.0))))
+            Ok(Answer::Admit(admitted.inspect(|entry| shared.awaited.note(caller.id, entry.index.0))))
         }
         Request::Fetch { from, hash, max_bytes, down_to } => {
             let read = blocks::answer(services, from, hash, max_bytes, down_to).await?;
@@ -248,7 +248,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
     }
 }
 
-/// Denies a witness this node's vote until the lookout has judged the witness's log (ADR 55).
+/// Denies a witness this node's vote until the tip verifier has judged the witness's log (ADR 55).
 fn admit_candidate(
     shared: &ClusterState,
     caller: &Caller,
@@ -275,7 +275,8 @@ fn admit_disk(
     request: &Request,
     view: Option<&View>,
 ) -> Result<(), Refusal> {
-    let (rollbacks, boot) = (&shared.rollbacks, caller.boot);
+    let rollbacks = &shared.rollbacks;
+    let boot = caller.boot;
     let judged = match request {
         // Non-members are not tracked, because their number is unbounded.
         Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(()),
@@ -412,7 +413,8 @@ async fn install(
         debug!(%covered, "ignoring a snapshot: the log has all entries that it covers");
         return Ok(Answer::Snapshot(vote));
     }
-    let (tip, covered) = (head.tip(), head.log_id());
+    let tip = head.tip();
+    let covered = head.log_id();
     let snapshot = Snapshot { meta, snapshot: Box::new(head) };
     let answer = shared.raft()?.install_full_snapshot(vote.into(), snapshot).await?.vote.into();
     // A different vote in the reply means that this node is in a newer term and did not install the

@@ -36,7 +36,7 @@ const CHALLENGE_BEATS: u32 = 50;
 
 /// The Raft actor's state for the record.
 #[derive(Debug, Default)]
-pub(crate) struct Keeper {
+pub(crate) struct SettingsRecorder {
     /// The settings that most voters with an engine have now, if known, or settings with their new rules.
     majority: Option<Arc<ClusterSettings>>,
     /// The settings behind the hashes that voters report, as far as they are known.
@@ -68,7 +68,8 @@ struct Voter {
 }
 
 fn voters(shared: &ClusterState, view: &View, heartbeat: Duration) -> Vec<Voter> {
-    let (membership, mut conditions) = (view.membership_config.membership(), shared.conditions());
+    let membership = view.membership_config.membership();
+    let mut conditions = shared.conditions();
     let voters = membership.voter_ids().filter_map(|id| Some((id, membership.get_node(&id)?)));
     let voter = |(id, member): (MemberId, &Member)| {
         let report = conditions.remove(&id).filter(|(_, age)| *age < heartbeat * tally::MAX_AGE_BEATS);
@@ -123,64 +124,68 @@ impl Raft {
     /// Settings that are about to be recorded count like the record. Otherwise a leader could pass the majority's
     /// fork just before the entry, or at any time while the command version has no record.
     pub(crate) fn rules_conflict(&self, header: &Header) -> Option<Difference> {
-        let (own, reader) = (self.shared.cluster_settings.get()?, self.shared.reader());
+        let own = self.shared.cluster_settings.get()?;
+        let reader = self.shared.reader();
         let conflict =
             |cluster: &ClusterSettings| own.rules.difference_at(&cluster.rules, header.height, header.time);
         let record = reader.settings();
         record.as_ref().and_then(|record| conflict(&record.settings)).or_else(|| {
-            let majority = self.keeper.majority.as_ref()?;
-            conflict(majority).filter(|_| following(record.as_deref(), majority, &reader.tip()).is_some())
+            let majority = self.settings_recorder.majority.as_ref()?;
+            let found = conflict(majority)?;
+            if following(record.as_deref(), majority, &reader.tip()).is_some() { Some(found) } else { None }
         })
     }
 
     /// Learns the majority's settings, and records them if this node has applied the first entry of `led`.
     pub(crate) fn review_settings(&mut self, view: &View, led: Option<Term>, ctx: &mut Context<Self>) {
         let voters = voters(&self.shared, view, self.config.heartbeat_interval);
-        let (tally, reader) = (tally(&voters), self.shared.reader());
-        let (common, record) = (tally.majority(), reader.settings());
+        let tally = tally(&voters);
+        let reader = self.shared.reader();
+        let common = tally.majority();
+        let record = reader.settings();
         let reports: Vec<_> = voters.iter().filter_map(|voter| voter.report.as_ref()).collect();
         let pause = self.config.heartbeat_interval * CHALLENGE_BEATS;
         if let Some(hash) = common
-            && self.keeper.challenged_at.is_none_or(|at| at.elapsed() >= pause)
+            && self.settings_recorder.challenged_at.is_none_or(|at| at.elapsed() >= pause)
             && self.depose_old_leader(view, hash, &reports, ctx)
         {
-            self.keeper.challenged_at = Some(Instant::now());
+            self.settings_recorder.challenged_at = Some(Instant::now());
         }
-        let known = &mut self.keeper.known;
+        let known = &mut self.settings_recorder.known;
         known.extend(self.shared.cluster_settings.get().map(|own| (own.hash, own.clone())));
         known.retain(|hash, _| tally.0.contains(&Some(*hash)));
         let rules = |hash| known.get(&hash).map(|settings| &settings.rules);
         let recorded_rules = record.as_ref().map(|record| &record.settings.rules);
         let hash =
             common.or_else(|| tally.sharing_rules(rules).filter(|hash| rules(*hash) != recorded_rules));
-        self.keeper.majority = hash.and_then(|hash| known.get(&hash).cloned());
-        match self.keeper.step {
+        self.settings_recorder.majority = hash.and_then(|hash| known.get(&hash).cloned());
+        match self.settings_recorder.step {
             Step::Busy => return,
             Step::RetryAt(at) if Instant::now() < at => return,
             Step::RetryAt(_) | Step::Idle => {}
         }
-        let Some(majority) = &self.keeper.majority else {
+        let Some(majority) = &self.settings_recorder.majority else {
             let is_wanted = |reported: Hash| match common {
                 Some(common) => {
-                    reported == common && record.as_ref().is_none_or(|it| it.settings.hash != common)
+                    reported == common && record.as_ref().is_none_or(|record| record.settings.hash != common)
                 }
-                None => !self.keeper.known.contains_key(&reported),
+                None => !self.settings_recorder.known.contains_key(&reported),
             };
             // Earlier versions do not know the request.
             let serves = |voter: &Voter| {
-                voter
-                    .report
-                    .as_ref()
-                    .is_some_and(|it| is_wanted(it.config) && it.command_version >= SHARED_VERSION)
+                voter.report.as_ref().is_some_and(|report| {
+                    is_wanted(report.config) && report.command_version >= SHARED_VERSION
+                })
             };
             let sources = voters.into_iter().filter(serves).collect();
             return self.begin_fetching_settings(sources, ctx);
         };
-        if let Some(term) = led.filter(|_| reader.command_version() >= SHARED_VERSION)
+        if let Some(term) = led
+            && reader.command_version() >= SHARED_VERSION
             && let Some(entry) =
                 following(record.as_deref(), majority, &last_block(&self.shared, &self.proposed))
         {
-            self.keeper.step = Step::Busy;
+            self.settings_recorder.step = Step::Busy;
             let shared = self.shared.clone();
             let recorded = async move { append(&shared, term, entry).await };
             ctx.spawn(
@@ -190,19 +195,22 @@ impl Raft {
     }
 
     fn begin_fetching_settings(&mut self, mut from: Vec<Voter>, ctx: &mut Context<Self>) {
-        let Some(turn) = self.keeper.requests.checked_rem(from.len()) else { return };
-        (self.keeper.step, self.keeper.requests) = (Step::Busy, self.keeper.requests.wrapping_add(1));
-        let (shared, member) = (self.shared.clone(), from.swap_remove(turn).member);
+        let Some(turn) = self.settings_recorder.requests.checked_rem(from.len()) else { return };
+        self.settings_recorder.step = Step::Busy;
+        self.settings_recorder.requests = self.settings_recorder.requests.wrapping_add(1);
+        let shared = self.shared.clone();
+        let member = from.swap_remove(turn).member;
         let fetched = async move { fetch(&shared, member).await };
         ctx.spawn(fetched.into_actor(self).map(|fetched, this, _| {
-            let failure =
-                fetched.map(|settings| this.keeper.known.insert(settings.hash, Arc::new(settings))).err();
+            let failure = fetched
+                .map(|settings| this.settings_recorder.known.insert(settings.hash, Arc::new(settings)))
+                .err();
             this.end_settings_step(failure);
         }));
     }
 
     fn end_settings_step(&mut self, failure: Option<ChangeError>) {
-        self.keeper.step = failure.map_or(Step::Idle, |error| {
+        self.settings_recorder.step = failure.map_or(Step::Idle, |error| {
             debug!(%error, "cannot update the record of the cluster's settings yet");
             Step::RetryAt(Instant::now() + self.config.heartbeat_interval * RETRY_BEATS)
         });
@@ -245,7 +253,8 @@ impl Handler<AdoptSettings> for Raft {
     type Result = ResponseFuture<Result<u64, ChangeError>>;
 
     fn handle(&mut self, order: AdoptSettings, _: &mut Context<Self>) -> Self::Result {
-        let (shared, proposed) = (self.shared.clone(), self.proposed.clone());
+        let shared = self.shared.clone();
+        let proposed = self.proposed.clone();
         Box::pin(async move { adopt(&shared, &proposed, &order).await })
     }
 }
@@ -257,7 +266,8 @@ async fn adopt(
 ) -> Result<u64, ChangeError> {
     let AdoptSettings { name, force } = order;
     let refuse = |reason: String| Err(ChangeError::Refused(reason));
-    let ((_, view), reader) = (change::leading(shared)?, shared.reader());
+    let (_, view) = change::leading(shared)?;
+    let reader = shared.reader();
     let version = reader.command_version();
     if version < SHARED_VERSION {
         return refuse(format!(

@@ -75,7 +75,8 @@ impl StateWatch {
     fn update(&mut self, view: &View) -> bool {
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
         let gauge = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        let (committed, applied) = (index(view.local_committed), index(view.last_applied));
+        let committed = index(view.local_committed);
+        let applied = index(view.last_applied);
         self.metrics.last_log.set(gauge(view.last_log_index.unwrap_or(0)));
         self.metrics.committed.set(gauge(committed));
         self.metrics.applied.set(gauge(applied));

@@ -50,7 +50,8 @@ pub(crate) struct MemberGone(MemberId);
 
 /// Returns the callback that the transport invokes when a member's process ends.
 pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
-    let (shared, raft) = (Arc::downgrade(shared), ctx.address().downgrade());
+    let shared = Arc::downgrade(shared);
+    let raft = ctx.address().downgrade();
     Arc::new(move |storage| {
         let member = MemberId::of(storage);
         let Some((shared, raft)) = shared.upgrade().zip(raft.upgrade()) else { return };
@@ -84,7 +85,8 @@ impl Handler<MemberGone> for Raft {
         // If the mailbox is full, the member's last report ages out instead.
         let _ = self.links.told.try_send(ConditionReceived { condition, leads: false });
         let (Some(raft), Some(view)) = (self.raft.clone(), self.shared.view()) else { return };
-        let (own, leader) = (self.shared.id(), view.current_leader);
+        let own = self.shared.id();
+        let leader = view.current_leader;
         let membership = view.membership_config.membership();
         let is_voter = membership.voter_ids().any(|voter| voter == own);
         if leader != Some(gone) || gone == own || !is_voter || !self.may_campaign || self.closing {
@@ -136,7 +138,10 @@ impl Succession {
         sleep(turn).await;
         let own = self.shared.id();
         let ballot = loop {
-            let Some(ballot) = self.ballot().await.filter(|_| self.is_vacant()) else { return };
+            let Some(ballot) = self.ballot().await else { return };
+            if !self.is_vacant() {
+                return;
+            }
             if self.shared.pledges.collect(&ballot) {
                 break ballot;
             }
@@ -174,7 +179,8 @@ impl Succession {
     ///
     /// Each voter is handled separately, so that a slow voter does not delay the election.
     async fn canvass(&self, id: MemberId, member: &Member, ballot: Ballot, tally: &RefCell<Tally>) {
-        let (pledges, term) = (&self.shared.pledges, ballot.vote.term);
+        let pledges = &self.shared.pledges;
+        let term = ballot.vote.term;
         let mut is_pledged = false;
         while pledges.is_collecting(term) && self.is_vacant() {
             let within = self.until.saturating_duration_since(Instant::now());

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::{Raft, change};
-use crate::consensus::members::record::duty::{Machines, Need, Pace, of_quorum};
+use crate::consensus::members::record::duty::{Machines, Need, ReplicationProgress, of_quorum};
 use crate::consensus::members::record::link::Job;
 use crate::consensus::members::record::rules::{RENEW_INTERVAL, RecordState};
 use crate::consensus::members::record::worker::{self, Worker};
@@ -58,7 +58,7 @@ pub(super) struct RecordKeeper {
     /// The worker's queue, until a record needs the worker.
     queue: Option<mpsc::Receiver<Job>>,
     /// The pace of the machines in the term that this node leads.
-    pace: Option<(u64, Pace)>,
+    pace: Option<(u64, ReplicationProgress)>,
     checkpoint_at: Option<Instant>,
     adding: Turn,
     /// The reason why this node's last attempt to add the record failed.
@@ -115,12 +115,14 @@ impl Raft {
     /// Follows the membership's record, and decides whether this node needs it. Called once per heartbeat
     /// interval, and on a leader with a record on every change of Raft's state.
     pub(super) fn review_record(&mut self, view: &View, ctx: &mut Context<Self>) {
-        let (link, record) = (self.shared.record.clone(), record_of(view));
+        let link = self.shared.record.clone();
+        let record = record_of(view);
         if !link.serves(record) {
             let saved = record.map_or(Ok(0), |record| self.store.record_counter(record.storage));
             // A failed read restarts Raft, which repeats it.
             let Ok(saved) = saved else { return };
-            (self.record.saved, self.record.failure) = (saved, None);
+            self.record.saved = saved;
+            self.record.failure = None;
             self.record.checkpoint_at = None;
             link.set_record(record.cloned(), saved);
             if let Some(queue) = self.record.queue.take() {
@@ -128,9 +130,10 @@ impl Raft {
                 ctx.spawn(worker.run(queue).into_actor(self));
             }
         }
-        let need = match record.filter(|_| view.state == ServerState::Leader) {
-            Some(_) => self.need(view),
-            None => Need::default(),
+        let need = if record.is_some() && view.state == ServerState::Leader {
+            self.need(view)
+        } else {
+            Need::default()
         };
         match (link.is_asked(), need.is_asked) {
             // An overloaded machine falls behind and catches up several times per second.
@@ -148,9 +151,11 @@ impl Raft {
     }
 
     fn need(&mut self, view: &View) -> Need {
-        let (term, now, machines) = (view.current_term, Instant::now(), self.machines(view));
+        let term = view.current_term;
+        let now = Instant::now();
+        let machines = self.machines(view);
         self.record.pace.take_if(|(of, _)| *of != term);
-        let (_, pace) = self.record.pace.get_or_insert((term, Pace::new(now)));
+        let (_, pace) = self.record.pace.get_or_insert((term, ReplicationProgress::new(now)));
         let last = view.last_log_index.unwrap_or(0);
         let is_asked = pace.needs_record(now, machines, last, self.config.election_timeout_min);
         Need { term, committed: shared::record(view.local_committed), is_asked }
@@ -159,8 +164,10 @@ impl Raft {
     /// Returns what this leader and the other machines achieve. The leader's own disk does not count as late, because
     /// the record cannot replace it.
     fn machines(&self, view: &View) -> Machines {
-        let (membership, shared) = (view.membership_config.membership(), &self.shared);
-        let (own, timeout) = (shared.id(), self.config.election_timeout_min);
+        let membership = view.membership_config.membership();
+        let shared = &self.shared;
+        let own = shared.id();
+        let timeout = self.config.election_timeout_min;
         let is_machine = |id: &MemberId| membership.get_node(id).is_some_and(|member| !member.is_record());
         let replies = |id: MemberId| match view.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref()) {
             Some(at) => openraft::Instant::elapsed(&**at) < timeout,
@@ -168,7 +175,10 @@ impl Raft {
             None => !shared.is_gone(id) && shared.report_age(id).is_some_and(|age| age < timeout),
         };
         let matched = |id: MemberId| view.replication.as_ref().and_then(|all| *all.get(&id)?);
-        let stored = |id: MemberId| matched(id).filter(|_| is_machine(&id)).map_or(0, |entry| entry.index);
+        let stored = |id: MemberId| match matched(id) {
+            Some(entry) if is_machine(&id) => entry.index,
+            _ => 0,
+        };
         // A member that is stopping may vanish at any moment, and the next block must not wait for it.
         let stays = |id: MemberId| is_machine(&id) && replies(id) && !shared.is_stopping(id);
         let voters = membership.get_joint_config();
@@ -184,7 +194,8 @@ impl Raft {
         self.metrics.record_usable.set(link.is_usable().into());
         if let Some(record) = record_of(view) {
             let is_due = self.record.checkpoint_at.is_none_or(|at| at.elapsed() >= CHECKPOINT_INTERVAL);
-            let (vote, committed) = (view.vote.into(), shared::record(view.local_committed));
+            let vote = view.vote.into();
+            let committed = shared::record(view.local_committed);
             if is_due && led.is_some() && !link.is_asked() && link.checkpoint(record.storage, vote, committed)
             {
                 self.record.checkpoint_at = Some(Instant::now());
@@ -192,14 +203,15 @@ impl Raft {
             link.probe(record.storage);
             self.begin_saving_counter(record, ctx);
         }
-        let Some(address) = self.record.access.address.clone().filter(|_| lacks_record(view)) else {
-            return link.set_absence(None);
+        let address = match &self.record.access.address {
+            Some(address) if lacks_record(view) => address.clone(),
+            _ => return link.set_absence(None),
         };
         let is_active = self.shared.reader().command_version() >= SHARED_VERSION;
-        let reason = match self.record.failure.as_deref().filter(|_| led.is_some()) {
+        let reason = match self.record.failure.as_deref() {
             _ if !is_active => "it requires that both members run this version",
-            Some(failure) => failure,
-            None => "the leader adds it, see its status",
+            Some(failure) if led.is_some() => failure,
+            _ => "the leader adds it, see its status",
         };
         link.set_absence(Some(format!("the record is not a voter yet: {reason}")));
         if is_active && led.is_some() && self.record.adding.begin() {
@@ -222,7 +234,8 @@ impl Raft {
         if counter == self.record.saved || !self.record.saving.begin() {
             return;
         }
-        let (store, record) = (self.store.clone(), record.clone());
+        let store = self.store.clone();
+        let record = record.clone();
         let saved = async move { store.save_record_counter(record.storage, counter).await.map(|()| record) };
         ctx.spawn(saved.into_actor(self).map(move |saved, this, _| {
             this.record.saving = Turn::Ended(Instant::now());
@@ -274,7 +287,7 @@ async fn add(shared: Arc<ClusterState>, access: ThirdVote, address: String) -> R
     }
     let claim = LogIdRecord { term: view.current_term, index: view.last_log_index.unwrap_or(0) };
     let claimed = worker::claim(&shared.record, &access, &address, RecordState::new(cluster, claim)).await;
-    let member = claimed.map_err(|trouble| trouble.to_string())?;
+    let member = claimed.map_err(|error| error.to_string())?;
     let _lock = shared.changing.lock().await;
     let voter = ChangeMembers::AddVoters([(MemberId::of(member.storage), member)].into());
     match change::commit(&shared, &raft, &view, super::membership::Change { change: voter, retain: true })

@@ -36,7 +36,8 @@ fn check(view: &View, own: MemberId, term: Term, to: MemberId) -> Result<(), Tra
         return Err(TransferError::Target("a change of the membership is in progress".to_owned()));
     }
     let matched = view.replication.as_ref().and_then(|all| all.get(&to)).and_then(|matched| *matched);
-    let (last, matched) = (view.last_log_index.unwrap_or(0), matched.map_or(0, |id| id.index));
+    let last = view.last_log_index.unwrap_or(0);
+    let matched = matched.map_or(0, |id| id.index);
     if matched < last {
         return Err(TransferError::Behind { last: LogIndex(last), matched: LogIndex(matched) });
     }
@@ -104,7 +105,7 @@ impl Handler<TransferLeadership> for Raft {
         let TransferLeadership { term, to } = message;
         let within = self.config.election_timeout_max * 2;
         let (Some(raft), Some(view)) = (self.raft.clone(), self.shared.view()) else {
-            let reason = self.trouble.clone().unwrap_or_else(|| "it has not started yet".to_owned());
+            let reason = self.stop_reason.clone().unwrap_or_else(|| "it has not started yet".to_owned());
             let stopped = std::future::ready(Err(TransferError::Stopped(reason)));
             return Box::pin(stopped.into_actor(self));
         };
@@ -130,10 +131,10 @@ impl Raft {
     /// Replaces the openraft instance without closing the store. The node reports no leader in the meantime.
     pub(crate) fn begin_rebuild(&mut self, why: &str, ctx: &mut Context<Self>) {
         let Some(raft) = self.raft.take() else { return };
-        let trouble = format!("{why}: restarting raft");
-        info!("{trouble}");
-        self.links.health.do_send(RaftHealthChanged { trouble: Some(trouble.clone()) });
-        self.trouble = Some(trouble);
+        let cause = format!("{why}: restarting raft");
+        info!("{cause}");
+        self.links.health.do_send(RaftHealthChanged { trouble: Some(cause.clone()) });
+        self.stop_reason = Some(cause);
         self.metrics.rebuilt.inc();
         self.instance += 1;
         self.shared.set_raft(None);
@@ -150,7 +151,7 @@ impl Raft {
         ctx.spawn(ended.into_actor(self).map(|synced, this, ctx| match synced {
             _ if this.closing => {}
             Ok(()) => this.begin_open(ctx),
-            Err(trouble) => this.begin_reopen(trouble.to_string(), ctx),
+            Err(cause) => this.begin_reopen(cause.to_string(), ctx),
         }));
     }
 }

@@ -6,15 +6,15 @@ use baton_messages::control::{HandOffInTerm, PlanHandOff};
 use baton_messages::types::Term;
 
 use super::Supervisor;
-use super::handoff::Why;
+use super::handoff::HandOffCause;
 use super::peers::Unfit;
 
 impl Handler<PlanHandOff> for Supervisor {
     type Result = Result<(String, Term), HandOffError>;
 
     fn handle(&mut self, PlanHandOff { to }: PlanHandOff, _: &mut Context<Self>) -> Self::Result {
-        let term = self.may_hand_over()?;
-        if self.closing {
+        let term = self.may_hand_off()?;
+        if self.shutdown.has_begun() {
             return Err(HandOffError::InProgress);
         }
         let voter = |name: String| {
@@ -23,7 +23,7 @@ impl Handler<PlanHandOff> for Supervisor {
         };
         let to = match to.map(voter).transpose()? {
             Some(own) if self.peers.own() == Some(own) => own,
-            to => self.choose_target(to, Why::Operator)?,
+            to => self.choose_target(to, HandOffCause::Operator)?,
         };
         Ok((self.peers.name(to), term))
     }

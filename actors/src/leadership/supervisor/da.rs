@@ -9,7 +9,7 @@
 //! The result is a reason for the policy:
 //!
 //! - `DaNode`: another member's DA node responds while this one's does not, is well ahead, or serves what this member
-//!   cannot read. The polls continue after a hand-over, until that ends.
+//!   cannot read. The polls continue after a hand-off, until that ends.
 //! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, and only
 //!   a submission tests another member's. It becomes `Unproven` once a successor has posted, or has no DA node.
 //!
@@ -58,7 +58,7 @@ struct Stall {
 
 /// The state behind this node's DA reasons.
 #[derive(Debug, Default)]
-pub(super) struct Posting {
+struct Posting {
     stall: Stall,
     /// The last time at which DA refused this node.
     refused_at: Moment,
@@ -68,10 +68,41 @@ pub(super) struct Posting {
     worse_readings: u32,
 }
 
-impl Posting {
+/// The health of this node's DA connection.
+#[derive(Debug)]
+pub(super) struct DaHealth {
+    watch: DaWatch,
+    posting: Posting,
+    collect_readings: Option<Recipient<CollectDaReadings>>,
+    /// The DA submitter's current error.
+    submit_error: Option<String>,
+}
+
+impl DaHealth {
+    pub(super) fn new(limit: Duration, poll_interval: Duration) -> Self {
+        Self {
+            watch: DaWatch::new(limit, poll_interval),
+            posting: Posting::default(),
+            collect_readings: None,
+            submit_error: None,
+        }
+    }
+
+    pub(super) fn submit_error(&self) -> Option<&str> {
+        self.submit_error.as_deref()
+    }
+
+    pub(super) fn set_submit_error(&mut self, error: Option<String>) {
+        self.submit_error = error;
+    }
+
+    pub(super) fn forget_observations(&mut self) {
+        self.posting = Posting::default();
+    }
+
     /// Returns whether a member shares this node's problem, although it may not report that.
     pub(super) fn is_no_better(&self, member: MemberId) -> bool {
-        self.better.as_ref().is_some_and(|better| !better.contains(&member))
+        self.posting.better.as_ref().is_some_and(|better| !better.contains(&member))
     }
 }
 
@@ -154,17 +185,18 @@ impl Supervisor {
     /// Enables comparing what the members can read from DA, in addition to their DA heights.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_da_readings(self, collect: Recipient<CollectDaReadings>) -> Self {
-        Self { collect_readings: Some(collect), ..self }
+    pub fn with_da_readings(mut self, collect: Recipient<CollectDaReadings>) -> Self {
+        self.da.collect_readings = Some(collect);
+        self
     }
 
     /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
-        self.da_trouble.is_some() || self.is_held_up()
+        self.da.submit_error.is_some() || self.is_held_up()
     }
 
     pub(super) fn is_held_up(&self) -> bool {
-        self.pause.is_some() && !self.due && self.plan.pause().is_none()
+        self.producers.pause().is_some() && !self.producers.is_block_due() && self.plan.pause().is_none()
     }
 
     fn has(&self, kind: Kind) -> bool {
@@ -173,52 +205,58 @@ impl Supervisor {
 
     /// Ends a refusal once a block has reached DA, or the account has had time to be funded.
     fn review_refusal(&mut self, ctx: &mut Context<Self>) {
-        let (included, now) = (self.sources.reader.da_progress().included, self.now());
-        if included != self.posting.stall.included {
-            self.posting.stall = Stall { included, since: now, ..Stall::default() };
+        let included = self.sources.reader.da_progress().included;
+        let now = self.now();
+        if included != self.da.posting.stall.included {
+            self.da.posting.stall = Stall { included, since: now, ..Stall::default() };
             if self.has(Kind::Refused) && self.leads().is_none() {
-                self.found(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
+                self.set_reasons(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
             }
-            self.found(Kind::Refused, None, ctx);
+            self.set_reasons(Kind::Refused, None, ctx);
         }
         // A refusal may have been congestion. The member is then a better choice than a leader without a DA node.
         if self.has(Kind::Refused) && self.is_led_without_da() {
-            self.found(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
-            self.found(Kind::Refused, None, ctx);
+            self.set_reasons(Kind::Unproven, Some(REFUSED.to_owned()), ctx);
+            self.set_reasons(Kind::Refused, None, ctx);
         }
-        if now >= self.posting.refused_at + self.config.da_limit * REFUSAL_MEMORY_LIMITS {
-            self.found(Kind::Refused, None, ctx);
-            self.found(Kind::Unproven, None, ctx);
+        if now >= self.da.posting.refused_at + self.config.da_limit * REFUSAL_MEMORY_LIMITS {
+            self.set_reasons(Kind::Refused, None, ctx);
+            self.set_reasons(Kind::Unproven, None, ctx);
         }
     }
 
     /// Returns whether another member leads, and reports that its own DA node is unusable.
     fn is_led_without_da(&self) -> bool {
         let mut reports = self.peers.recent_voters(self.now(), self.config.times.election_max * 2);
-        let Some(leader) = reports.find(|report| Some(report.member) == self.leader) else { return false };
+        let Some(leader) = reports.find(|report| Some(report.member) == self.role.leader()) else {
+            return false;
+        };
         self.leads().is_none() && leader.kinds().any(|kind| matches!(kind, Kind::DaNode | Kind::DaNetwork))
     }
 
     pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
         self.review_refusal(ctx);
         if !self.has(Kind::DaNode) && !self.has(Kind::Refused) {
-            self.posting.better = None;
+            self.da.posting.better = None;
         }
-        let may =
-            self.plan.grant().is_some() && !self.lease_lapsed() && !self.closing && self.hand_over.is_none();
+        let may = self.plan.grant().is_some()
+            && !self.lease_lapsed()
+            && !self.shutdown.has_begun()
+            && !self.hand_offs.is_active();
         let has_others = self.peers.own().is_some() && !self.peers.is_sole_voter();
         let waits =
             (may && has_others && self.waits_for_da()) || self.has(Kind::DaNode) || self.has(Kind::DaRead);
         if !waits {
-            self.posting.worse_readings = 0;
+            self.da.posting.worse_readings = 0;
         }
-        if !self.da.look(self.now(), waits) {
+        if !self.da.watch.look(self.now(), waits) {
             return;
         }
         self.metrics.da_questions.inc();
         let within = self.config.reply_within * 2;
         let heads = self.links.cluster.ask_da.send(CollectDaHeads).timeout(within);
         let readings = self
+            .da
             .collect_readings
             .as_ref()
             .map(|raft| raft.send(CollectDaReadings::default()).timeout(within));
@@ -234,29 +272,29 @@ impl Supervisor {
         readings: &BTreeMap<MemberId, DaReading>,
         ctx: &mut Context<Self>,
     ) {
-        self.da.answered();
+        self.da.watch.answered();
         let now = self.now();
         let mut heads = match heads {
-            _ if !self.da.is_in_trouble(now) => return,
+            _ if !self.da.watch.is_in_trouble(now) => return,
             Ok(heads) => heads,
             Err(error) => return debug!(%error, "raft has not reported the DA heights of the other members"),
         };
         let own = heads.remove(&self.sources.member);
-        let is_refused =
-            self.posting.stall.is_refused(own, now, self.config.da_limit) && self.da_trouble.is_some();
+        let is_refused = self.da.posting.stall.is_refused(own, now, self.config.da_limit)
+            && self.da.submit_error.is_some();
         let is_ahead = |head: &DaHeight| check_better_da(own, Some(*head)).is_ok();
         let lags = heads.values().any(is_ahead);
         debug!(?own, ?heads, ?readings, is_refused, "compared the DA heights");
         let reading = readings.get(&self.sources.member).copied();
         let readers = self.better_readers(own, &heads, readings);
-        self.posting.worse_readings =
-            if readers.is_empty() { 0 } else { self.posting.worse_readings.saturating_add(1) };
-        let reads_worse = self.posting.worse_readings >= WORSE_READINGS;
+        self.da.posting.worse_readings =
+            if readers.is_empty() { 0 } else { self.da.posting.worse_readings.saturating_add(1) };
+        let reads_worse = self.da.posting.worse_readings >= WORSE_READINGS;
         heads.retain(|_, head| !lags || is_ahead(head));
-        self.posting.better = Some(if reads_worse { readers } else { heads.into_keys().collect() });
+        self.da.posting.better = Some(if reads_worse { readers } else { heads.into_keys().collect() });
         if is_refused && !lags {
-            self.posting.refused_at = now;
-            self.found(Kind::Refused, Some(REFUSED.to_owned()), ctx);
+            self.da.posting.refused_at = now;
+            self.set_reasons(Kind::Refused, Some(REFUSED.to_owned()), ctx);
         }
         let problem = match (own, reading) {
             (None, _) => "does not respond",
@@ -264,7 +302,7 @@ impl Supervisor {
             (_, Some(DaReading::Behind)) => "has not served the due forced transactions",
             _ => "serves no blobs",
         };
-        self.found(
+        self.set_reasons(
             Kind::DaNode,
             (lags || reads_worse).then(|| format!("this member's DA node {problem}")),
             ctx,
@@ -278,9 +316,10 @@ impl Supervisor {
         heads: &BTreeMap<MemberId, DaHeight>,
         readings: &BTreeMap<MemberId, DaReading>,
     ) -> BTreeSet<MemberId> {
-        let standings = self.standings();
+        let candidates = self.candidates();
         // A member may find no epoch due only because it has no forced inclusion, or because its DA node lags.
-        let comparable = standings.iter().filter(|member| !member.has_other_settings).map(|member| member.id);
+        let comparable =
+            candidates.iter().filter(|member| !member.has_other_settings).map(|member| member.id);
         let comparable = comparable
             .filter(|id| heads.get(id).is_some_and(|head| check_better_da(Some(*head), own_head).is_err()));
         let with = |reading| {
@@ -320,7 +359,8 @@ mod tests {
 
     #[test]
     fn one_missed_head_only_delays_the_next_turn() {
-        let (mut turns, limit) = (Stall::default(), at(1_000));
+        let mut turns = Stall::default();
+        let limit = at(1_000);
         assert!(!turns.is_refused(None, at(1_000), limit));
         let first =
             (2..30).find(|second| turns.is_refused(Some(DaHeight(*second)), at(second * 1_000), limit));

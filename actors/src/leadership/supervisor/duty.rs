@@ -12,16 +12,16 @@ use actix::Context;
 use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::Height;
 
-use super::Supervisor;
 use super::peers::Moment;
 use super::plan::Part;
-use super::watchdog::Stuck;
+use super::watchdog::{ABDICATION_PAUSE, StallWatch, Stuck};
+use super::{Config, Supervisor};
 
 /// Time without a block after which a wait is reported to the other members.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// Number of block times after which an owed block is reported, if that is later.
 const REPORT_AFTER_BLOCKS: u32 = 10;
-/// Number of stall limits that a transfer to the quorum may take. A hand-over would have to wait for it too.
+/// Number of stall limits that a transfer to the quorum may take. A hand-off would have to wait for it too.
 const TRANSFER_LIMITS: u32 = 4;
 /// Number of stall limits after which a member that has stalled gets another turn, although no block has followed.
 const STALL_MEMORY_LIMITS: u32 = 10;
@@ -30,19 +30,19 @@ const MAX_MEMORY_DOUBLINGS: u32 = 6;
 
 /// This member's obligation to produce the next block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Debt {
+enum Obligation {
     /// No block is due: production is paused, waits for DA, or is lazy.
     None,
     /// The member does not lead, is handing over, or has a reason that rules out a grant.
     Suspended,
-    /// A block is due, but no quorum acknowledges the leader, so that no hand-over is possible.
+    /// A block is due, but no quorum acknowledges the leader, so that no hand-off is possible.
     WithoutQuorum,
     /// A block is due, and the quorum lacks log entries.
     InTransfer,
     Owed,
 }
 
-impl Debt {
+impl Obligation {
     /// Returns the part of `elapsed` that counts towards the stall limit.
     fn counted(self, elapsed: Duration) -> Duration {
         match self {
@@ -68,12 +68,35 @@ struct AtTip {
     retries: u32,
 }
 
-#[derive(Debug, Default)]
+/// The block schedule, and this member's progress against it.
+#[derive(Debug)]
 pub(super) struct Duty {
     block_time: Duration,
     lazy_interval: Option<Duration>,
     reviewed_at: Moment,
     tip: AtTip,
+    stall: StallWatch,
+}
+
+impl Duty {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            block_time: Duration::ZERO,
+            lazy_interval: None,
+            reviewed_at: Moment::ZERO,
+            tip: AtTip::default(),
+            stall: StallWatch::new(config.stalled_after, config.times.election_max * ABDICATION_PAUSE),
+        }
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.stall.is_in_trouble()
+    }
+
+    /// Restarts the stall limit, because the delay so far was necessary work.
+    pub(super) fn excuse_delay(&mut self) {
+        self.stall.excuse();
+    }
 }
 
 impl Supervisor {
@@ -81,44 +104,49 @@ impl Supervisor {
     /// reports none as due.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_schedule(self, block_time: Duration, lazy_interval: Option<Duration>) -> Self {
-        Self { duty: Duty { block_time, lazy_interval, ..Duty::default() }, ..self }
+    pub fn with_schedule(mut self, block_time: Duration, lazy_interval: Option<Duration>) -> Self {
+        self.duty.block_time = block_time;
+        self.duty.lazy_interval = lazy_interval;
+        self
     }
 
     /// Updates the reasons `Progress`, `Stalled` and `HeldBack`.
     pub(super) fn review_duty(&mut self, ctx: &mut Context<Self>) {
-        let (height, now) = (self.plan.tip(), self.now());
+        let height = self.plan.tip();
+        let now = self.now();
         if self.duty.tip.height != height {
             self.duty.tip = AtTip { height, ..AtTip::default() };
         }
         let has_grant = self.plan.grant().is_some();
-        let is_idle = has_grant && !self.due && self.pause.is_none();
+        let is_idle = has_grant && !self.producers.is_block_due() && self.producers.pause().is_none();
         self.duty.tip.idle_since = is_idle.then(|| self.duty.tip.idle_since.unwrap_or(now));
         self.duty.tip.held_since =
             (has_grant && self.is_held_up()).then(|| self.duty.tip.held_since.unwrap_or(now));
-        let debt = self.debt();
-        self.duty.tip.owed_since = match debt {
-            Debt::None => None,
-            Debt::Suspended => self.duty.tip.owed_since,
-            Debt::WithoutQuorum | Debt::InTransfer | Debt::Owed => self.duty.tip.owed_since.or(Some(now)),
+        let obligation = self.obligation();
+        self.duty.tip.owed_since = match obligation {
+            Obligation::None => None,
+            Obligation::Suspended => self.duty.tip.owed_since,
+            Obligation::WithoutQuorum | Obligation::InTransfer | Obligation::Owed => {
+                self.duty.tip.owed_since.or(Some(now))
+            }
         };
 
         let elapsed = now - std::mem::replace(&mut self.duty.reviewed_at, now);
-        self.stall.postpone(elapsed - debt.counted(elapsed));
-        let is_due = match debt {
-            Debt::None => false,
+        self.duty.stall.postpone(elapsed - obligation.counted(elapsed));
+        let is_due = match obligation {
+            Obligation::None => false,
             // A stall that is already reported runs out, so that the member's next turn gets the whole limit.
-            Debt::Suspended | Debt::WithoutQuorum => !self.stall.is_in_trouble(),
-            Debt::InTransfer | Debt::Owed => true,
+            Obligation::Suspended | Obligation::WithoutQuorum => !self.duty.stall.is_in_trouble(),
+            Obligation::InTransfer | Obligation::Owed => true,
         };
-        let change = self.stall.look(now, is_due, height);
+        let change = self.duty.stall.look(now, is_due, height);
         self.remember_stall(ctx);
-        self.health_if_changed(Part::Progress, change, ctx);
+        self.set_health_if_changed(Part::Progress, change, ctx);
 
         // The other members otherwise see only that this leader has a grant.
         let is_late = self.has_lasted(self.duty.tip.held_since, REPORT_AFTER) || self.overdue().is_some();
         let text = if is_late && self.plan.grant().is_some() { self.delay() } else { None };
-        self.found(Kind::HeldBack, text, ctx);
+        self.set_reasons(Kind::HeldBack, text, ctx);
     }
 
     /// Returns the reason why a leader with a grant makes no block, apart from an operator's pause.
@@ -126,8 +154,9 @@ impl Supervisor {
         if self.lease_lapsed() {
             return Some("no quorum acknowledges this leader".to_owned());
         }
-        let work = self.work.filter(|work| work.is_overdue()).map(|work| work.to_string());
-        work.or_else(|| self.pause.clone()).or_else(|| self.overdue().map(|stuck| stuck.to_string()))
+        let work = self.producers.work().filter(|work| work.is_overdue()).map(|work| work.to_string());
+        work.or_else(|| self.producers.pause().map(str::to_owned))
+            .or_else(|| self.overdue().map(|stuck| stuck.to_string()))
     }
 
     fn overdue(&self) -> Option<Stuck> {
@@ -142,45 +171,50 @@ impl Supervisor {
         since.is_some_and(|since| self.now().saturating_sub(since) >= limit)
     }
 
-    fn debt(&self) -> Debt {
+    fn obligation(&self) -> Obligation {
         let has_grant = self.plan.grant().is_some();
         let has_overslept =
             self.duty.lazy_interval.is_some_and(|limit| self.has_lasted(self.duty.tip.idle_since, limit));
-        if self.plan.pause().is_some() || (has_grant && !self.due && !has_overslept) {
-            return Debt::None;
+        if self.plan.pause().is_some() || (has_grant && !self.producers.is_block_due() && !has_overslept) {
+            return Obligation::None;
         }
         let is_excused = if has_grant {
-            self.finishing.is_some()
+            self.hand_offs.is_last_block_requested()
         } else {
-            self.closing || self.hand_over.is_some() || self.kinds().any(|kind| kind.has(Effect::Stops))
+            self.shutdown.has_begun()
+                || self.hand_offs.is_active()
+                || self.kinds().any(|kind| kind.has(Effect::Stops))
         };
         if self.leads().is_none() || is_excused {
-            return Debt::Suspended;
+            return Obligation::Suspended;
         }
         if self.lease_lapsed() {
-            return Debt::WithoutQuorum;
+            return Obligation::WithoutQuorum;
         }
         let position = self.position();
         let voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
         let copies = 1 + voters.filter(|report| position.is_matched_by(report)).count();
-        if copies < self.peers.quorum() { Debt::InTransfer } else { Debt::Owed }
+        if copies < self.peers.quorum() { Obligation::InTransfer } else { Obligation::Owed }
     }
 
     /// Reports an earlier stall until the chain grows, so that a cause that stops every leader moves the lead only once
     /// to each member. Only another turn can show that the cause has ended, so the report expires, ever later.
     fn remember_stall(&mut self, ctx: &mut Context<Self>) {
-        let stalls = self.stall.is_in_trouble();
+        let stalls = self.duty.stall.is_in_trouble();
         let memory = self.config.stalled_after * (STALL_MEMORY_LIMITS << self.duty.tip.retries);
         if self.leads().is_some() {
             // A leader that pauses its heartbeats loses its lease, and its stall may run out before its term.
-            let kept = self.duty.tip.stalled_at.filter(|_| self.lease_lapsed());
-            self.duty.tip.stalled_at = if stalls { Some(self.now()) } else { kept };
+            if stalls {
+                self.duty.tip.stalled_at = Some(self.now());
+            } else if !self.lease_lapsed() {
+                self.duty.tip.stalled_at = None;
+            }
         } else if self.has_lasted(self.duty.tip.stalled_at, memory) {
             self.duty.tip.stalled_at = None;
             self.duty.tip.retries = MAX_MEMORY_DOUBLINGS.min(self.duty.tip.retries + 1);
         }
         let has_failed = self.duty.tip.stalled_at.is_some() && !stalls;
         let text = has_failed.then(|| format!("it produced no block after {}", self.duty.tip.height));
-        self.found(Kind::Stalled, text, ctx);
+        self.set_reasons(Kind::Stalled, text, ctx);
     }
 }

@@ -73,7 +73,8 @@ impl Gate {
     /// Records a leader change. The election of a new leader counts as leader activity.
     pub fn leader_changed(&mut self, leader: Option<MemberId>, now: Moment) {
         if self.leader != leader && leader.is_some() {
-            (self.led_at, self.forced_elections) = (now, 0);
+            self.led_at = now;
+            self.forced_elections = 0;
         }
         self.leader = leader;
     }
@@ -202,7 +203,8 @@ mod tests {
 
     #[test]
     fn an_ineligible_node_defers_to_an_eligible_voter_that_can_win() {
-        let (mut gate, mut peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let mut peers = cluster(3);
         assert_eq!(gate.look(&view(&peers, 0)), [SHUT]);
         peers.on_status(fit(2, 10), at(290));
         assert_eq!(gate.look(&view(&peers, 400)), []);
@@ -215,21 +217,24 @@ mod tests {
 
     #[test]
     fn an_eligible_voter_whose_log_is_behind_cannot_win() {
-        let (mut gate, mut peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let mut peers = cluster(3);
         peers.on_status(fit(2, 9), at(300));
         assert_eq!(gate.look(&view(&peers, 300)), [OPEN], "the witness alone has the last entry");
     }
 
     #[test]
     fn a_starting_node_waits_before_it_assumes_peers_are_down() {
-        let (mut gate, peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let peers = cluster(3);
         assert_eq!(gate.look(&view(&peers, 299)), [SHUT]);
         assert_eq!(gate.look(&view(&peers, 300)), [OPEN]);
     }
 
     #[test]
     fn an_ineligible_node_is_no_candidate_while_a_leader_is_active() {
-        let (mut gate, mut peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let mut peers = cluster(3);
         gate.leader_changed(Some(MemberId(2)), at(0));
         for now in (0..2_000).step_by(30) {
             peers.on_status(unfit(2, 10, "engine: away"), at(now));
@@ -242,7 +247,8 @@ mod tests {
     /// The former leader restarts with a shorter log. It sends status reports but does not lead.
     #[test]
     fn a_former_leader_without_leadership_does_not_block_candidates() {
-        let (mut gate, mut peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let mut peers = cluster(3);
         gate.leader_changed(Some(MemberId(2)), at(300));
         let mut actions = vec![];
         for now in (300..=900).step_by(30) {
@@ -255,7 +261,8 @@ mod tests {
 
     #[test]
     fn without_a_leader_caretaker_candidacy_repeats_with_backoff() {
-        let (mut gate, mut peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let mut peers = cluster(3);
         let mut stood = vec![];
         for now in (0..4_000).step_by(30) {
             // An eligible voter exists but never starts an election.
@@ -289,7 +296,8 @@ mod tests {
 
     #[test]
     fn a_node_that_is_shutting_down_is_never_a_candidate() {
-        let (mut gate, peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let peers = cluster(3);
         assert_eq!(gate.look(&View { closing: true, eligible: true, ..view(&peers, 0) }), [SHUT]);
         assert_eq!(gate.look(&View { closing: true, ..view(&peers, 9_000) }), []);
         let sole = cluster(1);
@@ -309,7 +317,8 @@ mod tests {
 
     #[test]
     fn the_campaign_setting_is_resent_after_raft_restarts() {
-        let (mut gate, peers) = (gate(), cluster(3));
+        let mut gate = gate();
+        let peers = cluster(3);
         let eligible = View { eligible: true, ..view(&peers, 0) };
         assert_eq!(gate.look(&eligible), [OPEN]);
         assert_eq!(gate.look(&eligible), []);

@@ -22,7 +22,7 @@ const MAX_TARGET_LAG: u64 = 64;
 
 /// Reason for a hand-off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Why {
+pub enum HandOffCause {
     /// An operator requested it.
     Operator,
     /// The node is shutting down.
@@ -33,7 +33,10 @@ pub enum Why {
     Da,
 }
 
-impl Why {
+#[doc(hidden)]
+pub use self::HandOffCause as Why;
+
+impl HandOffCause {
     /// Returns the label used in logs and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -113,14 +116,15 @@ pub struct View<'a> {
     pub target: Result<&'a Condition, &'a Unfit>,
 }
 
+/// The state machine of one hand-off.
 #[derive(Clone, Debug)]
-pub struct HandOver {
+pub struct HandOffMachine {
     /// The target.
     pub to: MemberId,
     pub name: String,
     /// The term in which the hand-off started.
     pub term: Term,
-    pub why: Why,
+    pub why: HandOffCause,
     times: Times,
     step: Step,
     /// Whether the hand-off has stopped the producers or requested the transfer.
@@ -131,14 +135,17 @@ pub struct HandOver {
     retry_at: Moment,
 }
 
-impl HandOver {
+#[doc(hidden)]
+pub use self::HandOffMachine as HandOver;
+
+impl HandOffMachine {
     /// Starts a hand-off. `within` is the time limit for requesting the transfer. If the limit passes first,
     /// the hand-off aborts.
     #[must_use]
     pub fn new(
         to: (MemberId, String),
         term: Term,
-        why: Why,
+        why: HandOffCause,
         times: Times,
         now: Moment,
         within: Duration,
@@ -203,7 +210,8 @@ impl HandOver {
             // Stop the producers before the transfer. They can be running even in `Matching`, if they started
             // after the hand-off began.
             Step::CatchingUp | Step::Matching if view.producing => {
-                (self.step, self.tried) = (Step::Closing, true);
+                self.step = Step::Closing;
+                self.tried = true;
                 vec![Action::Close]
             }
             Step::CatchingUp | Step::Matching => self.match_last(view, target),
@@ -217,7 +225,7 @@ impl HandOver {
         if self.step != Step::Closing {
             return vec![];
         }
-        if !finished && self.why != Why::Unfit {
+        if !finished && self.why != HandOffCause::Unfit {
             return abort(&Abort::Undecided);
         }
         self.step = Step::Matching;
@@ -233,7 +241,8 @@ impl HandOver {
         if !has_all || !has_executed || view.now < self.retry_at {
             return vec![];
         }
-        (self.step, self.tried) = (Step::Transferring, true);
+        self.step = Step::Transferring;
+        self.tried = true;
         vec![Action::Transfer { term: self.term, to: self.to }]
     }
 
@@ -290,9 +299,9 @@ mod tests {
     const TERM: Term = Term(1);
     const TRANSFER: Action = Action::Transfer { term: TERM, to: MemberId(2) };
 
-    fn hand_over(why: Why) -> HandOver {
+    fn hand_off(why: HandOffCause) -> HandOffMachine {
         let to = (MemberId(2), "two".to_owned());
-        HandOver::new(to, TERM, why, Times::default(), at(0), Duration::from_secs(5))
+        HandOffMachine::new(to, TERM, why, Times::default(), at(0), Duration::from_secs(5))
     }
 
     fn view(now: u64, target: &Condition) -> View<'_> {
@@ -300,11 +309,11 @@ mod tests {
     }
 
     /// Returns a hand-off whose producers stopped at 10 ms.
-    fn closed() -> HandOver {
-        let mut hand_over = hand_over(Why::Operator);
-        assert_eq!(hand_over.look(&view(0, &fit(2, 100))), [Action::Close]);
-        assert_eq!(hand_over.closed(true, at(10)), []);
-        hand_over
+    fn closed() -> HandOffMachine {
+        let mut hand_off = hand_off(HandOffCause::Operator);
+        assert_eq!(hand_off.look(&view(0, &fit(2, 100))), [Action::Close]);
+        assert_eq!(hand_off.closed(true, at(10)), []);
+        hand_off
     }
 
     fn named(id: MemberId) -> String {
@@ -313,49 +322,49 @@ mod tests {
 
     #[test]
     fn production_continues_until_the_target_has_nearly_caught_up() {
-        let mut hand_over = hand_over(Why::Operator);
-        assert_eq!(hand_over.look(&view(0, &fit(2, 30))), []);
-        assert!(!hand_over.was_tried());
-        assert_eq!(hand_over.look(&view(90, &fit(2, 40))), [Action::Close]);
-        assert_eq!(hand_over.look(&view(120, &fit(2, 100))), [], "once");
+        let mut hand_off = hand_off(HandOffCause::Operator);
+        assert_eq!(hand_off.look(&view(0, &fit(2, 30))), []);
+        assert!(!hand_off.was_tried());
+        assert_eq!(hand_off.look(&view(90, &fit(2, 40))), [Action::Close]);
+        assert_eq!(hand_off.look(&view(120, &fit(2, 100))), [], "once");
     }
 
     #[test]
     fn leadership_transfers_only_after_the_target_executed_the_tip() {
-        let mut hand_over = closed();
-        let mut look = |target: Condition| hand_over.look(&View { producing: false, ..view(20, &target) });
-        assert_eq!(look(fit(2, 99)), [], "F2: it lacks an entry");
+        let mut hand_off = closed();
+        let mut poll = |target: Condition| hand_off.look(&View { producing: false, ..view(20, &target) });
+        assert_eq!(poll(fit(2, 99)), [], "F2: it lacks an entry");
         let behind = Condition { executed: Height(99), ..fit(2, 100) };
-        assert_eq!(look(behind), [], "F2: it has not executed it");
-        assert_eq!(look(fit(2, 100)), [TRANSFER]);
-        assert_eq!(look(fit(2, 100)), [], "F1: never a second time");
+        assert_eq!(poll(behind), [], "F2: it has not executed it");
+        assert_eq!(poll(fit(2, 100)), [TRANSFER]);
+        assert_eq!(poll(fit(2, 100)), [], "F1: never a second time");
         let answer = Some(Ok((Term(2), MemberId(2))));
         let done = HandedOff { to: "member 2".to_owned(), term: Term(2) };
-        assert_eq!(hand_over.transferred(at(25), answer, named), [Action::End(Ok(done))]);
+        assert_eq!(hand_off.transferred(at(25), answer, named), [Action::End(Ok(done))]);
     }
 
     #[test]
     fn the_transfer_is_retried_once_the_target_has_a_late_entry() {
-        let mut hand_over = closed();
+        let mut hand_off = closed();
         let target = fit(2, 100);
         let stopped = View { producing: false, ..view(20, &target) };
-        assert_eq!(hand_over.look(&stopped), [TRANSFER]);
+        assert_eq!(hand_off.look(&stopped), [TRANSFER]);
         let behind = TransferError::Behind { last: LogIndex(101), matched: LogIndex(100) };
-        assert_eq!(hand_over.transferred(at(20), Some(Err(behind)), named), []);
+        assert_eq!(hand_off.transferred(at(20), Some(Err(behind)), named), []);
         let grown = View { position: position(101), ..stopped };
-        assert_eq!(hand_over.look(&grown), []);
+        assert_eq!(hand_off.look(&grown), []);
         let target = fit(2, 101);
         let at_once = View { target: Ok(&target), ..grown };
-        assert_eq!(hand_over.look(&at_once), [], "raft is not asked in a loop");
-        assert_eq!(hand_over.look(&View { now: at(23), ..at_once }), [TRANSFER]);
+        assert_eq!(hand_off.look(&at_once), [], "raft is not asked in a loop");
+        assert_eq!(hand_off.look(&View { now: at(23), ..at_once }), [TRANSFER]);
     }
 
     #[test]
     fn a_target_failing_before_the_transfer_aborts_the_hand_off() {
         let gone = View { target: Err(&Unfit::Unreachable), ..view(20, &Condition::default()) };
         let aborted = abort(&Abort::Target { name: "two".to_owned(), reason: Unfit::Unreachable });
-        assert_eq!(hand_over(Why::Operator).look(&gone), aborted);
-        let mut closing = hand_over(Why::Operator);
+        assert_eq!(hand_off(HandOffCause::Operator).look(&gone), aborted);
+        let mut closing = hand_off(HandOffCause::Operator);
         closing.look(&view(0, &fit(2, 100)));
         assert_eq!(closing.look(&gone), aborted);
         assert_eq!(closed().look(&gone), aborted);
@@ -363,10 +372,10 @@ mod tests {
 
     #[test]
     fn a_hand_off_aborts_at_its_deadline() {
-        let mut hand_over = hand_over(Why::Operator);
-        assert_eq!(hand_over.look(&view(4_999, &fit(2, 0))), []);
-        let waits = hand_over.waits_for();
-        assert_eq!(hand_over.look(&view(5_000, &fit(2, 0))), abort(&Abort::TimedOut(waits)));
+        let mut hand_off = hand_off(HandOffCause::Operator);
+        assert_eq!(hand_off.look(&view(4_999, &fit(2, 0))), []);
+        let waits = hand_off.waits_for();
+        assert_eq!(hand_off.look(&view(5_000, &fit(2, 0))), abort(&Abort::TimedOut(waits)));
         // Once production has stopped, the limit is two maximum election timeouts.
         let mut closed = closed();
         let behind = fit(2, 99);
@@ -378,12 +387,15 @@ mod tests {
 
     #[test]
     fn an_undecided_last_block_aborts_the_hand_off_of_a_fit_leader() {
-        for (why, goes_on) in
-            [(Why::Operator, false), (Why::Shutdown, false), (Why::Unfit, true), (Why::Da, false)]
-        {
-            let mut hand_over = hand_over(why);
-            assert_eq!(hand_over.look(&view(0, &fit(2, 100))), [Action::Close]);
-            let actions = hand_over.closed(false, at(10));
+        for (why, goes_on) in [
+            (HandOffCause::Operator, false),
+            (HandOffCause::Shutdown, false),
+            (HandOffCause::Unfit, true),
+            (HandOffCause::Da, false),
+        ] {
+            let mut hand_off = hand_off(why);
+            assert_eq!(hand_off.look(&view(0, &fit(2, 100))), [Action::Close]);
+            let actions = hand_off.closed(false, at(10));
             assert_eq!(actions.is_empty(), goes_on, "{actions:?}");
         }
     }
@@ -392,15 +404,16 @@ mod tests {
     fn losing_leadership_before_the_transfer_aborts_the_hand_off() {
         let target = fit(2, 100);
         let lost = View { leads: Some(Term(2)), ..view(0, &target) };
-        assert_eq!(hand_over(Why::Operator).look(&lost), abort(&Abort::NotLeading(TERM)));
+        assert_eq!(hand_off(HandOffCause::Operator).look(&lost), abort(&Abort::NotLeading(TERM)));
     }
 
     #[test]
     fn a_refused_transfer_aborts_and_an_uncertain_transfer_fails() {
         let ask = |answer| {
-            let (mut hand_over, target) = (closed(), fit(2, 100));
-            assert_eq!(hand_over.look(&View { producing: false, ..view(20, &target) }), [TRANSFER]);
-            hand_over.transferred(at(25), answer, named)
+            let mut hand_off = closed();
+            let target = fit(2, 100);
+            assert_eq!(hand_off.look(&View { producing: false, ..view(20, &target) }), [TRANSFER]);
+            hand_off.transferred(at(25), answer, named)
         };
         for refused in [TransferError::NotLeader(TERM), TransferError::Target("gone".to_owned())] {
             assert_eq!(ask(Some(Err(refused.clone()))), abort(&Abort::Raft(refused)));
@@ -417,17 +430,17 @@ mod tests {
 
     #[test]
     fn a_caretaker_has_no_producers_to_stop() {
-        let mut hand_over = hand_over(Why::Unfit);
+        let mut hand_off = hand_off(HandOffCause::Unfit);
         let target = fit(2, 100);
-        assert_eq!(hand_over.look(&View { producing: false, ..view(0, &target) }), [TRANSFER]);
+        assert_eq!(hand_off.look(&View { producing: false, ..view(0, &target) }), [TRANSFER]);
     }
 
     #[test]
     fn producers_started_during_a_hand_off_stop_before_the_transfer() {
-        let mut hand_over = hand_over(Why::Unfit);
+        let mut hand_off = hand_off(HandOffCause::Unfit);
         let behind = fit(2, 99);
-        assert_eq!(hand_over.look(&View { producing: false, ..view(0, &behind) }), []);
+        assert_eq!(hand_off.look(&View { producing: false, ..view(0, &behind) }), []);
         let target = fit(2, 100);
-        assert_eq!(hand_over.look(&view(30, &target)), [Action::Close]);
+        assert_eq!(hand_off.look(&view(30, &target)), [Action::Close]);
     }
 }

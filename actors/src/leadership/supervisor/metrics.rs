@@ -97,7 +97,7 @@ impl Metrics {
         self.stages.get_or_create(&by).observe(ended.took.as_secs_f64());
     }
 
-    pub(super) fn in_trouble(&self, kinds: &[Kind]) {
+    pub(super) fn set_reasons(&self, kinds: &[Kind]) {
         for kind in Kind::ALL.iter().filter(|kind| !kind.is_warning()) {
             self.ineligible.get_or_create(&ByPart { part: kind.name() }).set(i64::from(kinds.contains(kind)));
         }

@@ -60,7 +60,7 @@ impl Series {
 
     /// Returns an estimate that rises only once the step has been slow in every round.
     fn low(&self) -> Option<Duration> {
-        self.means.iter().copied().min().filter(|_| self.means.len() == ROUNDS)
+        if self.means.len() == ROUNDS { self.means.iter().copied().min() } else { None }
     }
 
     /// Returns an estimate that rises at once. It never expires, or a step that only leaders take would look fast on
@@ -73,7 +73,7 @@ impl Series {
 
 /// This member's measurements, and their comparison with the others'.
 #[derive(Debug, Default)]
-struct Watch {
+struct StepWatch {
     block_time: Duration,
     raft: Times,
     series: [Series; Step::ALL.len()],
@@ -84,10 +84,11 @@ struct Watch {
     slow: Option<Step>,
 }
 
-impl Watch {
+impl StepWatch {
     fn record(&mut self, step: Step, took: Duration) {
         let (sum, count) = &mut self.series[step as usize].current;
-        (*sum, *count) = (*sum + took, *count + 1);
+        *sum += took;
+        *count += 1;
     }
 
     /// Records a leader's tip, and the further time for which a block was due.
@@ -121,9 +122,12 @@ impl Watch {
     /// Returns the steps that are long enough to matter. A late leader may take a step several times per block.
     fn suspects(&self) -> impl Iterator<Item = (Step, Duration)> + '_ {
         Step::ALL.iter().filter_map(|&step| {
-            let (series, is_known) = (&self.series[step as usize], self.slow == Some(step));
-            let time = if is_known { series.means.back().copied() } else { series.low() };
-            let time = time.filter(|_| series.idle_rounds < MAX_IDLE_ROUNDS)?;
+            let series = &self.series[step as usize];
+            let is_known = self.slow == Some(step);
+            if series.idle_rounds >= MAX_IDLE_ROUNDS {
+                return None;
+            }
+            let time = if is_known { *series.means.back()? } else { series.low()? };
             let is_strict = is_known || self.is_late();
             let limit = if is_strict { self.block_time / 8 } else { self.block_time };
             // A vote must be synced within an election, and a heartbeat acknowledged within one interval.
@@ -141,7 +145,7 @@ impl Watch {
     }
 
     /// Compares with the other members, and returns the text of the reason.
-    fn judge(&mut self, others: &[StepTimes]) -> Option<String> {
+    fn compare(&mut self, others: &[StepTimes]) -> Option<String> {
         let found = self.suspects().find_map(|(step, own)| {
             let mut times: Vec<_> = others.iter().filter_map(|times| times.of(step)).collect();
             times.sort_unstable();
@@ -162,8 +166,8 @@ impl Watch {
 }
 
 /// The supervisor's state for the comparison.
-pub(super) struct Pace {
-    watch: Watch,
+pub(super) struct SpeedCheck {
+    watch: StepWatch,
     survey: Recipient<SurveyStepTimes>,
     store: Store,
     /// The store's number of syncs at the last tick, and the time of that tick.
@@ -174,9 +178,9 @@ pub(super) struct Pace {
     slow_leader: Option<(Moment, Moment)>,
 }
 
-baton_ports::debug_with!(Pace { watch });
+baton_ports::debug_with!(SpeedCheck { watch });
 
-impl Pace {
+impl SpeedCheck {
     fn round(&self) -> Duration {
         self.watch.block_time.max(MIN_ROUND)
     }
@@ -192,8 +196,8 @@ impl Supervisor {
     /// Enables comparing this member's speed with the others'.
     #[must_use]
     pub fn pacing(mut self, block_time: Duration, store: Store, survey: Recipient<SurveyStepTimes>) -> Self {
-        self.pace = Some(Pace {
-            watch: Watch { block_time, raft: self.config.times, ..Watch::default() },
+        self.pace = Some(SpeedCheck {
+            watch: StepWatch { block_time, raft: self.config.times, ..StepWatch::default() },
             survey,
             store,
             last_tick: (0, Moment::ZERO),
@@ -205,14 +209,15 @@ impl Supervisor {
     }
 
     pub(super) fn review_pace(&mut self, ctx: &mut Context<Self>) {
-        let (now, leads) = (self.now(), self.leads().is_some());
+        let now = self.now();
+        let leads = self.leads().is_some();
         let Some(pace) = &mut self.pace else { return };
         let stats = pace.store.stats();
         let (syncs, ticked_at) = std::mem::replace(&mut pace.last_tick, (stats.fsyncs, now));
         if stats.fsyncs != syncs {
             pace.watch.record(Step::Disk, stats.last_fsync);
         }
-        let is_due = self.due && self.plan.pause().is_none();
+        let is_due = self.producers.is_block_due() && self.plan.pause().is_none();
         if leads {
             pace.watch.produced(self.plan.tip(), if is_due { now - ticked_at } else { Duration::ZERO })
         } else {
@@ -239,18 +244,21 @@ impl Supervisor {
     }
 
     fn end_survey(&mut self, others: &[StepTimes], ctx: &mut Context<Self>) {
-        let (now, leads) = (self.now(), self.leads().is_some());
+        let now = self.now();
+        let leads = self.leads().is_some();
         let Some(pace) = &mut self.pace else { return };
-        let text = pace.watch.judge(others);
-        let leader = self.leader.and_then(|leader| self.peers.recent(leader, now, pace.round()));
+        let text = pace.watch.compare(others);
+        let leader = self.role.leader().and_then(|leader| self.peers.recent(leader, now, pace.round()));
         let is_shared = leader.is_some_and(|report| report.kinds().any(|kind| kind == Kind::Slow));
-        pace.slow_leader = match pace.slow_leader.filter(|_| pace.is_held(now)) {
-            _ if leads => text.is_some().then_some((now, now)),
-            Some((own, _)) if is_shared => Some((own, now)),
-            held => held,
-        };
+        if leads {
+            pace.slow_leader = text.is_some().then_some((now, now));
+        } else if !pace.is_held(now) {
+            pace.slow_leader = None;
+        } else if is_shared {
+            pace.slow_leader = pace.slow_leader.map(|(own, _)| (own, now));
+        }
         if text.is_some() || pace.slow_leader.is_none() {
-            self.found(Kind::Slow, text, ctx);
+            self.set_reasons(Kind::Slow, text, ctx);
         }
     }
 }
@@ -290,34 +298,34 @@ mod tests {
             ([100; 5], 0, [5, 25], true),
             ([100; 5], 0, [5, 90], false),
         ] {
-            let mut watch = Watch { block_time: at(100), ..Watch::default() };
+            let mut watch = StepWatch { block_time: at(100), ..StepWatch::default() };
             for (height, time) in (1..).zip(own) {
                 watch.record(Step::Disk, at(time));
                 watch.produced(Height(height), at(block_gap));
                 watch.series.iter_mut().for_each(Series::end_round);
             }
-            let verdict = watch.judge(&others.map(|time| StepTimes::new(|_| Some(at(time)))));
+            let verdict = watch.compare(&others.map(|time| StepTimes::new(|_| Some(at(time)))));
             assert_eq!(verdict.is_some(), is_slow, "{own:?} {block_gap} {others:?}");
         }
     }
 
     /// Runs rounds in which a step takes `ms`, and 1 ms on the other members. Returns whether the member is slow.
-    fn is_slow_after(watch: &mut Watch, step: Step, ms: Option<u64>, rounds: u32) -> bool {
+    fn is_slow_after(watch: &mut StepWatch, step: Step, ms: Option<u64>, rounds: u32) -> bool {
         for _ in 0..rounds {
             if let Some(ms) = ms {
                 watch.record(step, at(ms));
             }
             watch.series.iter_mut().for_each(Series::end_round);
-            watch.judge(&[StepTimes::new(|_| Some(at(1)))]);
+            watch.compare(&[StepTimes::new(|_| Some(at(1)))]);
         }
         watch.slow.is_some()
     }
 
-    fn calm_watch() -> Watch {
-        Watch {
+    fn calm_watch() -> StepWatch {
+        StepWatch {
             block_time: at(250),
             raft: Times { heartbeat: at(150), ..Times::default() },
-            ..Watch::default()
+            ..StepWatch::default()
         }
     }
 

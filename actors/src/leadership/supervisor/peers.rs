@@ -7,8 +7,8 @@ use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused
 use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
-use super::policy::{self, Leader, Wish};
-use super::standing::counts;
+use super::candidate::counts;
+use super::policy::{self, Leader, Trigger};
 use crate::support::tally::Tally;
 
 /// A point in time, measured from the start of the supervisor.
@@ -214,7 +214,8 @@ impl Peers {
     pub fn hint(&self, id: MemberId, term: Term) -> LeaderHint {
         let member = self.voters.get(&id).or_else(|| self.learners.get(&id)).cloned().unwrap_or_default();
         let condition = self.reports.get(&id).map(|report| report.condition.clone()).unwrap_or_default();
-        let (rpc, intake) = (condition.rpc, condition.intake);
+        let rpc = condition.rpc;
+        let intake = condition.intake;
         LeaderHint { id, name: member.name, address: member.address, rpc, intake, term }
     }
 
@@ -341,8 +342,8 @@ impl Peers {
         now: Moment,
         within: Duration,
     ) -> Option<MemberId> {
-        let leader = Leader { wish: Wish::Stop, ..Leader::default() };
-        policy::decide(&leader, &self.standings(position, None, now, within)).successor
+        let leader = Leader { trigger: Trigger::Stop, ..Leader::default() };
+        policy::decide(&leader, &self.candidates(position, None, now, within)).successor
     }
 
     /// Checks whether the cluster can continue without this node (hazard F8).
@@ -362,7 +363,8 @@ impl Peers {
         if !self.is_voter() {
             return Ok(());
         }
-        let (voters, quorum) = (self.voters.len(), self.quorum());
+        let voters = self.voters.len();
+        let quorum = self.quorum();
         let is_available = |report: &&Condition| {
             let (term, last) = position.last_log;
             // A deposed leader that still ran would have reported the end of its grant.
@@ -381,10 +383,10 @@ impl Peers {
         let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
         let has_successor = others.any(|report| !report.kinds().any(Kind::is_obstacle));
         let stands_alone = |id| {
-            let mut reasons = self.reports.get(&id).into_iter().flat_map(|it| &it.condition.reasons);
+            let mut reasons = self.reports.get(&id).into_iter().flat_map(|report| &report.condition.reasons);
             reasons
-                .find(|it| Kind::of(it).has(Effect::Votes))
-                .map_or(Ok(()), |it| Err(Unfit::Reported(it.clone())))
+                .find(|reason| Kind::of(reason).has(Effect::Votes))
+                .map_or(Ok(()), |reason| Err(Unfit::Reported(reason.clone())))
         };
         match self.best_of(position, cluster_config, now, within, stands_alone) {
             Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
@@ -420,9 +422,10 @@ impl Peers {
         within: Duration,
         also: impl Fn(MemberId) -> Result<(), Unfit>,
     ) -> Result<MemberId, String> {
-        let mut others = self.standings(position, cluster_config, now, within);
-        others.retain(|it| it.takes_hand_off && also(it.id).is_ok());
-        let best = policy::decide(&Leader { wish: Wish::Leave, ..Leader::default() }, &others).successor;
+        let mut others = self.candidates(position, cluster_config, now, within);
+        others.retain(|member| member.takes_hand_off && also(member.id).is_ok());
+        let best =
+            policy::decide(&Leader { trigger: Trigger::Leave, ..Leader::default() }, &others).successor;
         best.ok_or_else(|| {
             self.explain(|id| self.fitness(id, cluster_config, now, within).and_then(|()| also(id)))
         })
@@ -681,7 +684,8 @@ pub(super) mod tests {
     fn a_sole_voter_may_not_stop_but_a_learner_may() {
         assert_eq!(spare(&cluster(1), 0), Err(StopRefused::NoQuorum { left: 0, voters: 1, quorum: 1 }));
         let mut peers = cluster(1);
-        let (voters, learners) = (vec![member(2)], vec![member(1)]);
+        let voters = vec![member(2)];
+        let learners = vec![member(1)];
         peers.changed(MembersChanged { own: MemberId(1), voters, learners, ..MembersChanged::default() });
         assert_eq!(spare(&peers, 0), Ok(()));
     }

@@ -75,7 +75,7 @@ const BACKLOG_TO_STOP: u64 = 2;
 
 /// Returns the component that stands for a kind. A later kind that ends the grant counts as its fallback.
 pub(super) fn part_of(kind: Kind) -> Option<Part> {
-    let kind = kind.row().fallback.filter(|_| kind.has(Effect::Stops)).unwrap_or(kind);
+    let kind = if kind.has(Effect::Stops) { kind.row().fallback.unwrap_or(kind) } else { kind };
     Part::ALL.into_iter().find(|part| part.kind() == kind)
 }
 
@@ -88,7 +88,7 @@ pub struct Plan {
     tip: Height,
     executed: Option<Height>,
     lagging: bool,
-    troubles: BTreeMap<Kind, Vec<String>>,
+    problems: BTreeMap<Kind, Vec<String>>,
     /// Reason for the operator's pause, if any.
     ///
     /// A pause does not make the node ineligible and does not end the grant. The producers must keep running,
@@ -149,7 +149,7 @@ impl Plan {
     }
 
     pub(super) fn texts(&self, kind: Kind) -> &[String] {
-        self.troubles.get(&kind).map_or(&[], Vec::as_slice)
+        self.problems.get(&kind).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the reason for the operator's cluster-wide pause, if any.
@@ -166,25 +166,28 @@ impl Plan {
 
     pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> + '_ {
         let waits =
-            (self.executed.is_none() || self.lagging) && !self.troubles.contains_key(&Kind::Execution);
-        self.troubles.keys().copied().chain(waits.then_some(Kind::Execution))
+            (self.executed.is_none() || self.lagging) && !self.problems.contains_key(&Kind::Execution);
+        self.problems.keys().copied().chain(waits.then_some(Kind::Execution))
     }
 
     /// Returns this node's reasons, without the warnings.
     #[must_use]
     pub fn reasons(&self) -> Vec<String> {
-        self.all_reasons().filter(|it| !it.kind.is_warning()).map(|it| it.to_string()).collect()
+        self.all_reasons()
+            .filter(|reason| !reason.kind.is_warning())
+            .map(|reason| reason.to_string())
+            .collect()
     }
 
     pub(super) fn all_reasons(&self) -> impl Iterator<Item = Reason> + '_ {
-        let troubles =
-            self.troubles.iter().flat_map(|(kind, texts)| texts.iter().map(|text| kind.because(text)));
+        let problems =
+            self.problems.iter().flat_map(|(kind, texts)| texts.iter().map(|text| kind.because(text)));
         let execution = match self.executed {
             None => Some("the engine has not reported its height yet".to_owned()),
             Some(executed) if self.lagging => Some(format!("executed {executed} of {}", self.tip)),
             Some(_) => None,
         };
-        troubles.chain(execution.map(|trouble| Kind::Execution.because(trouble)))
+        problems.chain(execution.map(|trouble| Kind::Execution.because(trouble)))
     }
 
     /// Returns the first health problem that rules out a grant.
@@ -301,22 +304,22 @@ impl Plan {
 
     /// Records a component's problem, or its recovery if `trouble` is `None`.
     pub fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
-        self.found(part.kind(), Vec::from_iter(trouble))
+        self.set_reasons(part.kind(), Vec::from_iter(trouble))
     }
 
     /// Replaces the reasons of one kind.
-    pub(super) fn found(&mut self, kind: Kind, texts: Vec<String>) -> Vec<Action> {
+    pub(super) fn set_reasons(&mut self, kind: Kind, texts: Vec<String>) -> Vec<Action> {
         if texts.is_empty() {
-            self.troubles.remove(&kind);
+            self.problems.remove(&kind);
         } else {
-            self.troubles.insert(kind, texts);
+            self.problems.insert(kind, texts);
         };
         self.decide()
     }
 
     /// Updates the text of an existing problem, such as a count, without re-evaluating the grant.
     pub fn describe(&mut self, part: Part, trouble: &str) {
-        if let Some(known) = self.troubles.get_mut(&part.kind()) {
+        if let Some(known) = self.problems.get_mut(&part.kind()) {
             *known = vec![trouble.to_owned()];
         }
     }

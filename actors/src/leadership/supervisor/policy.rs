@@ -1,10 +1,10 @@
 //! The policy: one pure function chooses the leader and the voters (ADR 67).
 //!
 //! ```text
-//! reasons -> table of effects -> Harm -> decide -> a successor, and changes of the membership
+//! reasons -> table of effects -> Impairment -> decide -> a successor, and changes of the membership
 //! ```
 //!
-//! Unasked, leadership moves only to a member with less harm, or to a healthy one with a higher priority. It
+//! Unasked, leadership moves only to a member with less impairment, or to a healthy one with a higher priority. It
 //! therefore cannot circle while the reasons stay the same.
 
 #[cfg(test)]
@@ -35,11 +35,11 @@ const SPARE_PROBATION: Duration = Duration::from_secs(10);
 
 /// A set of effects. The lesser set is the better one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Harm(u8);
+pub(super) struct Impairment(u8);
 
-impl Harm {
+impl Impairment {
     pub(super) const NONE: Self = Self(0);
-    /// The harm of a member that is silent or stopping.
+    /// The impairment of a member that is silent or stopping.
     pub(super) const ABSENT: Self = Self::NONE.with(Effect::Produces).with(Effect::Votes);
 
     const fn bit(effect: Effect) -> u8 {
@@ -56,7 +56,7 @@ impl Harm {
     /// Returns the effects of a member's own reasons.
     pub(super) fn of(kinds: impl IntoIterator<Item = Kind>) -> Self {
         let own = kinds.into_iter().map(Kind::row).filter(|row| row.scope == Scope::Own);
-        own.flat_map(|row| row.effects).fold(Self::NONE, |harm, effect| harm.with(*effect))
+        own.flat_map(|row| row.effects).fold(Self::NONE, |impairment, effect| impairment.with(*effect))
     }
 
     /// Returns the effects that can cost a vote. A reason that ends in time recalls an earlier term, and its cause may
@@ -68,10 +68,12 @@ impl Harm {
     /// Returns the effects on a running leader. Its stall ranks with that of an earlier leader.
     pub(super) fn of_leader(kinds: impl IntoIterator<Item = Kind>) -> Self {
         let each = kinds.into_iter().map(|kind| match Self::of([kind]) {
-            harm if harm.has(Effect::Stalls) => harm.without(Effect::Produces),
-            harm => harm,
+            impairment if impairment.has(Effect::Stalls) => impairment.without(Effect::Produces),
+            impairment => impairment,
         });
-        Self(each.fold(0, |all, harm| all | harm.0)).without(Effect::TakesOver).without(Effect::Votes)
+        Self(each.fold(0, |all, impairment| all | impairment.0))
+            .without(Effect::TakesOver)
+            .without(Effect::Votes)
     }
 
     pub(super) const fn with(self, effect: Effect) -> Self {
@@ -94,15 +96,15 @@ impl Harm {
 
 /// Another member, as the leader sees it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Standing {
+pub(super) struct Candidate {
     pub(super) id: MemberId,
     pub(super) votes: bool,
     pub(super) is_witness: bool,
     pub(super) is_record: bool,
     pub(super) is_silent: bool,
-    pub(super) harm: Harm,
-    /// The harm that ends neither by itself nor in time, unlike a lag, a rollout or an earlier refusal.
-    pub(super) defect: Harm,
+    pub(super) impairment: Impairment,
+    /// The impairment that ends neither by itself nor in time, unlike a lag, a rollout or an earlier refusal.
+    pub(super) defect: Impairment,
     /// Whether an operator may make it the leader.
     pub(super) takes_hand_off: bool,
     pub(super) has_other_settings: bool,
@@ -133,14 +135,14 @@ pub(super) struct Ages {
     pub(super) healthy: Duration,
 }
 
-impl Standing {
+impl Candidate {
     /// Returns whether the member could do a voter's job, if not well. A spare without DA still restores a quorum.
     pub(super) const fn is_usable(&self) -> bool {
-        !self.harm.is_grave() && !self.is_far_behind && !self.has_other_settings
+        !self.impairment.is_grave() && !self.is_far_behind && !self.has_other_settings
     }
 
     pub(super) fn is_healthy(&self) -> bool {
-        self.is_usable() && self.harm == Harm::NONE
+        self.is_usable() && self.impairment == Impairment::NONE
     }
 
     fn is_spare(&self) -> bool {
@@ -151,21 +153,21 @@ impl Standing {
         self.priority.unwrap_or(0)
     }
 
-    /// Returns whether the member is an acceptable successor for a leader with this wish and harm.
-    pub(super) fn succeeds(&self, wish: Wish, leader: Harm) -> bool {
-        let can_lead = self.votes && !self.is_witness && !self.harm.has(Effect::Produces);
+    /// Returns whether the member is an acceptable successor for a leader with this trigger and impairment.
+    pub(super) fn succeeds(&self, trigger: Trigger, leader: Impairment) -> bool {
+        let can_lead = self.votes && !self.is_witness && !self.impairment.has(Effect::Produces);
         can_lead
-            && match wish {
-                Wish::Improve => self.harm.without(Effect::Votes) < leader,
-                Wish::Leave => self.takes_hand_off,
-                Wish::Stop => true,
+            && match trigger {
+                Trigger::Improve => self.impairment.without(Effect::Votes) < leader,
+                Trigger::Leave => self.takes_hand_off,
+                Trigger::Stop => true,
             }
     }
 }
 
 /// The occasion of a decision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Wish {
+pub(super) enum Trigger {
     /// The leader stays unless another member is better.
     #[default]
     Improve,
@@ -178,8 +180,8 @@ pub(super) enum Wish {
 /// The leader's side of a decision.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Leader {
-    pub(super) wish: Wish,
-    pub(super) harm: Harm,
+    pub(super) trigger: Trigger,
+    pub(super) impairment: Impairment,
     pub(super) priority: u8,
     /// The time for which a preferred member must be healthy. `None` suspends such returns.
     pub(super) prefer_after: Option<Duration>,
@@ -196,39 +198,50 @@ pub(super) struct Decision {
 }
 
 /// Chooses the leader and the voters.
-pub(super) fn decide(leader: &Leader, others: &[Standing]) -> Decision {
-    let is_preferred = |it: &Standing| {
-        it.succeeds(Wish::Stop, leader.harm) && it.rank() > leader.priority && is_steady(leader, it)
+pub(super) fn decide(leader: &Leader, others: &[Candidate]) -> Decision {
+    let is_preferred = |member: &Candidate| {
+        member.succeeds(Trigger::Stop, leader.impairment)
+            && member.rank() > leader.priority
+            && is_steady(leader, member)
     };
-    let order = |it: &&Standing| {
-        let doubts = (it.is_cooling, it.harm.has(Effect::Votes));
-        let priority = Reverse(if it.is_far_behind { 0 } else { it.rank() });
-        (it.harm.without(Effect::Votes), doubts, priority, it.is_behind, it.had_turn, it.id)
+    let order = |member: &&Candidate| {
+        let doubts = (member.is_cooling, member.impairment.has(Effect::Votes));
+        let priority = Reverse(if member.is_far_behind { 0 } else { member.rank() });
+        (
+            member.impairment.without(Effect::Votes),
+            doubts,
+            priority,
+            member.is_behind,
+            member.had_turn,
+            member.id,
+        )
     };
-    let successors = others.iter().filter(|it| it.succeeds(leader.wish, leader.harm) || is_preferred(it));
+    let successors = others
+        .iter()
+        .filter(|member| member.succeeds(leader.trigger, leader.impairment) || is_preferred(member));
     Decision {
-        successor: successors.min_by_key(order).map(|it| it.id),
+        successor: successors.min_by_key(order).map(|member| member.id),
         changes: leader.repair_after.map_or_else(Vec::new, |after| changes(leader, others, after)),
     }
 }
 
-fn is_steady(leader: &Leader, member: &Standing) -> bool {
+fn is_steady(leader: &Leader, member: &Candidate) -> bool {
     member.is_healthy() && leader.prefer_after.is_some_and(|wait| member.ages.healthy >= wait)
 }
 
 /// Lists the replacements of lost members, then those of sick voters, then the returns of votes.
-fn changes(leader: &Leader, others: &[Standing], after: Duration) -> Vec<Repair> {
-    let mut all: Vec<_> = others.iter().filter(|it| !it.is_record).collect();
-    all.sort_by_key(|it| (!it.votes, Reverse(it.defect), Reverse(it.rank())));
-    let mut spares: Vec<_> = others.iter().filter(|it| it.is_spare()).collect();
-    spares.sort_by_key(|it| (it.namesake.is_none(), it.harm, Reverse(it.rank())));
-    let spares_for = |old: Standing| {
+fn changes(leader: &Leader, others: &[Candidate], after: Duration) -> Vec<Repair> {
+    let mut all: Vec<_> = others.iter().filter(|member| !member.is_record).collect();
+    all.sort_by_key(|member| (!member.votes, Reverse(member.defect), Reverse(member.rank())));
+    let mut spares: Vec<_> = others.iter().filter(|member| member.is_spare()).collect();
+    spares.sort_by_key(|member| (member.namesake.is_none(), member.impairment, Reverse(member.rank())));
+    let spares_for = |old: Candidate| {
         spares.iter().copied().filter(move |new| {
             old.votes && (old.is_witness || !new.is_witness) && new.namesake.is_none_or(|id| id == old.id)
         })
     };
     let mut steps = vec![];
-    for &old in all.iter().filter(|it| it.ages.silent >= after) {
+    for &old in all.iter().filter(|member| member.ages.silent >= after) {
         match old.namesake {
             None if old.priority.is_some() => steps.push(Repair::Readmit(old.id)),
             Some(_) if !old.votes => steps.push(Repair::Forget(old.id)),
@@ -240,26 +253,32 @@ fn changes(leader: &Leader, others: &[Standing], after: Duration) -> Vec<Repair>
         steps.extend(successors.map(|new| Repair::Swap { old: old.id, new: new.id }));
     }
     // A defect that the leader shares may come with the job.
-    let is_sick = |it: &Standing| !it.is_silent && it.ages.sick >= after && it.defect.0 & !leader.harm.0 != 0;
-    for &old in all.iter().filter(|it| is_sick(it)) {
+    let is_sick = |member: &Candidate| {
+        !member.is_silent && member.ages.sick >= after && member.defect.0 & !leader.impairment.0 != 0
+    };
+    for &old in all.iter().filter(|member| is_sick(member)) {
         let better_for =
-            |new: &Standing| if old.defect.is_grave() { new.ages.usable } else { new.ages.healthy };
+            |new: &Candidate| if old.defect.is_grave() { new.ages.usable } else { new.ages.healthy };
         let successors = spares_for(*old).filter(|new| better_for(new) >= after.min(SPARE_PROBATION));
         steps.extend(successors.map(|new| Repair::Relieve { old: old.id, new: new.id }));
     }
     // While a voter is sick, the spare is kept for it.
-    if all.iter().all(|it| !it.votes || it.defect == Harm::NONE) {
+    if all.iter().all(|member| !member.votes || member.defect == Impairment::NONE) {
         steps.extend(spares.iter().filter_map(|new| returned_vote(leader, &all, new)));
     }
     steps
 }
 
 /// Returns the vote to a preferred member that a repair has made a spare. The outgoing voter becomes the spare.
-fn returned_vote(leader: &Leader, all: &[&Standing], new: &Standing) -> Option<Repair> {
-    let stand_in = new.stand_in.filter(|_| is_steady(leader, new) && !new.is_witness)?;
+fn returned_vote(leader: &Leader, all: &[&Candidate], new: &Candidate) -> Option<Repair> {
+    let stand_in = new.stand_in?;
+    if !is_steady(leader, new) || new.is_witness {
+        return None;
+    }
     // A stand-in that leads cannot give up its own vote.
-    let leads = all.iter().all(|it| it.id != stand_in) && leader.priority < new.rank();
-    let outgoing = all.iter().filter(|it| it.votes && !it.is_witness && (leads || it.id == stand_in));
-    let old = outgoing.min_by_key(|it| it.rank()).filter(|it| it.rank() < new.rank())?;
+    let leads = all.iter().all(|member| member.id != stand_in) && leader.priority < new.rank();
+    let outgoing =
+        all.iter().filter(|member| member.votes && !member.is_witness && (leads || member.id == stand_in));
+    let old = outgoing.min_by_key(|member| member.rank()).filter(|member| member.rank() < new.rank())?;
     Some(Repair::Relieve { old: old.id, new: new.id })
 }

@@ -12,9 +12,9 @@ use baton_messages::types::MemberId;
 use tracing::{info, warn};
 
 use super::Supervisor;
-use super::handoff::Why;
+use super::handoff::HandOffCause;
 use super::peers::Moment;
-use super::policy::{self, Ages, Decision, Harm, Leader, Standing};
+use super::policy::{self, Ages, Candidate, Decision, Impairment, Leader};
 use crate::support::log_throttle::LogThrottle;
 
 /// Pause after a round of repairs.
@@ -24,7 +24,7 @@ const MAX_DOUBLINGS: u32 = 6;
 
 /// The supervisor's state for the roster's orders.
 #[derive(Debug, Default)]
-pub(super) struct Upkeep {
+pub(super) struct RosterState {
     members: MembersChanged,
     repair: Option<Recipient<RepairMembers>>,
     audit: Option<(Recipient<CommandAudited>, Principal)>,
@@ -40,29 +40,36 @@ pub(super) struct Upkeep {
     obstacle_log: LogThrottle,
 }
 
-impl Upkeep {
+impl RosterState {
     pub(super) fn members_changed(&mut self, members: &MembersChanged) {
         self.members = members.clone();
         if members.joint {
             return;
         }
         let before = std::mem::replace(&mut self.voters, members.voters.iter().map(|(id, _)| *id).collect());
-        let (left, joined) = (Vec::from_iter(&before - &self.voters), Vec::from_iter(&self.voters - &before));
+        let left = Vec::from_iter(&before - &self.voters);
+        let joined = Vec::from_iter(&self.voters - &before);
         if let ([old], [new]) = (&left[..], &joined[..]) {
-            self.stand_ins.values_mut().filter(|it| **it == *old).for_each(|it| *it = *new);
+            for stand_in in self.stand_ins.values_mut() {
+                if *stand_in == *old {
+                    *stand_in = *new;
+                }
+            }
             self.stand_ins.insert(*old, *new);
         }
         self.stand_ins
             .retain(|old, new| members.learners.iter().any(|(id, _)| id == old) && self.voters.contains(new));
     }
 
-    /// Adds this leader's memory to the standings, after a further `elapsed`. Returns whether a majority of the voters
+    /// Adds this leader's memory to the candidates, after a further `elapsed`. Returns whether a majority of the voters
     /// stores the log. Time without that majority does not count.
-    fn observe(&mut self, others: &mut [Standing], elapsed: Duration) -> bool {
+    fn observe(&mut self, others: &mut [Candidate], elapsed: Duration) -> bool {
         // Open connections carry the log, even if new ones fail.
-        let is_out =
-            |it: &Standing| it.is_far_behind || (it.harm.has(Effect::Votes) && it.harm.has(Effect::Produces));
-        let storing = 1 + others.iter().filter(|it| it.votes && !is_out(it)).count();
+        let is_out = |member: &Candidate| {
+            member.is_far_behind
+                || (member.impairment.has(Effect::Votes) && member.impairment.has(Effect::Produces))
+        };
+        let storing = 1 + others.iter().filter(|member| member.votes && !is_out(member)).count();
         let has_majority = storing > self.members.voters.len() / 2;
         let counted = if has_majority { elapsed } else { Duration::ZERO };
         let age = |holds: bool, before: Duration| if holds { before + counted } else { Duration::ZERO };
@@ -75,13 +82,13 @@ impl Upkeep {
                 sick: if member.is_silent {
                     before.sick
                 } else {
-                    age(member.defect != Harm::NONE, before.sick)
+                    age(member.defect != Impairment::NONE, before.sick)
                 },
                 usable: age(member.is_usable(), before.usable),
                 healthy: age(member.is_healthy(), before.healthy),
             };
         }
-        self.ages = others.iter().map(|it| (it.id, it.ages)).collect();
+        self.ages = others.iter().map(|member| (member.id, member.ages)).collect();
         has_majority
     }
 
@@ -101,7 +108,8 @@ impl Supervisor {
         repair: Recipient<RepairMembers>,
         audit: Option<(Recipient<CommandAudited>, Principal)>,
     ) -> Self {
-        (self.roster.repair, self.roster.audit) = (Some(repair), audit);
+        self.roster.repair = Some(repair);
+        self.roster.audit = audit;
         self
     }
 
@@ -113,11 +121,12 @@ impl Supervisor {
         if self.leads().is_none() || roster.in_maintenance {
             return self.roster.ages.clear();
         }
-        let (mut others, now) = (self.standings(), self.now());
+        let mut others = self.candidates();
+        let now = self.now();
         let has_majority = self.roster.observe(&mut others, self.config.times.heartbeat);
         let is_busy = self.roster.members.joint
-            || self.closing
-            || self.hand_over.is_some()
+            || self.shutdown.has_begun()
+            || self.hand_offs.is_active()
             || now < self.roster.next_round;
         // The grant proves that this leader's tip is confirmed (P13).
         if !has_majority || is_busy || self.plan.grant().is_none() || self.lease_lapsed() {
@@ -125,28 +134,32 @@ impl Supervisor {
         }
         let doublings = self.roster.doublings(roster.prefer_after, now);
         let leader = Leader {
-            harm: self.harm(),
+            impairment: self.impairment(),
             priority: roster.priority(&self.peers.name(self.sources.member)),
             prefer_after: Some(roster.prefer_after * (1_u32 << doublings)),
             repair_after: roster.repair_after,
             ..Leader::default()
         };
         let Decision { successor, changes } = policy::decide(&leader, &others);
-        // A leader with a harm hands over without the roster.
-        let Some(to) = successor.filter(|_| leader.harm == Harm::NONE) else {
-            return self.begin_repair(changes, ctx);
+        // A leader with an impairment hands over without the roster.
+        let to = match successor {
+            Some(to) if leader.impairment == Impairment::NONE => to,
+            _ => return self.begin_repair(changes, ctx),
         };
         self.roster.returns = (doublings + 1, now);
         self.roster.ages.remove(&to);
-        let begun = self.begin_hand_over(Some(to), Why::Operator, ctx);
+        let begun = self.begin_hand_off(Some(to), HandOffCause::Operator, ctx);
         let outcome = begun.map_or_else(|error| format!("refused: {error}"), |()| "begun".to_owned());
         self.audit_order(format!("handoff to the preferred {}", self.peers.name(to)), outcome);
     }
 
     fn begin_repair(&mut self, steps: Vec<Repair>, ctx: &mut Context<Self>) {
-        let Some(raft) = self.roster.repair.clone().filter(|_| !steps.is_empty()) else { return };
-        let (version, within) =
-            (self.roster.members.version, self.config.reply_within + self.config.times.election_max * 4);
+        if steps.is_empty() {
+            return;
+        }
+        let Some(raft) = self.roster.repair.clone() else { return };
+        let version = self.roster.members.version;
+        let within = self.config.reply_within + self.config.times.election_max * 4;
         let steps: Vec<_> = steps.into_iter().map(|step| (step, self.describe(step))).collect();
         self.roster.next_round = Moment::MAX;
         let round = async move {

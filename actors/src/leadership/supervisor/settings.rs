@@ -15,9 +15,24 @@ use super::plan::Part;
 use super::{DIFFERS, Supervisor};
 use crate::support::tally::{self, Tally};
 
+/// The state that is kept between comparisons.
+#[derive(Debug, Default)]
+pub(super) struct SettingsCheck {
+    /// The settings hash that a leader last reported. `None` if it was a witness, or if this node has led since.
+    leader_hash: Option<Hash>,
+    /// The difference between this node's rules and the record.
+    conflict: Option<Conflict>,
+}
+
+impl SettingsCheck {
+    pub(super) fn set_leader_hash(&mut self, hash: Option<Hash>) {
+        self.leader_hash = hash;
+    }
+}
+
 /// The inputs of a comparison.
 #[derive(Clone, Copy, Debug)]
-struct Scene<'a> {
+struct Comparison<'a> {
     own: &'a ClusterSettings,
     record: Option<&'a ClusterSettings>,
     tally: &'a Tally,
@@ -27,7 +42,7 @@ struct Scene<'a> {
     begins_chain: bool,
 }
 
-impl Scene<'_> {
+impl Comparison<'_> {
     fn cluster_hash(&self) -> Option<Hash> {
         self.record.map(|record| record.hash).or_else(|| self.tally.majority()).or(self.leader)
     }
@@ -37,16 +52,16 @@ impl Scene<'_> {
     }
 
     /// Returns the advisory reason, if any.
-    fn settings_trouble(&self) -> Option<String> {
+    fn settings_error(&self) -> Option<String> {
         self.cluster_hash().filter(|hash| *hash != self.own.hash)?;
         let difference = self.record.and_then(|record| self.own.difference(record));
         Some(difference.map_or_else(|| DIFFERS.to_owned(), |difference| format!("{DIFFERS}: {difference}")))
     }
 
     /// Returns the reason why this node must not produce a block with this height and timestamp.
-    fn rules_trouble(&self, height: Height, time: Timestamp) -> Option<String> {
+    fn rules_error(&self, height: Height, time: Timestamp) -> Option<String> {
         if let Some(difference) =
-            self.record.and_then(|it| self.own.rules.difference_at(&it.rules, height, time))
+            self.record.and_then(|record| self.own.rules.difference_at(&record.rules, height, time))
         {
             return Some(format!("{difference}: correct this node's files and restart it"));
         }
@@ -78,7 +93,8 @@ impl Supervisor {
     /// A leader of an earlier version records the majority's rules even after their first block. A member whose
     /// rules are late therefore reports a hash of its own, and is part of no majority.
     pub(super) fn reported_settings(&self) -> Hash {
-        let (own, reader) = (&self.config.settings, &self.sources.reader);
+        let own = &self.config.settings;
+        let reader = &self.sources.reader;
         // Read the record after the tip, so that it is at least as recent.
         let tip = reader.tip().height;
         match reader.settings().and_then(|record| own.rules.height_conflict(&record.settings.rules)) {
@@ -99,17 +115,19 @@ impl Supervisor {
         if self.config.witness {
             return;
         }
-        let (record, tip) = (self.sources.reader.settings(), self.sources.reader.tip());
-        let scene = Scene {
+        let record = self.sources.reader.settings();
+        let tip = self.sources.reader.tip();
+        let comparison = Comparison {
             own: &self.config.settings,
             record: record.as_ref().map(|record| &record.settings),
             tally: &self.tally(),
-            leader: self.leader_settings,
-            begins_chain: self.leader == Some(self.sources.member) && tip.height == Height(0),
+            leader: self.settings_check.leader_hash,
+            begins_chain: self.role.leader() == Some(self.sources.member) && tip.height == Height(0),
         };
-        let rules = scene.rules_trouble(tip.height.next(), (self.sources.now)().max(tip.time));
-        let (settings, conflict) = (scene.settings_trouble(), scene.conflict());
-        if conflict != self.conflict {
+        let rules = comparison.rules_error(tip.height.next(), (self.sources.now)().max(tip.time));
+        let settings = comparison.settings_error();
+        let conflict = comparison.conflict();
+        if conflict != self.settings_check.conflict {
             match &conflict {
                 // A rule that is scheduled by height has no time. `Part::Rules` reports it once it affects a block.
                 Some(Conflict { from: Timestamp(u64::MAX), difference })
@@ -128,10 +146,10 @@ impl Supervisor {
                 None => info!("this node's rules are the cluster's"),
             }
             self.metrics.rules_differ.set(i64::from(conflict.is_some()));
-            self.conflict = conflict;
+            self.settings_check.conflict = conflict;
         }
-        self.found(Kind::Rules, rules, ctx);
-        self.found(Kind::Settings, settings, ctx);
+        self.set_reasons(Kind::Rules, rules, ctx);
+        self.set_reasons(Kind::Settings, settings, ctx);
     }
 }
 
@@ -140,7 +158,7 @@ impl Handler<ClockHealthChanged> for Supervisor {
 
     fn handle(&mut self, message: ClockHealthChanged, ctx: &mut Context<Self>) {
         if !self.config.witness {
-            self.found(Kind::Clock, message.trouble, ctx);
+            self.set_reasons(Kind::Clock, message.trouble, ctx);
         }
     }
 }
@@ -162,8 +180,10 @@ mod tests {
 
     #[test]
     fn the_record_outranks_the_majority_and_that_the_leader() {
-        let (old, new) = (with_fork(None), with_fork(Some(7)));
-        let (ours, theirs) = (Some(old.hash), Some(new.hash));
+        let old = with_fork(None);
+        let new = with_fork(Some(7));
+        let ours = Some(old.hash);
+        let theirs = Some(new.hash);
         let named = format!("{DIFFERS}: osaka is unset instead of 7");
         for (record, others, leader, expected) in [
             (Some(&old), [theirs, theirs], theirs, None),
@@ -174,25 +194,29 @@ mod tests {
             (None, [None, theirs], None, None),
         ] {
             let tally = &Tally([&[ours], &others[..]].concat());
-            let scene = Scene { own: &old, record, tally, leader, begins_chain: false };
-            assert_eq!(scene.settings_trouble().as_deref(), expected, "{scene:?}");
+            let comparison = Comparison { own: &old, record, tally, leader, begins_chain: false };
+            assert_eq!(comparison.settings_error().as_deref(), expected, "{comparison:?}");
         }
     }
 
     #[test]
     fn other_rules_end_production_from_the_fork_on() {
-        let (own, record, tally) = (with_fork(None), with_fork(Some(7)), Tally::default());
-        let scene =
-            Scene { own: &own, record: Some(&record), tally: &tally, leader: None, begins_chain: false };
-        assert_eq!(scene.rules_trouble(Height(1), Timestamp(6_999_999_999)), None);
-        let trouble = scene.rules_trouble(Height(1), Timestamp(7_000_000_000));
-        assert!(trouble.is_some_and(|trouble| trouble.starts_with("osaka is unset instead of 7")));
+        let own = with_fork(None);
+        let record = with_fork(Some(7));
+        let tally = Tally::default();
+        let comparison =
+            Comparison { own: &own, record: Some(&record), tally: &tally, leader: None, begins_chain: false };
+        assert_eq!(comparison.rules_error(Height(1), Timestamp(6_999_999_999)), None);
+        let error = comparison.rules_error(Height(1), Timestamp(7_000_000_000));
+        assert!(error.is_some_and(|error| error.starts_with("osaka is unset instead of 7")));
     }
 
     #[test]
     fn the_first_block_needs_confirmed_settings() {
-        let (own, other) = (with_fork(None), with_fork(Some(7)));
-        let (ours, theirs) = (Some(own.hash), Some(other.hash));
+        let own = with_fork(None);
+        let other = with_fork(Some(7));
+        let ours = Some(own.hash);
+        let theirs = Some(other.hash);
         for (record, others, waits) in [
             (None, [None, None], true),
             (None, [theirs, None], true),
@@ -201,8 +225,8 @@ mod tests {
             (Some(&other), [ours, ours], true),
         ] {
             let tally = &Tally([&[ours], &others[..]].concat());
-            let scene = Scene { own: &own, record, tally, leader: None, begins_chain: true };
-            assert_eq!(scene.rules_trouble(Height(1), Timestamp(0)).is_some(), waits, "{scene:?}");
+            let comparison = Comparison { own: &own, record, tally, leader: None, begins_chain: true };
+            assert_eq!(comparison.rules_error(Height(1), Timestamp(0)).is_some(), waits, "{comparison:?}");
         }
     }
 }

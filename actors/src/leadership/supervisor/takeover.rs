@@ -53,7 +53,7 @@ pub(super) fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) 
 }
 
 impl Supervisor {
-    /// Makes the supervisor wait for the lookout's first verdict.
+    /// Makes the supervisor wait for the tip verifier's first verdict.
     #[must_use]
     pub fn doubting_tip(mut self) -> Self {
         self.doubt = TipDoubted::new("confirming the last block".to_owned(), true);
@@ -65,7 +65,7 @@ impl Supervisor {
         let waits = takeover_obstacle(self.config.begins_after, &self.sources.reader);
         let waits = waits.map(|waits| waits.to_string()).or_else(|| self.doubt.reason.clone());
         if self.plan.trouble(Part::Takeover) != waits.as_deref() {
-            self.health(Part::Takeover, waits, ctx);
+            self.set_health(Part::Takeover, waits, ctx);
         }
     }
 }

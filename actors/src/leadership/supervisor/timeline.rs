@@ -126,12 +126,12 @@ impl Timeline {
         leader: Option<MemberId>,
         cause: Cause,
     ) -> Vec<Ended> {
-        let is_news = match (self.known, leader) {
+        let should_log = match (self.known, leader) {
             (Some(known), Some(leader)) => known != (term, leader),
             (Some((known, _)), None) => term != known || role == Role::Candidate,
             (None, _) => true,
         };
-        if !is_news {
+        if !should_log {
             return vec![];
         }
         let mut ended = Vec::new();

@@ -19,7 +19,10 @@ impl Supervisor {
     }
 
     pub(super) fn reasons_without(&self, omitted: Option<Kind>) -> Vec<String> {
-        let reasons = self.plan.all_reasons().filter(|it| self.applies(it.kind) && Some(it.kind) != omitted);
+        let reasons = self
+            .plan
+            .all_reasons()
+            .filter(|reason| self.applies(reason.kind) && Some(reason.kind) != omitted);
         let mut reasons: Vec<_> = reasons.collect();
         reasons.sort_by_key(|reason| reason.kind.is_warning());
         reasons.iter().map(Reason::to_string).collect()
@@ -40,46 +43,40 @@ impl Supervisor {
         kind != Kind::Da || {
             let mut voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
             let is_no_better = |kind: Kind| kind == Kind::Da || kind.has(Effect::TakesOver);
-            self.leads().is_none() && voters.any(|it| can_produce(it) && !it.kinds().any(is_no_better))
+            self.leads().is_none()
+                && voters.any(|voter| can_produce(voter) && !voter.kinds().any(is_no_better))
         }
     }
 
     /// Replaces this node's reasons of one kind, and acts on a change.
-    pub(super) fn found(
+    pub(super) fn set_reasons(
         &mut self,
         kind: Kind,
         texts: impl IntoIterator<Item = String>,
         ctx: &mut Context<Self>,
     ) {
         let texts: Vec<_> = texts.into_iter().collect();
-        let (before, name) = (self.plan.texts(kind), kind.name());
+        let before = self.plan.texts(kind);
+        let name = kind.name();
         // The problems of parts are logged once they last, and warnings by their sources.
-        let is_news = part_of(kind).is_none() && !kind.is_warning();
+        let should_log = part_of(kind).is_none() && !kind.is_warning();
         match (before, &texts[..]) {
             (before, now) if before == now => return,
-            ([], [text, ..]) if is_news => warn!("this node should not lead: {name}: {text}"),
-            (_, []) if is_news => info!(kind = name, "a reason has ended"),
+            ([], [text, ..]) if should_log => warn!("this node should not lead: {name}: {text}"),
+            (_, []) if should_log => info!(kind = name, "a reason has ended"),
             _ => debug!(kind = name, ?texts, "the reasons have changed"),
         }
-        let actions = self.plan.found(kind, texts);
+        let actions = self.plan.set_reasons(kind, texts);
         self.export_kinds();
         self.act(actions, ctx);
         self.review(ctx);
     }
 
-    pub(super) fn export_kinds(&mut self) {
-        let kinds: Vec<_> = self.kinds().collect();
-        if self.exported.as_ref() != Some(&kinds) {
-            self.metrics.in_trouble(&kinds);
-            self.exported = Some(kinds);
-        }
-    }
-
     /// Drops what this node's last term has shown, because a new term tests it again.
     pub(super) fn forget_last_term(&mut self, ctx: &mut Context<Self>) {
-        self.posting = Default::default();
+        self.da.forget_observations();
         for kind in [Kind::Stalled, Kind::DaNode, Kind::Refused, Kind::Unproven] {
-            self.found(kind, None, ctx);
+            self.set_reasons(kind, None, ctx);
         }
     }
 }
@@ -88,7 +85,7 @@ impl Handler<ReasonsFound> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, ReasonsFound { kind, texts, .. }: ReasonsFound, ctx: &mut Context<Self>) {
-        self.found(kind, texts, ctx);
+        self.set_reasons(kind, texts, ctx);
     }
 }
 
@@ -96,7 +93,7 @@ impl Handler<Checked> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, Checked { check, reasons, .. }: Checked, ctx: &mut Context<Self>) {
-        self.found(check.kind(), reasons.iter().map(|reason| Reason::decode(reason).text), ctx);
+        self.set_reasons(check.kind(), reasons.iter().map(|reason| Reason::decode(reason).text), ctx);
     }
 }
 

@@ -29,7 +29,7 @@ pub type Change = Option<Option<Stuck>>;
 #[derive(Debug)]
 pub struct StorageWatch {
     limit: Duration,
-    in_trouble: bool,
+    is_stalled: bool,
     healthy_since: Option<Moment>,
 }
 
@@ -40,13 +40,13 @@ impl StorageWatch {
     /// Creates a watch that reports operations taking longer than `limit`.
     #[must_use]
     pub const fn new(limit: Duration) -> Self {
-        Self { limit, in_trouble: false, healthy_since: None }
+        Self { limit, is_stalled: false, healthy_since: None }
     }
 
     /// Returns whether storage is stalled or has not been responsive long enough since a stall.
     #[must_use]
     pub const fn is_in_trouble(&self) -> bool {
-        self.in_trouble
+        self.is_stalled
     }
 
     /// Updates the watch with the duration of the storage thread's current operation.
@@ -54,10 +54,10 @@ impl StorageWatch {
         let busy_for = busy_for.unwrap_or_default();
         if busy_for > self.limit && !planted(Mutation::SpeakWhileDiskHangs) {
             self.healthy_since = None;
-            let before = std::mem::replace(&mut self.in_trouble, true);
+            let before = std::mem::replace(&mut self.is_stalled, true);
             return (!before).then_some(Some(Stuck::Disk(self.limit)));
         }
-        if !self.in_trouble {
+        if !self.is_stalled {
             return None;
         }
         if busy_for > self.limit / 2 {
@@ -68,7 +68,7 @@ impl StorageWatch {
         if now.saturating_sub(since) < self.limit * RECOVERY_FACTOR {
             return None;
         }
-        self.in_trouble = false;
+        self.is_stalled = false;
         Some(None)
     }
 
@@ -77,11 +77,13 @@ impl StorageWatch {
     /// Used when no other member can take over. In that case the chain is halted for the whole recovery
     /// period. The period may never end if clients keep a slow disk busy.
     pub fn answers(&mut self, busy_for: Option<Duration>) -> Change {
-        let passed = self.in_trouble && busy_for.unwrap_or_default() <= self.limit;
-        passed.then(|| {
-            (self.in_trouble, self.healthy_since) = (false, None);
-            None
-        })
+        let passed = self.is_stalled && busy_for.unwrap_or_default() <= self.limit;
+        if !passed {
+            return None;
+        }
+        self.is_stalled = false;
+        self.healthy_since = None;
+        Some(None)
     }
 }
 
@@ -93,7 +95,7 @@ pub struct StallWatch {
     hold: Duration,
     tip: Height,
     due_since: Option<Moment>,
-    in_trouble: bool,
+    is_stalled: bool,
     released: Option<Moment>,
 }
 
@@ -101,13 +103,13 @@ impl StallWatch {
     /// Creates a watch that reports a stall after `limit` without a block.
     #[must_use]
     pub const fn new(limit: Duration, hold: Duration) -> Self {
-        Self { limit, hold, tip: Height(0), due_since: None, in_trouble: false, released: None }
+        Self { limit, hold, tip: Height(0), due_since: None, is_stalled: false, released: None }
     }
 
     /// Returns whether production is stalled or was stalled recently.
     #[must_use]
     pub const fn is_in_trouble(&self) -> bool {
-        self.in_trouble
+        self.is_stalled
     }
 
     /// Updates the watch. `due` is true if this node holds a grant and should produce a block.
@@ -129,7 +131,7 @@ impl StallWatch {
         if now.saturating_sub(since) < self.limit {
             return None;
         }
-        let before = std::mem::replace(&mut self.in_trouble, true);
+        let before = std::mem::replace(&mut self.is_stalled, true);
         (!before).then_some(Some(Stuck::Blocks(self.limit)))
     }
 
@@ -144,7 +146,7 @@ impl StallWatch {
     }
 
     fn passed(&mut self, passed: bool) -> Change {
-        (passed && std::mem::take(&mut self.in_trouble)).then_some(None)
+        (passed && std::mem::take(&mut self.is_stalled)).then_some(None)
     }
 }
 
@@ -190,7 +192,7 @@ const MAX_PROBE_DOUBLINGS: u32 = 5;
 
 /// Inputs to the decision whether to pause heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Scene {
+pub struct PauseInputs {
     pub leads: bool,
     /// Whether this node's storage is stalled.
     pub hangs: bool,
@@ -206,6 +208,9 @@ pub struct Scene {
     /// This node's tip.
     pub tip: Height,
 }
+
+#[doc(hidden)]
+pub use self::PauseInputs as Scene;
 
 /// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
@@ -254,27 +259,27 @@ impl HeartbeatPause {
 
     /// Updates the state. Returns `Some(false)` to pause heartbeats, `Some(true)` to resume them, or `None`
     /// for no change.
-    pub fn look(&mut self, now: Moment, scene: Scene) -> Option<bool> {
-        let in_trouble = scene.leads && (scene.hangs || scene.stalls);
-        let misses = scene.leads && scene.transfer_is_vain && scene.misses_somebody;
-        if scene.tip > self.probes.1 {
-            self.probes = (0, scene.tip);
+    pub fn look(&mut self, now: Moment, inputs: PauseInputs) -> Option<bool> {
+        let is_stalled = inputs.leads && (inputs.hangs || inputs.stalls);
+        let misses = inputs.leads && inputs.transfer_is_vain && inputs.misses_somebody;
+        if inputs.tip > self.probes.1 {
+            self.probes = (0, inputs.tip);
         }
         let wait_factor = PROBE_WAIT_FACTOR << self.probes.0.min(MAX_PROBE_DOUBLINGS);
         self.missing = misses.then(|| self.missing.unwrap_or(now));
         let lasts = |since: Moment, turns: u32| now.saturating_sub(since) >= self.longest * turns;
         let period_elapsed = self.since.is_none_or(|since| lasts(since, 1));
         let on = if self.on {
-            (in_trouble || misses) && !period_elapsed
-        } else if in_trouble {
-            period_elapsed && scene.transfer_is_vain && scene.others_can
+            (is_stalled || misses) && !period_elapsed
+        } else if is_stalled {
+            period_elapsed && inputs.transfer_is_vain && inputs.others_can
         } else {
             self.missing.max(self.since).is_some_and(|since| misses && lasts(since, wait_factor))
         };
         if self.on == on {
             return None;
         }
-        if on && !in_trouble {
+        if on && !is_stalled {
             self.probes.0 += 1;
         }
         self.on = on;
@@ -372,7 +377,7 @@ mod tests {
         assert!(abdication.may(at(1_500), false));
     }
 
-    const HANGS: Scene = Scene {
+    const HANGS: PauseInputs = PauseInputs {
         leads: true,
         hangs: true,
         stalls: false,
@@ -384,46 +389,46 @@ mod tests {
 
     #[test]
     fn heartbeats_stop_as_a_last_resort_and_resume_with_health() {
-        let mut silence = HeartbeatPause::new(Times::default());
-        assert_eq!(silence.look(at(0), Scene { transfer_is_vain: false, ..HANGS }), None);
-        assert_eq!(silence.look(at(30), HANGS), Some(false));
+        let mut pause = HeartbeatPause::new(Times::default());
+        assert_eq!(pause.look(at(0), PauseInputs { transfer_is_vain: false, ..HANGS }), None);
+        assert_eq!(pause.look(at(30), HANGS), Some(false));
         assert_eq!(
-            silence.look(at(60), Scene { others_can: false, ..HANGS }),
+            pause.look(at(60), PauseInputs { others_can: false, ..HANGS }),
             None,
             "not before it is healthy"
         );
-        assert_eq!(silence.look(at(90), Scene { hangs: false, ..HANGS }), Some(true));
-        assert_eq!(silence.look(at(1_589), Scene { hangs: false, stalls: true, ..HANGS }), None, "S6");
-        assert_eq!(silence.look(at(1_590), Scene { hangs: false, stalls: true, ..HANGS }), Some(false));
-        assert_eq!(silence.look(at(1_620), Scene { leads: false, ..HANGS }), Some(true));
+        assert_eq!(pause.look(at(90), PauseInputs { hangs: false, ..HANGS }), Some(true));
+        assert_eq!(pause.look(at(1_589), PauseInputs { hangs: false, stalls: true, ..HANGS }), None, "S6");
+        assert_eq!(pause.look(at(1_590), PauseInputs { hangs: false, stalls: true, ..HANGS }), Some(false));
+        assert_eq!(pause.look(at(1_620), PauseInputs { leads: false, ..HANGS }), Some(true));
     }
 
     #[test]
     fn heartbeats_alternately_pause_and_resume_until_a_new_leader_appears() {
-        let mut silence = HeartbeatPause::new(Times::default());
-        let mut said = |now| silence.look(at(now), HANGS);
+        let mut pause = HeartbeatPause::new(Times::default());
+        let mut poll = |now| pause.look(at(now), HANGS);
         assert_eq!(
-            [0, 1_499, 1_500, 2_999, 3_000].map(&mut said),
+            [0, 1_499, 1_500, 2_999, 3_000].map(&mut poll),
             [Some(false), None, Some(true), None, Some(false)]
         );
     }
 
     #[test]
     fn an_unreachable_voter_causes_heartbeat_pauses_with_backoff() {
-        let misses = Scene { hangs: false, others_can: false, misses_somebody: true, ..HANGS };
-        let mut silence = HeartbeatPause::new(Times::default());
-        let mut said = |now| silence.look(at(now), misses);
+        let misses = PauseInputs { hangs: false, others_can: false, misses_somebody: true, ..HANGS };
+        let mut pause = HeartbeatPause::new(Times::default());
+        let mut poll = |now| pause.look(at(now), misses);
         assert_eq!(
-            [0, 5_999, 6_000, 7_499, 7_500, 19_499, 19_500].map(&mut said),
+            [0, 5_999, 6_000, 7_499, 7_500, 19_499, 19_500].map(&mut poll),
             [None, None, Some(false), None, Some(true), None, Some(false)],
             "after twice as long each time"
         );
-        let heard = Scene { misses_somebody: false, ..misses };
-        assert_eq!(silence.look(at(19_600), heard), Some(true));
-        assert_eq!(silence.look(at(99_000), misses), None, "counted from when it is missed");
-        assert_eq!(silence.look(at(104_999), Scene { tip: Height(8), ..misses }), None);
+        let heard = PauseInputs { misses_somebody: false, ..misses };
+        assert_eq!(pause.look(at(19_600), heard), Some(true));
+        assert_eq!(pause.look(at(99_000), misses), None, "counted from when it is missed");
+        assert_eq!(pause.look(at(104_999), PauseInputs { tip: Height(8), ..misses }), None);
         assert_eq!(
-            silence.look(at(105_000), Scene { tip: Height(8), ..misses }),
+            pause.look(at(105_000), PauseInputs { tip: Height(8), ..misses }),
             Some(false),
             "a block came"
         );
@@ -431,15 +436,16 @@ mod tests {
 
     #[test]
     fn when_everybody_is_in_the_same_trouble_the_leader_stays() {
-        let mut silence = HeartbeatPause::new(Times::default());
+        let mut pause = HeartbeatPause::new(Times::default());
         for now in 0..10 {
-            assert_eq!(silence.look(at(now * 1_000), Scene { others_can: false, ..HANGS }), None, "S5");
+            assert_eq!(pause.look(at(now * 1_000), PauseInputs { others_can: false, ..HANGS }), None, "S5");
         }
     }
 
     #[test]
     fn electing_another_leader_needs_a_quorum_with_responsive_disks() {
-        let (mut peers, times) = (cluster(3), Times::default());
+        let mut peers = cluster(3);
+        let times = Times::default();
         let can = |peers: &Peers, hangs| others_can_elect(peers, at(100), times, hangs);
         peers.on_status(fit(2, 9), at(100));
         assert!(!can(&peers, true), "one of three is no quorum");

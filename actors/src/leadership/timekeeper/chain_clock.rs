@@ -40,7 +40,8 @@ impl ChainClock {
     /// Blocks arrive with a delay, so the estimate uses the sample with the smallest delay.
     #[must_use]
     pub fn time(&self, elapsed: Duration) -> Option<Timestamp> {
-        let ((first, began), (last, ended)) = (self.0.front()?, self.0.back()?);
+        let (first, began) = self.0.front()?;
+        let (last, ended) = self.0.back()?;
         let arrival_span = *ended - *began;
         let timestamp_span = Duration::from_nanos(last.0 - first.0);
         if self.0.len() < 3

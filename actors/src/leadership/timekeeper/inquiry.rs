@@ -18,7 +18,7 @@ use futures::future::join;
 use tokio::sync::oneshot;
 
 use super::Timekeeper;
-use super::verdict::{Clocks, Verdict};
+use super::verdict::{ClockVerdict, Clocks};
 use crate::leadership::da_clock::DaClock;
 use crate::world::World;
 
@@ -73,7 +73,7 @@ pub(super) struct Comparison {
     /// The executor's request, and the moment of its arrival.
     waiter: Option<(oneshot::Sender<()>, Duration)>,
     /// The last verdict, unless the clock has been set since.
-    verdict: Verdict,
+    verdict: ClockVerdict,
     /// A disputing clock's time minus this node's, in seconds.
     dispute: Option<f64>,
     /// The tip's time minus this node's, in seconds, when production began without a second opinion.
@@ -100,8 +100,12 @@ impl Comparison {
 
     /// Applies a round's verdict. Returns whether the inquiry is complete.
     fn end_round(&mut self, Round { mut members, members_at, da }: Round) -> bool {
-        let (own, now, tip) = (self.world.wall(), self.world.elapsed(), last_time(&self.reader));
-        members.iter_mut().for_each(|it| it.wall = it.wall.plus(now.saturating_sub(members_at)));
+        let own = self.world.wall();
+        let now = self.world.elapsed();
+        let tip = last_time(&self.reader);
+        members
+            .iter_mut()
+            .for_each(|reading| reading.wall = reading.wall.plus(now.saturating_sub(members_at)));
         if let Some((head, at)) = da {
             self.da.observe(head, at);
         }
@@ -117,7 +121,7 @@ impl Comparison {
             return false;
         }
         // A tie goes to the slower clock. If the head fits this node's clock, DA is about to break the tie.
-        let loses_tie = verdict.is_some_and(|it| it.correction.is_some() && !it.is_confirmed);
+        let loses_tie = verdict.is_some_and(|verdict| verdict.correction.is_some() && !verdict.is_confirmed);
         let fits_head =
             self.da.head_time().is_some_and(|head| head <= own.plus(tolerance) && own <= head.plus(da_lag));
         if loses_tie && fits_head && self.world.is_steady() && self.may_hear_from_da(now) {
@@ -125,7 +129,8 @@ impl Comparison {
         }
         self.apply(verdict, own);
         if has_passed || self.verdict.is_confirmed || self.verdict.correction.is_some() {
-            (self.waiter, self.unconfirmed_step) = (None, None);
+            self.waiter = None;
+            self.unconfirmed_step = None;
         } else if self.waiter.take_if(|(_, since)| now >= *since + REPLY_PATIENCE).is_some() {
             self.unconfirmed_step = Some(seconds_from(own, tip));
         }
@@ -147,7 +152,7 @@ impl Comparison {
         self.links.da_head.is_some() && self.da.time(now).is_none() && now < self.inquiry_at + patience
     }
 
-    fn apply(&mut self, verdict: Option<Verdict>, own: Timestamp) {
+    fn apply(&mut self, verdict: Option<ClockVerdict>, own: Timestamp) {
         if let Some(verdict) = verdict {
             self.world.correct(verdict.correction);
             if verdict.is_confirmed {
@@ -157,16 +162,18 @@ impl Comparison {
             self.verdict = verdict;
         } else if self.verdict.correction.is_some() == self.world.is_steady() {
             // An overruled clock has been set, or a confirmed one has jumped.
-            (self.verdict, self.dispute) = (Verdict::default(), None);
+            self.verdict = ClockVerdict::default();
+            self.dispute = None;
         }
         let was_reported = self.outlier_rounds >= ROUNDS_TO_HAND_OVER;
         self.outlier_rounds = if self.verdict.is_outlier { self.outlier_rounds.saturating_add(1) } else { 0 };
         if was_reported != (self.outlier_rounds >= ROUNDS_TO_HAND_OVER) {
-            let trouble = self.dispute.filter(|_| !was_reported).map(|seconds| {
+            let dispute = if was_reported { None } else { self.dispute };
+            let reason = dispute.map(|seconds| {
                 let error = if seconds < 0.0 { "fast" } else { "slow" };
                 format!("this node's clock is {:.0} s {error}: correct it", seconds.abs())
             });
-            self.links.health.do_send(ClockHealthChanged::new(trouble));
+            self.links.health.do_send(ClockHealthChanged::new(reason));
         }
     }
 }
@@ -190,7 +197,7 @@ impl Timekeeper {
             is_reading: false,
             da: DaClock::default(),
             waiter: None,
-            verdict: Verdict::default(),
+            verdict: ClockVerdict::default(),
             dispute: None,
             unconfirmed_step: None,
             outlier_rounds: 0,
@@ -200,8 +207,11 @@ impl Timekeeper {
 
     /// Starts a round if an inquiry is due or in progress.
     pub(super) fn begin_round(&mut self, ctx: &mut Context<Self>) {
-        let Some(comparison) = self.comparison.as_mut().filter(|it| !it.is_reading) else { return };
-        let (world, now) = (&self.world, self.world.elapsed());
+        let Some(comparison) = self.comparison.as_mut().filter(|comparison| !comparison.is_reading) else {
+            return;
+        };
+        let world = &self.world;
+        let now = self.world.elapsed();
         let differs =
             self.following.time(now).is_some_and(|chain| chain.distance(world.wall()) > world.limit());
         if differs || !world.is_steady() || comparison.waiter.is_some() {
@@ -228,7 +238,7 @@ impl Handler<CheckClock> for Timekeeper {
 
     fn handle(&mut self, _: CheckClock, ctx: &mut Context<Self>) -> Self::Result {
         let (waiter, checked) = oneshot::channel();
-        if let Some(comparison) = self.comparison.as_mut().filter(|it| !it.is_confirmed()) {
+        if let Some(comparison) = self.comparison.as_mut().filter(|comparison| !comparison.is_confirmed()) {
             comparison.waiter = Some((waiter, self.world.elapsed()));
             self.begin_round(ctx);
         }
@@ -243,7 +253,10 @@ async fn read(links: Links, world: World) -> Round {
         let readings = links.read_clocks.send(ReadClocks::default()).timeout(MAX_READING_ERROR).await;
         // A suspended process can receive old readings without a timeout.
         let at = world.elapsed();
-        (readings.ok().filter(|_| at <= began + MAX_READING_ERROR).unwrap_or_default(), at)
+        match readings {
+            Ok(readings) if at <= began + MAX_READING_ERROR => (readings, at),
+            _ => (Vec::new(), at),
+        }
     };
     let da = async {
         let head = links.da_head.as_ref()?.send(GetDaHead).timeout(DA_TIMEOUT).await.ok()?.ok()?;

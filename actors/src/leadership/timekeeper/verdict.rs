@@ -24,7 +24,7 @@ pub(super) struct Clocks<'a> {
 
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub(super) struct ClockVerdict {
     /// The time to use, if this node's clock is overruled.
     pub(super) correction: Option<Timestamp>,
     /// Whether two independent clocks show the winning time.
@@ -37,7 +37,7 @@ pub(super) struct Verdict {
 
 impl Clocks<'_> {
     /// Returns `None` if there is no second opinion.
-    pub(super) fn verdict(&self) -> Option<Verdict> {
+    pub(super) fn verdict(&self) -> Option<ClockVerdict> {
         if self.members.is_empty() && self.da.is_none() {
             return None;
         }
@@ -45,15 +45,16 @@ impl Clocks<'_> {
         let is_on_a_member = self.support(time) > 0;
         let da_confirms = is_on_a_member && self.fits_da(time);
         // Clocks that have jumped together share a time source, so they do not confirm each other.
-        let is_steady = self.members.iter().any(|it| it.is_steady && self.agree(it.wall, time));
+        let is_steady =
+            self.members.iter().any(|reading| reading.is_steady && self.agree(reading.wall, time));
         let members_confirm = self.support(time) > 1 && is_steady;
         let is_overruled = !self.agree(self.own, time);
         let is_alone = self.support(self.own) == 1;
-        Some(Verdict {
+        Some(ClockVerdict {
             correction: is_overruled.then_some(time),
             is_confirmed: da_confirms || members_confirm,
             is_outlier: is_overruled && (is_on_a_member || is_alone),
-            da_dissent: self.da.filter(|_| !self.fits_da(self.own)),
+            da_dissent: if self.fits_da(self.own) { None } else { self.da },
         })
     }
 
@@ -112,9 +113,10 @@ mod tests {
     }
 
     /// The tip is at hour 10.
-    fn verdict(own: u64, members: &[u64], da: Option<u64>, is_steady: bool) -> Option<Verdict> {
-        let members = &Vec::from_iter(members.iter().map(|it| ClockReading::new(hour(*it), is_steady)));
-        let (tolerance, da_lag) = (Duration::from_secs(5), Duration::from_secs(40));
+    fn verdict(own: u64, members: &[u64], da: Option<u64>, is_steady: bool) -> Option<ClockVerdict> {
+        let members = &Vec::from_iter(members.iter().map(|time| ClockReading::new(hour(*time), is_steady)));
+        let tolerance = Duration::from_secs(5);
+        let da_lag = Duration::from_secs(40);
         Clocks { own: hour(own), members, da: da.map(hour), tip: hour(10), tolerance, da_lag }.verdict()
     }
 
@@ -134,8 +136,8 @@ mod tests {
             ("DA is slow", 10, &[], Some(2), None, false, false),
             ("down for a day", 34, &[], Some(34), None, true, false),
         ] {
-            let found =
-                verdict(own, members, da, true).map(|it| (it.correction, it.is_confirmed, it.is_outlier));
+            let found = verdict(own, members, da, true)
+                .map(|verdict| (verdict.correction, verdict.is_confirmed, verdict.is_outlier));
             assert_eq!(found, Some((correction.map(hour), is_confirmed, is_outlier)), "{case}");
         }
         assert_eq!(verdict(18, &[], None, true), None);
@@ -143,6 +145,6 @@ mod tests {
 
     #[test]
     fn clocks_that_jumped_together_confirm_nothing() {
-        assert_eq!(verdict(18, &[18, 18], None, false), Some(Verdict::default()));
+        assert_eq!(verdict(18, &[18, 18], None, false), Some(ClockVerdict::default()));
     }
 }

@@ -24,8 +24,9 @@ const STOPS_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns the height of the divergence that ended this chain, if any. A member reports no signed header.
 pub(super) fn diverged_at(reader: &Reader) -> Option<Height> {
-    let ends_chain =
-        |it: &Evidence| it.second.signature.is_empty() && reader.tip().time < it.found.plus(STOPS_WITHIN);
+    let ends_chain = |evidence: &Evidence| {
+        evidence.second.signature.is_empty() && reader.tip().time < evidence.found.plus(STOPS_WITHIN)
+    };
     reader.evidence().into_iter().find(ends_chain).map(|evidence| evidence.height)
 }
 
@@ -49,9 +50,9 @@ impl TipVerifier {
         let reason = self.alert(height, other, &source);
         self.tell(TipDoubted::new(reason.clone(), true), true);
         // The survey lets the other side compare this block, even if its chain is the shorter one.
-        let (kept, told) =
-            (self.keep(height, SignedHeader::default(), format!("{source}: {other}")), self.survey(height));
-        let ended = tokio::time::timeout(STOPS_WITHIN / 2, futures::future::join(kept, told));
+        let kept = self.keep(height, SignedHeader::default(), format!("{source}: {other}"));
+        let survey = self.survey(height);
+        let ended = tokio::time::timeout(STOPS_WITHIN / 2, futures::future::join(kept, survey));
         ctx.spawn(
             ended
                 .into_actor(self)
@@ -64,7 +65,8 @@ impl TipVerifier {
         self.suspects.extend(header.map(|seen| (seen.signed.header.height, seen)));
         let above = self.suspects.split_off(&self.reader.tip().height.next());
         for (height, seen) in std::mem::replace(&mut self.suspects, above) {
-            let (header, own) = (&seen.signed.header, self.reader.header(height).ok().flatten());
+            let header = &seen.signed.header;
+            let own = self.reader.header(height).ok().flatten();
             let own = own.filter(|own| own.proposer_address == header.proposer_address);
             if own.is_some_and(|own| own.hash() != header.hash()) && !self.is_alerting() {
                 self.alert(height, header.hash(), &seen.source);
@@ -117,8 +119,8 @@ impl TipVerifier {
             let header = self.reader.header(height).ok().flatten().unwrap_or_default();
             SignedHeader { header, signature: Default::default(), signer: Signer::default() }
         });
-        let (first_from, found) =
-            ("the chain here".to_owned(), self.world.wall().max(self.reader.tip().time));
+        let first_from = "the chain here".to_owned();
+        let found = self.world.wall().max(self.reader.tip().time);
         let writer = self.store.writer(Box::new(|_| {}));
         async move {
             let evidence = Evidence { height, first, first_from, second, second_from, found };

@@ -28,11 +28,11 @@ pub(super) struct Freshness {
 impl Freshness {
     /// Returns whether `head` is current. With `asked`, it must have been made within that time.
     pub(super) fn is_current(&self, head: DaHead, now: Timestamp, asked: Option<Duration>) -> bool {
-        let fits_clock = match asked.filter(|_| !planted(Mutation::RecentIsCurrent)) {
-            Some(asked) => {
+        let fits_clock = match asked {
+            Some(asked) if !planted(Mutation::RecentIsCurrent) => {
                 now <= head.time.plus(asked.min(MAX_HEAD_AGE)) && head.time <= now.plus(MAX_HEAD_LEAD)
             }
-            None => now <= head.time.plus(MAX_HEAD_AGE),
+            _ => now <= head.time.plus(MAX_HEAD_AGE),
         };
         head.time == Timestamp(0)
             || self.marker.map_or(fits_clock, |marker| head.height >= marker)
@@ -71,8 +71,8 @@ mod tests {
             (999, Some(2), Some(8), false),
         ] {
             let freshness = Freshness { marker: marker.map(DaHeight), ..Freshness::default() };
-            let (head, asked) =
-                (DaHead { height: DaHeight(7), time: at(made) }, asked.map(Duration::from_secs));
+            let head = DaHead { height: DaHeight(7), time: at(made) };
+            let asked = asked.map(Duration::from_secs);
             assert_eq!(
                 freshness.is_current(head, at(1_000), asked),
                 is_current,

@@ -64,7 +64,8 @@ impl Inquiry {
             Reach::Head | Reach::Conflict => None,
         };
         let has_read_all = search.reach == Reach::Head && search.cursor.gaps.is_empty();
-        (self.cursor, self.is_highest) = (Some(search.cursor), has_read_all && is_current);
+        self.cursor = Some(search.cursor);
+        self.is_highest = has_read_all && is_current;
         // Neither an outage nor a gap refutes what DA has shown.
         if search.header.is_some() || finding == Finding::Clear || !self.da.refutes(end) {
             self.da = finding;

@@ -60,7 +60,9 @@ struct Checked {
 impl TipVerifier {
     fn begin_check(&mut self, sources: Sources, ctx: &mut Context<Self>) -> Check {
         let cursor = self.inquiry.cursor.clone().unwrap_or_else(|| sources.first_cursor());
-        let (archive, reader, world) = (self.links.archive.clone(), self.reader.clone(), self.world.clone());
+        let archive = self.links.archive.clone();
+        let reader = self.reader.clone();
+        let world = self.world.clone();
         let archived = async move {
             let (archive, archiver) = archive?;
             match timeout(REPLY_WITHIN, archive.head()).await {
@@ -156,7 +158,9 @@ impl TipVerifier {
 
 /// Reads DA up to its head, unless it refutes the log or keeps failing.
 async fn read_da(sources: &Sources, mut cursor: Cursor, world: &World, needs_da: bool) -> Inquiry {
-    let (mut inquiry, end, began) = (Inquiry::default(), log_end(&sources.store), Instant::now());
+    let mut inquiry = Inquiry::default();
+    let end = log_end(&sources.store);
+    let began = Instant::now();
     loop {
         let head = sources.clone().da_head().await;
         inquiry.note_head(head.as_ref().ok().copied());
@@ -223,8 +227,11 @@ impl Handler<CheckResume> for TipVerifier {
             let cause = "(a witness leads, and reads no DA)".to_owned();
             return Box::pin(actix::fut::ready(Err(ChangeError::Unconfirmed(cause))));
         };
-        let check =
-            self.resuming.check.take().filter(|check| check.peek().is_none_or(|it| is_recent(it.ended_at)));
+        let check = self
+            .resuming
+            .check
+            .take()
+            .filter(|check| check.peek().is_none_or(|checked| is_recent(checked.ended_at)));
         let check = check.unwrap_or_else(|| self.begin_check(sources.clone(), ctx));
         self.resuming.check = Some(check.clone());
         let seen = self.inquiry.header.clone();

@@ -110,7 +110,10 @@ impl Search {
         match (&self.finding, &finding) {
             (_, Finding::Clear) | (Finding::Conflict(_), _) => {}
             (Finding::Signed(known), Finding::Signed(height)) if known >= height => {}
-            _ => (self.finding, self.header) = (finding, Some(header)),
+            _ => {
+                self.finding = finding;
+                self.header = Some(header);
+            }
         }
     }
 }
@@ -221,7 +224,8 @@ impl Sources {
         now: Timestamp,
         is_urgent: bool,
     ) -> Result<Reach, String> {
-        let (newest, known) = (head.height.0, self.last_posted().0);
+        let newest = head.height.0;
+        let known = self.last_posted().0;
         // A genesis may name the first DA block before that exists.
         if newest.max(1) < known && self.store.reader().tip().height > Height(0) {
             return Err(format!("the DA node is at block {newest}, but the chain has reached block {known}"));
@@ -229,11 +233,14 @@ impl Sources {
         if let Some((first, signed)) = search.cursor.found.clone() {
             search.add(self.examine(&signed).await?, HeaderSeen::new(signed, "DA".to_owned()));
             if search.header.is_none() || first > head.height {
-                (search.finding, search.header, search.cursor.found) = (Finding::Pending, None, None);
+                search.finding = Finding::Pending;
+                search.header = None;
+                search.cursor.found = None;
                 search.cursor.rewind(first);
             }
         }
-        let (da, cursor) = (DaReader::new(&self.blobs, &[self.namespace], REPLY_WITHIN), &mut search.cursor);
+        let da = DaReader::new(&self.blobs, &[self.namespace], REPLY_WITHIN);
+        let cursor = &mut search.cursor;
         if cursor.next.0 == 0 {
             // The genesis has no DA height. Its age bounds the search, because no public layer has a block per second.
             let age = now.max(head.time).distance(self.store.reader().genesis().start_time);
@@ -242,7 +249,8 @@ impl Sources {
         if (!cursor.has_slow_gap || newest <= cursor.next.0.saturating_add(STEP))
             && !planted(Mutation::GapStays)
         {
-            let (began, within) = (Instant::now(), if cursor.is_at_head { REPLY_WITHIN } else { PATIENCE });
+            let began = Instant::now();
+            let within = if cursor.is_at_head { REPLY_WITHIN } else { PATIENCE };
             let once = DaReader::new(&self.blobs, &[self.namespace], within).without_retries();
             let retried = join_all(cursor.gaps.iter().map(|(height, _)| once.block(*height))).await;
             cursor.has_slow_gap = began.elapsed() >= SLOW_RETRY;
@@ -252,7 +260,8 @@ impl Sources {
         }
         // A layer that was reset counts from the beginning again.
         cursor.rewind(DaHeight(newest.saturating_add(1)));
-        let (from, heights) = (cursor.next, cursor.next.0..=newest.min(cursor.next.0.saturating_add(STEP)));
+        let from = cursor.next;
+        let heights = cursor.next.0..=newest.min(cursor.next.0.saturating_add(STEP));
         let in_flight =
             if is_urgent { IN_FLIGHT } else { (heights.clone().count() / BLOCKS_PER_CONNECTION).max(1) };
         let mut blocks = da.blocks(heights, in_flight);
@@ -299,7 +308,8 @@ impl Sources {
     /// Examines what the DA nodes of other members have shown. The finding is `Clear` if one of them shows nothing
     /// that this node's log lacks. `known` is the last search's header, whose member may be gone.
     pub(super) async fn search_members(&self, shown: &[DaEvidence], known: Option<HeaderSeen>) -> Search {
-        let (mut search, end) = (Search::default(), log_end(&self.store));
+        let mut search = Search::default();
+        let end = log_end(&self.store);
         let shown = if planted(Mutation::DeafToEvidence) { &[][..] } else { shown };
         let headers = shown.iter().filter_map(|evidence| evidence.header.clone());
         for seen in headers.map(|signed| HeaderSeen::new(signed, "a member".to_owned())).chain(known.clone())
@@ -329,7 +339,8 @@ impl Sources {
             }
         }
         let heads = heads.send(FetchHead).timeout(REPLY_WITHIN).await.ok().and_then(Result::ok);
-        let (mut heads, from) = (heads.unwrap_or_default(), log_end(&self.store).next());
+        let mut heads = heads.unwrap_or_default();
+        let from = log_end(&self.store).next();
         // After a rotation the newest header has a key that this node cannot judge, but the next header has not.
         if heads.iter().any(|head| head.item.signed.header.height > from) {
             let next = headers.send(FetchHeaders { from, count: 1 }).timeout(PATIENCE).await;
@@ -345,8 +356,10 @@ impl Sources {
     /// Compares a header with the chain. Only the key of the next block counts: a retired key can sign anything, and
     /// a later key takes over only after a block of this one.
     async fn examine(&self, signed: &SignedHeader) -> Result<Finding, String> {
-        let (reader, header) = (self.store.reader(), &signed.header);
-        let (tip, key) = (reader.tip().height, &header.proposer_address);
+        let reader = self.store.reader();
+        let header = &signed.header;
+        let tip = reader.tip().height;
+        let key = &header.proposer_address;
         if header.chain_id != reader.chain_id() {
             return Ok(Finding::Clear);
         }
@@ -357,14 +370,14 @@ impl Sources {
             None if header.height > tip => Finding::Signed(header.height),
             Some(_) | None => return Ok(Finding::Clear),
         };
-        let named = match self.next_proposer.as_ref().filter(|_| tip >= reader.initial_height()) {
-            Some(engine) => engine
+        let named = match &self.next_proposer {
+            Some(engine) if tip >= reader.initial_height() => engine
                 .send(GetNextProposer { after: tip })
                 .timeout(REPLY_WITHIN)
                 .await
                 .ok()
                 .and_then(Result::ok),
-            None => Some(None),
+            _ => Some(None),
         };
         let is_tip_key = reader.tip_proposer().map_err(|error| error.to_string())? == key;
         let counts = match named {

@@ -221,7 +221,9 @@ mod tests {
     static BLIND: Finding = Unknown(String::new());
 
     fn facts<'a>(survey: &'a TipSurvey, da: &'a Finding) -> Facts<'a> {
-        let (tip, end, survey) = (Height(5), Height(6), Some(survey));
+        let tip = Height(5);
+        let end = Height(6);
+        let survey = Some(survey);
         Facts {
             tip,
             end,
@@ -240,15 +242,19 @@ mod tests {
     }
 
     fn beside(tip: u64, vouches: bool) -> TipSurvey {
-        let (mut member, mut survey) = (MemberTip::default(), TipSurvey::default());
-        (member.name, member.report.tip, member.report.vouches) = ("b".to_owned(), Height(tip), vouches);
+        let mut member = MemberTip::default();
+        let mut survey = TipSurvey::default();
+        member.name = "b".to_owned();
+        member.report.tip = Height(tip);
+        member.report.vouches = vouches;
         survey.members.push(member);
         survey
     }
 
     #[test]
     fn evidence_stops_every_node_and_ignorance_only_those_that_wait() {
-        let (survey, behind) = (beside(5, false), Err(Doubt::Behind("DA", Height(7))));
+        let survey = beside(5, false);
+        let behind = Err(Doubt::Behind("DA", Height(7)));
         for (da, waiting, trying) in [
             (Clear, true, Ok(Some("DA"))),
             (Pruned, false, Ok(Some("DA"))),
@@ -269,7 +275,8 @@ mod tests {
 
     #[test]
     fn a_blind_member_judges_by_the_evidence_of_the_others() {
-        let (survey, behind) = (beside(5, false), Doubt::Behind("another member's DA", Height(7)));
+        let survey = beside(5, false);
+        let behind = Doubt::Behind("another member's DA", Height(7));
         for (shared, waiting, trying) in [
             (Signed(Height(7)), behind.clone(), Err(behind)),
             (Pending, Doubt::Blind(String::new()), Err(Doubt::Looking)),

@@ -32,14 +32,14 @@ pub(crate) fn of_quorum<T: Ord + Default>(voters: &[BTreeSet<MemberId>], value: 
 
 /// Measures, during one term, whether the machines keep pace with the leader.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct ReplicationProgress {
     /// The leader's last index at `since`.
     target: u64,
     since: Instant,
     is_kept: bool,
 }
 
-impl Pace {
+impl ReplicationProgress {
     pub(crate) const fn new(now: Instant) -> Self {
         Self { target: 0, since: now, is_kept: true }
     }
@@ -105,7 +105,7 @@ mod tests {
     /// Returns the decisions for a series of `(milliseconds, machines reply, stored index, last index)`.
     fn asked<const N: usize>(steps: [(u64, bool, u64, u64); N]) -> [bool; N] {
         let start = Instant::now();
-        let mut pace = Pace::new(start);
+        let mut pace = ReplicationProgress::new(start);
         steps.map(|(ms, reply, stored, last)| {
             let now = start + Duration::from_millis(ms);
             pace.needs_record(now, Machines { reply, stored }, last, Duration::from_millis(150))

@@ -12,7 +12,7 @@ use tracing::warn;
 use uuid::Uuid;
 
 use super::duty::Need;
-use super::rules::{Change, RENEW_INTERVAL, RecordState, Trouble};
+use super::rules::{Change, RENEW_INTERVAL, RecordError, RecordState};
 use crate::consensus::members::voter::VoteReply;
 use crate::consensus::members::wire::Ballot;
 
@@ -34,12 +34,12 @@ pub(crate) struct Job {
     /// `None` only reads.
     pub(super) change: Option<Change>,
     /// Receives the record as the request left it.
-    pub(super) reply: Option<oneshot::Sender<Result<RecordState, Trouble>>>,
+    pub(super) reply: Option<oneshot::Sender<Result<RecordState, RecordError>>>,
 }
 
 /// The record, as a successful request left it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seen {
+pub(super) struct Observation {
     pub(super) state: RecordState,
     /// The end of the request.
     pub(super) at: Instant,
@@ -56,9 +56,9 @@ pub(super) struct Status {
     pub(super) member: Option<Member>,
     /// The highest counter that this member has seen.
     pub(super) highest: u64,
-    pub(super) seen: Option<Seen>,
+    pub(super) seen: Option<Observation>,
     /// The failure of the latest request.
-    pub(super) trouble: Option<Trouble>,
+    pub(super) error: Option<RecordError>,
     /// The end of the latest request.
     pub(super) ended_at: Option<Instant>,
     /// The reason why the configured record is not in the membership.
@@ -69,8 +69,8 @@ pub(super) struct Status {
 
 impl Status {
     /// Returns the outcome of the latest request, if it succeeded recently.
-    pub(super) fn current(&self) -> Option<Seen> {
-        self.seen.filter(|seen| self.trouble.is_none() && seen.at.elapsed() < VALID_FOR + seen.took)
+    pub(super) fn current(&self) -> Option<Observation> {
+        self.seen.filter(|seen| self.error.is_none() && seen.at.elapsed() < VALID_FOR + seen.took)
     }
 }
 
@@ -89,7 +89,8 @@ impl RecordLink {
     /// Returns a link, and the queue for its worker.
     pub(crate) fn new(election_max: Duration) -> (Self, mpsc::Receiver<Job>) {
         let (jobs, queue) = mpsc::channel(MAX_QUEUED);
-        let (need, working) = (watch::Sender::default(), tokio::sync::Mutex::default());
+        let need = watch::Sender::default();
+        let working = tokio::sync::Mutex::default();
         (Self { jobs, working, need, status: Mutex::default(), election_max }, queue)
     }
 
@@ -132,11 +133,11 @@ impl RecordLink {
     }
 
     /// Returns the reason why the record gives no vote, or is not a voter yet.
-    pub(crate) fn trouble(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         let status = self.status();
         let is_late = status.seen.is_some() && status.current().is_none();
         let late = is_late.then(|| "the store does not reply".to_owned());
-        status.trouble.as_ref().map(Trouble::to_string).or(late).or_else(|| status.absence.clone())
+        status.error.as_ref().map(RecordError::to_string).or(late).or_else(|| status.absence.clone())
     }
 
     /// Returns the reason why the record refuses its vote to a log that ends with `last`.
@@ -175,10 +176,10 @@ impl RecordLink {
         &self,
         identity: Uuid,
         change: Option<Change>,
-    ) -> Result<RecordState, Trouble> {
+    ) -> Result<RecordState, RecordError> {
         let (reply, outcome) = oneshot::channel();
-        self.jobs.try_send(Job { identity, change, reply: Some(reply) }).map_err(|_| Trouble::Busy)?;
-        outcome.await.unwrap_or(Err(Trouble::Busy))
+        self.jobs.try_send(Job { identity, change, reply: Some(reply) }).map_err(|_| RecordError::Busy)?;
+        outcome.await.unwrap_or(Err(RecordError::Busy))
     }
 
     /// Checks whether the record would grant a vote.
@@ -190,7 +191,7 @@ impl RecordLink {
         identity: Uuid,
         ballot: &Ballot,
         within: Duration,
-    ) -> Result<VoteReply, Trouble> {
+    ) -> Result<VoteReply, RecordError> {
         let slow = self.status().current().filter(|seen| seen.took * 2 > within);
         let state = match slow {
             Some(seen) => seen.state,

@@ -44,7 +44,7 @@ pub(crate) struct RecordState {
 
 /// The reason why the record gives no vote.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Trouble {
+pub(crate) enum RecordError {
     #[error(transparent)]
     Store(#[from] VoteStoreError),
     #[error("the record was deleted: {REMEDY}")]
@@ -63,7 +63,7 @@ pub(crate) enum Trouble {
     Busy,
 }
 
-impl Trouble {
+impl RecordError {
     /// Returns whether manual intervention is required.
     pub(crate) const fn is_permanent(&self) -> bool {
         match self {
@@ -108,12 +108,12 @@ impl RecordState {
     }
 
     /// Returns the record in an object, if it is the voter with this identity.
-    pub(crate) fn of(stored: &Stored, identity: Uuid) -> Result<Self, Trouble> {
+    pub(crate) fn of(stored: &Stored, identity: Uuid) -> Result<Self, RecordError> {
         if stored.value.is_empty() {
-            return Err(Trouble::Missing);
+            return Err(RecordError::Missing);
         }
         let state = Self::decode(&stored.value);
-        state.filter(|state| state.identity(&stored.uid) == identity).ok_or(Trouble::Replaced)
+        state.filter(|state| state.identity(&stored.uid) == identity).ok_or(RecordError::Replaced)
     }
 
     /// Returns whether the store has lost writes. `highest` is the highest counter that this member has seen.
@@ -122,15 +122,15 @@ impl RecordState {
     }
 
     /// Checks that a leader may overwrite `value` with this new record.
-    pub(crate) fn may_replace(&self, value: &str) -> Result<(), Trouble> {
+    pub(crate) fn may_replace(&self, value: &str) -> Result<(), RecordError> {
         if value.is_empty() {
             return Ok(());
         }
-        match Self::decode(value).ok_or(Trouble::Foreign)? {
-            found if found.cluster != self.cluster => Err(Trouble::OtherCluster(found.cluster)),
+        match Self::decode(value).ok_or(RecordError::Foreign)? {
+            found if found.cluster != self.cluster => Err(RecordError::OtherCluster(found.cluster)),
             // The same claim is a retry. A claim that has been written since is in use.
             found if found.claim > self.claim || (found.claim == self.claim && found != *self) => {
-                Err(Trouble::Claimed)
+                Err(RecordError::Claimed)
             }
             _ => Ok(()),
         }

@@ -138,7 +138,8 @@ impl World {
     }
 
     fn elected(self, me: usize) -> Step {
-        let (own, peer) = (self.machines[me], self.machines[1 - me]);
+        let own = self.machines[me];
+        let peer = self.machines[1 - me];
         if peer.term == own.term && matches!(peer.role, Role::Leader { .. }) {
             return Err(Violation::TwoLeaders);
         }
@@ -170,10 +171,11 @@ impl World {
 
     /// Delivers a message of `me` to the peer. Returns `None` if the peer is in a later term.
     fn contacted(self, me: usize) -> Option<Self> {
-        let (term, peer) = (self.machines[me].term, self.machines[1 - me]);
+        let term = self.machines[me].term;
+        let peer = self.machines[1 - me];
         let raised = Machine { term, voted_for: None, role: Role::Follower, ..peer };
         (peer.term <= term)
-            .then(|| self.with(1 - me, |it| *it = if peer.term < term { raised } else { peer }))
+            .then(|| self.with(1 - me, |machine| *machine = if peer.term < term { raised } else { peer }))
     }
 
     /// Reads the record, and sends the write that the rules return.
@@ -239,13 +241,15 @@ impl Search {
                 peer.log = if peer.log.entries().starts_with(log.entries()) { peer.log } else { log };
             });
             next.is_degraded &=
-                next.machines.iter().any(|it| it.write.is_some()) || next.record.vote.0 > term;
+                next.machines.iter().any(|machine| machine.write.is_some()) || next.record.vote.0 > term;
             steps.push(next.acknowledged(me, length));
         }
         let is_asked = is_peer_silent || self.has(Bug::RecordAskedFirst);
         let need = Need { term: term.into(), committed: log.id(committed.into()), is_asked };
         let checkpoint = Change::Checkpoint { vote: world.vote(me), committed: need.committed };
-        steps.extend(world.asking(me, &checkpoint).filter(|_| !is_asked));
+        if !is_asked {
+            steps.extend(world.asking(me, &checkpoint));
+        }
         for end in 0..=length {
             match need.response(log.id(end)) {
                 Response::Wait => {}
@@ -266,7 +270,8 @@ impl Search {
         let lost = world.with(me, |own| own.write = None);
         steps.push(Ok(lost));
         if world.record == write.seen || self.has(Bug::NoCompareAndSet) {
-            let (applied, state) = (World { record: write.new, ..lost }, write.new.state());
+            let applied = World { record: write.new, ..lost };
+            let state = write.new.state();
             steps.push(Ok(applied));
             // The rules must not count a write of an earlier term or role.
             let Machine { role, log, .. } = world.machines[me];
@@ -283,10 +288,11 @@ impl Search {
         for (me, own) in world.machines.into_iter().enumerate() {
             steps.push(Ok(world.with(me, |own| own.role = Role::Follower)));
             if own.term < self.terms {
-                let (term, voted_for) = (own.term + 1, Some(small(me as u64)));
-                steps.push(Ok(
-                    world.with(me, |it| *it = Machine { term, voted_for, role: Role::Candidate, ..own })
-                ));
+                let term = own.term + 1;
+                let voted_for = Some(small(me as u64));
+                steps.push(Ok(world.with(me, |machine| {
+                    *machine = Machine { term, voted_for, role: Role::Candidate, ..own }
+                })));
             }
             match own.role {
                 Role::Follower => {}
@@ -308,8 +314,8 @@ impl Search {
     fn run(self) -> Result<usize, Violation> {
         // Hashes of 64 bits keep the large search within a gigabyte. A collision is unlikely, and could only skip a state.
         let hash = |world: &World| BuildHasherDefault::<DefaultHasher>::default().hash_one(world);
-        let (mut seen, mut queue) =
-            (HashSet::from([hash(&World::default())]), VecDeque::from([World::default()]));
+        let mut seen = HashSet::from([hash(&World::default())]);
+        let mut queue = VecDeque::from([World::default()]);
         let mut steps = vec![];
         // The other bugs must be found by their effect on safety.
         let checks_takeover = self.bug.is_none_or(|bug| bug == Bug::RecordAskedFirst);

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::duty::Response;
-use super::link::{RecordLink, Seen, VALID_FOR};
-use super::rules::{Change, RENEW_INTERVAL, RecordState, Trouble};
+use super::link::{Observation, RecordLink, VALID_FOR};
+use super::rules::{Change, RENEW_INTERVAL, RecordError, RecordState};
 use crate::consensus::members::transport::{CallError, Class};
 use crate::consensus::members::voter::{Pending, RemoteVoter, VoteReply};
 use crate::consensus::members::wire::{Append, Appended, Ballot, TransferRefusal};
@@ -39,9 +39,9 @@ fn unreachable(reason: impl ToString) -> CallError {
     CallError::Unreachable(reason.to_string())
 }
 
-impl From<Trouble> for CallError {
-    fn from(trouble: Trouble) -> Self {
-        unreachable(trouble)
+impl From<RecordError> for CallError {
+    fn from(error: RecordError) -> Self {
+        unreachable(error)
     }
 }
 
@@ -76,7 +76,8 @@ impl RecordVoter {
     /// Replies from the latest renewal if that covers `open`. Otherwise writes the record.
     async fn ask(&self, leader: VoteRecord, open: Option<LogIdRecord>) -> Result<Appended, CallError> {
         let seen = self.link.status().current();
-        let is_renewed = |seen: &Seen| seen.state.asked && seen.changed_at.elapsed() < VALID_FOR + seen.took;
+        let is_renewed =
+            |seen: &Observation| seen.state.asked && seen.changed_at.elapsed() < VALID_FOR + seen.took;
         let known = seen.filter(|seen| is_renewed(seen) || seen.state.vote.term > leader.term);
         let known = known.and_then(|seen| reply(&seen.state, leader, open));
         if self.class == Class::Urgent {
@@ -118,8 +119,11 @@ impl RemoteVoter for RecordVoter {
 
     fn append(&mut self, append: Append, _: Duration) -> Pending<'_, Appended> {
         // A heartbeat only repeats a position that the record has acknowledged.
-        let end = append.entries.last().map(|entry| entry.id).or(append.previous);
-        let end = end.filter(|_| self.class != Class::Urgent);
+        let end = if self.class == Class::Urgent {
+            None
+        } else {
+            append.entries.last().map(|entry| entry.id).or(append.previous)
+        };
         Box::pin(self.acknowledge(append.vote, end))
     }
 

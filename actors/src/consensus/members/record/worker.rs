@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{error, info, warn};
 
-use super::link::{Job, MAX_QUEUED, RecordLink, Seen};
-use super::rules::{COUNTER_AFTER_RESTORE, Change, RecordState, Trouble};
+use super::link::{Job, MAX_QUEUED, Observation, RecordLink};
+use super::rules::{COUNTER_AFTER_RESTORE, Change, RecordError, RecordState};
 use crate::consensus::members::metrics::Metrics;
 use crate::support::log_throttle::LogThrottle;
 use crate::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError};
@@ -42,7 +42,7 @@ pub(crate) async fn claim(
     access: &ThirdVote,
     address: &str,
     new: RecordState,
-) -> Result<Member, Trouble> {
+) -> Result<Member, RecordError> {
     let _working = link.working.lock().await;
     let store = open(access, address)?;
     let written = match call(store.read()).await? {
@@ -75,8 +75,8 @@ impl Session {
     }
 
     /// Reads the record, and checks that it may still vote.
-    async fn read(&self, link: &RecordLink) -> Result<(Stored, RecordState), Trouble> {
-        let stored = call(self.store.read()).await?.ok_or(Trouble::Missing)?;
+    async fn read(&self, link: &RecordLink) -> Result<(Stored, RecordState), RecordError> {
+        let stored = call(self.store.read()).await?.ok_or(RecordError::Missing)?;
         let state = RecordState::of(&stored, self.member.storage)?;
         if !state.is_restored(link.highest_counter()) {
             return Ok((stored, state));
@@ -91,7 +91,7 @@ impl Session {
             marked.restored = true;
             let _ = call(self.store.replace(&stored, marked.encode())).await;
         }
-        Err(Trouble::Restored)
+        Err(RecordError::Restored)
     }
 
     /// Applies a change, and returns the resulting record. A refusal always rests on a new read.
@@ -100,7 +100,7 @@ impl Session {
         link: &RecordLink,
         change: Option<Change>,
         metrics: &Metrics,
-    ) -> Result<RecordState, Trouble> {
+    ) -> Result<RecordState, RecordError> {
         let after = |state: &RecordState| state.after(change.as_ref()?);
         let mut known = self.known.take().filter(|(_, state)| after(state).is_some());
         for _ in 0..MAX_ATTEMPTS {
@@ -125,7 +125,7 @@ impl Session {
     }
 
     /// Writes the record back unchanged, as a test.
-    async fn rewrite(&mut self) -> Result<(), Trouble> {
+    async fn rewrite(&mut self) -> Result<(), RecordError> {
         let Some((stored, _)) = self.known.take() else { return Ok(()) };
         match self.write(&stored, stored.value.clone()).await {
             Ok(_) | Err(VoteStoreError::Conflict) => Ok(()),
@@ -150,7 +150,8 @@ impl Worker {
 
     /// Serves the queue. The reads of a batch share one request, so that they do not delay commits.
     pub(crate) async fn run(mut self, mut queue: mpsc::Receiver<Job>) {
-        let (link, mut batch) = (self.link.clone(), Vec::new());
+        let link = self.link.clone();
+        let mut batch = Vec::new();
         while queue.recv_many(&mut batch, MAX_QUEUED).await > 0 {
             let _working = link.working.lock().await;
             batch.sort_by_key(|job| job.change.is_none());
@@ -158,7 +159,10 @@ impl Worker {
             for Job { identity, change, reply } in batch.drain(..) {
                 let member = link.status().member.clone().filter(|member| member.storage == identity);
                 let is_wanted = reply.as_ref().is_none_or(|reply| !reply.is_closed());
-                let Some(member) = member.filter(|_| is_wanted) else { continue };
+                if !is_wanted {
+                    continue;
+                }
+                let Some(member) = member else { continue };
                 let outcome = match latest.take().filter(|(of, _)| change.is_none() && *of == identity) {
                     Some((_, outcome)) => outcome,
                     None => self.serve(member, change, reply.is_none()).await,
@@ -177,7 +181,7 @@ impl Worker {
         member: Member,
         change: Option<Change>,
         has_time: bool,
-    ) -> Result<RecordState, Trouble> {
+    ) -> Result<RecordState, RecordError> {
         let began = Instant::now();
         let outcome = async {
             let session = match self.session.take().filter(|session| session.member == member) {
@@ -197,7 +201,8 @@ impl Worker {
             Ok(state)
         };
         let outcome = outcome.await;
-        if let (Some(session), Err(Trouble::Store(VoteStoreError::Denied(_)))) = (&mut self.session, &outcome)
+        if let (Some(session), Err(RecordError::Store(VoteStoreError::Denied(_)))) =
+            (&mut self.session, &outcome)
         {
             session.writable_at = None;
         }
@@ -208,27 +213,28 @@ impl Worker {
     }
 
     /// Publishes the outcome of a request, and logs changes.
-    fn note(&mut self, address: &str, began: Instant, outcome: &Result<RecordState, Trouble>) {
-        let (mut status, at) = (self.link.status(), Instant::now());
+    fn note(&mut self, address: &str, began: Instant, outcome: &Result<RecordState, RecordError>) {
+        let mut status = self.link.status();
+        let at = Instant::now();
         status.ended_at = Some(at);
         match outcome {
             Ok(state) => {
                 let unchanged = status.seen.filter(|seen| seen.state.counter == state.counter);
                 let changed_at = unchanged.map_or(at, |seen| seen.changed_at);
-                status.seen = Some(Seen { state: *state, at, took: at - began, changed_at });
+                status.seen = Some(Observation { state: *state, at, took: at - began, changed_at });
                 status.highest = status.highest.max(state.counter);
-                if status.trouble.take().is_some() {
+                if status.error.take().is_some() {
                     info!(address, "the vote record is usable again");
                 }
             }
-            Err(trouble) => {
+            Err(error) => {
                 self.metrics.record_failures.inc();
-                status.trouble = Some(trouble.clone());
-                if !self.throttle.should_log(&trouble.to_string()) {
-                } else if trouble.is_permanent() {
-                    error!(address, %trouble, "the vote record is lost")
+                status.error = Some(error.clone());
+                if !self.throttle.should_log(&error.to_string()) {
+                } else if error.is_permanent() {
+                    error!(address, trouble = %error, "the vote record is lost")
                 } else {
-                    warn!(address, %trouble, "cannot use the vote record: both machines must keep running")
+                    warn!(address, trouble = %error, "cannot use the vote record: both machines must keep running")
                 }
             }
         }

@@ -21,7 +21,10 @@ pub(crate) async fn call_app(shared: &ClusterState, request: CallApp) -> Result<
     if shared.reader().command_version() < SHARED_VERSION {
         return Err(AppCallError::Inactive);
     }
-    let member = shared.reader().member(to).filter(|_| to != shared.id()).ok_or(AppCallError::NoMember)?;
+    if to == shared.id() {
+        return Err(AppCallError::NoMember);
+    }
+    let member = shared.reader().member(to).ok_or(AppCallError::NoMember)?;
     let lost_after = LOST_AFTER.max(shared.times.election_max);
     if shared.report_age(to).is_some_and(|age| age > lost_after) {
         return Err(AppCallError::NoReply("it sends no status reports".to_owned()));

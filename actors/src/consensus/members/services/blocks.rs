@@ -20,7 +20,8 @@ type Fetched = Result<Vec<FetchedBlock>, FetchError>;
 
 pub(crate) async fn fetch(services: &Services, message: FetchBlocks) -> Fetched {
     let FetchBlocks { from, hash, max_bytes, down_to, attempt } = message;
-    let (shared, largest_fetched) = (&services.cluster, &services.load.largest_fetched);
+    let shared = &services.cluster;
+    let largest_fetched = &services.load.largest_fetched;
     // A reply contains at least one block, which may be very large. But a long timeout delays the
     // detection of a lost reply. The timeout therefore starts short. It grows with each failed attempt,
     // and with the size of the largest block fetched so far.
@@ -28,14 +29,16 @@ pub(crate) async fn fetch(services: &Services, message: FetchBlocks) -> Fetched 
     let expected = (1_usize << 20).max(known).saturating_mul(4usize.saturating_pow(attempt));
     let within = shared.times.request_timeout + transfer_time(expected.min(MAX_BLOCK_BYTES));
     let question = question::blocks(from, hash, max_bytes as u64, down_to).within(within);
-    let sources = shared.ranked(shared.others(), attempt, |it| (it.first_body..=it.tip).contains(&from));
+    let sources =
+        shared.ranked(shared.others(), attempt, |report| (report.first_body..=report.tip).contains(&from));
     let blocks = shared.ask_any(sources, &question, |name, reply| {
         let blocks = reply.ok()?;
         if blocks.first().is_none_or(|first| first.block.hash() != hash) {
             warn!(%name, height = from.0, "a member sent another block than requested: trying the next");
             return None;
         }
-        largest_fetched.fetch_max(blocks.iter().map(|it| it.block.tx_bytes()).max()?, Ordering::Relaxed);
+        largest_fetched
+            .fetch_max(blocks.iter().map(|fetched| fetched.block.tx_bytes()).max()?, Ordering::Relaxed);
         Some(blocks)
     });
     blocks.await.ok_or(FetchError::Nobody(from))
@@ -81,7 +84,8 @@ fn read_down(
         if bytes > budget && !blocks.is_empty() {
             break;
         }
-        let (signature, da) = (reader.signature(height)?, reader.da_heights(height)?);
+        let signature = reader.signature(height)?;
+        let da = reader.da_heights(height)?;
         blocks.push(FetchedBlock { block, signature, da });
         height = height.previous();
     }

@@ -17,6 +17,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn collect(services: &Services) -> BTreeMap<String, MemberSettings> {
     let shared = &services.cluster;
     let question = question::settings().within(REQUEST_TIMEOUT.min(shared.times.request_timeout));
-    let others = shared.ask_all(shared.others(), &question).await.map(|(member, it)| (member.name, it));
+    let others =
+        shared.ask_all(shared.others(), &question).await.map(|(member, settings)| (member.name, settings));
     others.chain([(shared.own.name.clone(), services.settings.clone())]).collect()
 }

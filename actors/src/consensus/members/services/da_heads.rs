@@ -16,7 +16,7 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaHeight>
     let shared = &services.cluster;
     let replies = shared.ask_all(other_voters(services), &question::da_head()).await;
     let mut heads: BTreeMap<_, _> =
-        replies.filter_map(|(it, head)| Some((MemberId::of(it.storage), head?))).collect();
+        replies.filter_map(|(member, head)| Some((MemberId::of(member.storage), head?))).collect();
     // Query this node's DA height last. A DA outage that affects all members may end while the requests are
     // running. An earlier query could return a height from during the outage. This node would then wrongly
     // seem to be behind the other members.

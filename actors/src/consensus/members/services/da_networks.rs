@@ -31,8 +31,8 @@ pub(super) struct Poll {
 
 /// Notes this member's network. Returns the permit to poll and record, unless that is in progress.
 pub(crate) fn note(services: &Services, seen: &DaNetworkSeen) -> Option<OwnedSemaphorePermit> {
-    let (poll, own) =
-        (&services.load.da_network, (seen.standing != Standing::Foreign).then(|| seen.id.clone()));
+    let poll = &services.load.da_network;
+    let own = (seen.standing != Standing::Foreign).then(|| seen.id.clone());
     poll.own.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&own);
     own.and_then(|_| poll.turn.take())
 }
@@ -45,7 +45,8 @@ pub(crate) async fn answer(services: &Services) -> Option<String> {
 
 /// Returns the network that the voters with an engine choose. It may differ from this leader's.
 pub(crate) async fn agreed(services: &Services, view: &View, seen: &DaNetworkSeen) -> Option<String> {
-    let (shared, membership) = (&services.cluster, view.membership_config.membership());
+    let shared = &services.cluster;
+    let membership = view.membership_config.membership();
     let waited = {
         let mut began = services.load.da_network.began.lock().unwrap_or_else(PoisonError::into_inner);
         began.take_if(|(term, _)| *term != view.current_term);
@@ -53,7 +54,7 @@ pub(crate) async fn agreed(services: &Services, view: &View, seen: &DaNetworkSee
     };
     let others =
         membership.voter_ids().filter(|id| *id != shared.id()).filter_map(|id| membership.get_node(&id));
-    let others: Vec<_> = others.filter(|it| !it.witness && !it.is_record()).collect();
+    let others: Vec<_> = others.filter(|member| !member.witness && !member.is_record()).collect();
     let voters = others.len() + 1;
     let votes = join_all(others.into_iter().map(|voter| vote(services, voter, seen))).await;
     let votes: Vec<_> = votes.into_iter().flatten().chain([Vote::For(seen.id.clone())]).collect();

@@ -33,7 +33,8 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaReading
     if own == DaReading::Works {
         return readings;
     }
-    let (voters, question) = (da_heads::other_voters(services), question::da_reading());
+    let voters = da_heads::other_voters(services);
+    let question = question::da_reading();
     let replies = join_all(voters.iter().map(|voter| shared.ask(voter, &question))).await;
     for (voter, reply) in voters.iter().zip(replies) {
         let reading = match reply {

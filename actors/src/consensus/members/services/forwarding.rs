@@ -27,7 +27,8 @@ pub(crate) async fn answer(
     leads: bool,
     batch: ForwardedTxs,
 ) -> Result<Vec<Receipt>, ForwardError> {
-    let (shared, count) = (&services.cluster, batch.txs.len() as u64);
+    let shared = &services.cluster;
+    let count = batch.txs.len() as u64;
     if !leads {
         let leader = shared
             .hint()

@@ -58,6 +58,6 @@ async fn ask(shared: &ClusterState, member: &Member, check: Hash) -> Result<Opti
 }
 
 pub(crate) async fn answer(services: &Services, check: Hash) -> Result<DaEvidence, Denial> {
-    let lookout = services.registered.fresh_evidence.get().ok_or(Denial::Stopped)?;
-    lookout.send(GetFreshEvidence { check }).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
+    let tip_verifier = services.registered.fresh_evidence.get().ok_or(Denial::Stopped)?;
+    tip_verifier.send(GetFreshEvidence { check }).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }

@@ -55,13 +55,15 @@ fn state(services: &Services) -> MutexGuard<'_, Hints> {
 }
 
 pub(crate) fn share(services: &Arc<Services>, hint: BuildHint) {
-    let (shared, others) = (&services.cluster, services.cluster.others());
+    let shared = &services.cluster;
+    let others = services.cluster.others();
     if others.is_empty() || shared.view().is_none_or(|view| view.state != ServerState::Leader) {
         return;
     }
     let notice = question::hint(hint).within(HINT_TIMEOUT);
     for member in others {
-        let (services, id) = (services.clone(), MemberId::of(member.storage));
+        let services = services.clone();
+        let id = MemberId::of(member.storage);
         if !state(&services).begins(id, Instant::now()) {
             continue;
         }
@@ -77,7 +79,9 @@ pub(crate) fn share(services: &Arc<Services>, hint: BuildHint) {
 
 /// Forwards a hint to the engine. The hint is dropped if its sender is not the leader or the engine is busy.
 pub(crate) fn receive(services: &Services, by: MemberId, hint: BuildHint) {
-    if let Some(link) = services.hints.as_ref().filter(|_| services.cluster.is_active_leader(by)) {
+    if let Some(link) = &services.hints
+        && services.cluster.is_active_leader(by)
+    {
         let _ = link.try_send(HintShared(hint));
     }
 }
@@ -88,9 +92,11 @@ mod tests {
 
     #[test]
     fn a_member_that_denies_hints_is_skipped_for_a_while() {
-        let (mut hints, start) = (Hints::default(), Instant::now());
+        let mut hints = Hints::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let (old, new) = (MemberId(1), MemberId(2));
+        let old = MemberId(1);
+        let new = MemberId(2);
         assert!(hints.begins(old, at(0)) && hints.begins(new, at(0)));
         hints.ended(old, true, at(1));
         hints.ended(new, false, at(1));
@@ -100,7 +106,8 @@ mod tests {
 
     #[test]
     fn hints_in_flight_are_limited() {
-        let (mut hints, now) = (Hints::default(), Instant::now());
+        let mut hints = Hints::default();
+        let now = Instant::now();
         let begun = (0..1_000).filter(|_| hints.begins(MemberId(1), now)).count();
         assert_eq!(begun, MAX_IN_FLIGHT);
         hints.ended(MemberId(1), false, now);

@@ -24,7 +24,8 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the other members that have an engine and support the requests.
 fn servers(shared: &ClusterState) -> Vec<Member> {
-    let supports = |it: &Member| shared.reported_version(MemberId::of(it.storage)) >= Some(SHARED_VERSION);
+    let supports =
+        |member: &Member| shared.reported_version(MemberId::of(member.storage)) >= Some(SHARED_VERSION);
     shared.others().into_iter().filter(|member| !member.witness && supports(member)).collect()
 }
 
@@ -43,7 +44,8 @@ pub(crate) async fn fetch(shared: &ClusterState, message: FetchHistory) -> Optio
 }
 
 pub(crate) async fn compare(services: &Services) -> BTreeMap<String, HistoryView> {
-    let (shared, own) = (&services.cluster, view(services).await);
+    let shared = &services.cluster;
+    let own = view(services).await;
     // All members with an engine have the same kind, so the others keep no history either.
     if own.is_none() && !shared.own.witness {
         return BTreeMap::new();

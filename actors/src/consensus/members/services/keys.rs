@@ -24,7 +24,8 @@ pub(crate) async fn survey(services: &Services) -> Vec<MemberKeys> {
 }
 
 async fn keys_of(services: &Services, member: &Member, is_voter: bool) -> MemberKeys {
-    let (shared, id) = (&services.cluster, MemberId::of(member.storage));
+    let shared = &services.cluster;
+    let id = MemberId::of(member.storage);
     let question = question::keys().within(VIEW_TIMEOUT * 2);
     let answer = match shared.reported_version(id) {
         _ if member.witness => Ok((Some(vec![]), vec![])),
@@ -42,7 +43,8 @@ async fn keys_of(services: &Services, member: &Member, is_voter: bool) -> Member
 
 /// Serves a request for this node's keys.
 pub(crate) async fn answer(services: &Services) -> (Option<Vec<KeyView>>, Vec<Signer>) {
-    let (keys, mut known) = (own_keys(services).await, services.cluster.reader().signers());
+    let keys = own_keys(services).await;
+    let mut known = services.cluster.reader().signers();
     for key in keys.iter().flatten() {
         if !key.signer.pub_key.is_empty() && !known.contains(&key.signer) {
             known.push(key.signer.clone());

@@ -14,7 +14,8 @@ use crate::consensus::members::shared::ClusterState;
 
 /// Announces one of this node's listen addresses, and returns the addresses that other members have announced.
 pub(crate) fn exchange(shared: &Arc<ClusterState>, listens: &[String]) -> Vec<String> {
-    let (others, mut peers) = (shared.others(), shared.peers());
+    let others = shared.others();
+    let mut peers = shared.peers();
     if let Some(address) = best(listens, &shared.own.address) {
         let notice = question::peer_address(address.to_owned());
         // Ignore failures, such as a denial by a member with an older version. The next exchange repeats the address.

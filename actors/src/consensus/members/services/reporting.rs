@@ -11,8 +11,8 @@ use crate::consensus::members::question;
 use crate::consensus::members::shared::View;
 
 /// On the leader, reports a lasting DA problem again, for members that have restarted or lost the report.
-pub(crate) fn repeat_trouble(services: &Services, view: &View) {
-    let trouble = services.cluster.da_trouble(view);
+pub(crate) fn repeat_da_error(services: &Services, view: &View) {
+    let trouble = services.cluster.da_error(view);
     if trouble.is_some() && view.current_leader == Some(services.cluster.id()) {
         broadcast(services, DaReport { trouble, submission: None });
     }
@@ -29,7 +29,7 @@ pub(crate) fn broadcast(services: &Services, report: DaReport) {
 
 /// Forwards a member's report to the local recipients. The report is dropped if a recipient is busy.
 pub(crate) fn receive(services: &Services, by: MemberId, report: &DaReport) {
-    services.cluster.set_da_trouble(by, report.trouble.clone());
+    services.cluster.set_da_error(by, report.trouble.clone());
     for link in &services.da_reports {
         let _ = link.try_send(DaReported { by, report: report.clone() });
     }

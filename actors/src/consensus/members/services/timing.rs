@@ -39,7 +39,8 @@ pub(crate) async fn run(
 /// Lets all members measure at the same time, and returns their results.
 async fn collect(services: &Services, duration: Duration) -> Result<Vec<MemberTiming>, TimingError> {
     let (view, _permit) = begin(services, duration)?;
-    let (shared, membership) = (&*services.cluster, view.membership_config.membership());
+    let shared = &*services.cluster;
+    let membership = view.membership_config.membership();
     let pending = membership.nodes().map(|(id, member)| async move {
         let outcome = if *id == shared.id() {
             Outcome::Measured(measure(shared, duration).await)
@@ -89,7 +90,8 @@ async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration:
 async fn measure(shared: &ClusterState, duration: Duration) -> Measurement {
     let others = shared.others();
     let round_trips: Vec<_> = others.iter().map(|member| round_trip(shared, member, duration)).collect();
-    let sync = repeat(duration, || async { shared.store.probe_sync().await.map_err(|it| it.to_string()) });
+    let sync =
+        repeat(duration, || async { shared.store.probe_sync().await.map_err(|error| error.to_string()) });
     let (sync, round_trips) = join(sync, join_all(round_trips)).await;
     Measurement {
         sync,
@@ -111,14 +113,19 @@ where
     F: Future<Output = Result<(), String>>,
 {
     let end = Instant::now() + duration;
-    let (mut samples, mut failures, mut last_error) = (vec![], 0, String::new());
+    let mut samples = vec![];
+    let mut failures = 0;
+    let mut last_error = String::new();
     loop {
         let began = Instant::now();
         let result = timeout(ATTEMPT_TIMEOUT, attempt()).await;
         let took = began.elapsed();
         match result.unwrap_or_else(|_| Err(format!("no reply within {ATTEMPT_TIMEOUT:?}"))) {
             Ok(()) => samples.push(took),
-            Err(error) => (failures, last_error) = (failures + 1, error),
+            Err(error) => {
+                failures += 1;
+                last_error = error;
+            }
         }
         // A slow disk spends at most half of its time on the measurement.
         let next = began + INTERVAL.max(took * 2);

@@ -20,7 +20,8 @@ const REPLY_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipSurvey> {
     let had_leader = shared.view().is_some_and(|view| leads(shared, &view) || follows(shared, &view));
-    let (others, question) = (shared.others(), question::tip(own).within(REPLY_WITHIN));
+    let others = shared.others();
+    let question = question::tip(own).within(REPLY_WITHIN);
     let replies = join_all(others.iter().map(|member| shared.ask(member, &question))).await;
     let is_outlived = replies.iter().any(|reply| matches!(reply, Err(CallError::Outlived(_))));
     let mut reachable = vec![shared.id()];
@@ -36,7 +37,8 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
         let replies = shared.ask_all(members.clone(), &question::evidence().within(REPLY_WITHIN)).await;
         evidence.extend(replies.filter_map(|(member, shown)| Some((member.storage, shown?))));
     }
-    let (view, mut survey) = (shared.view()?, TipSurvey::default());
+    let view = shared.view()?;
+    let mut survey = TipSurvey::default();
     for (member, report) in members.iter().zip(reports) {
         let status = ClusterState::member_status(Some(&view), MemberId::of(member.storage));
         let mut tip = member_tip(&member.name, status, report);
@@ -51,15 +53,17 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
         + survey.members.iter().filter(|member| member.is_voter).count();
     // Some earlier versions never reply, but a leader shows that the voters were running.
     survey.lacks_voters = !had_leader && !(1..replied * 2).contains(&membership.voter_ids().count());
-    (survey.leads, survey.follows) = (leads(shared, &view), follows(shared, &view));
-    let (record, last) = (&shared.record, shared.reader().last_log());
+    survey.leads = leads(shared, &view);
+    survey.follows = follows(shared, &view);
+    let record = &shared.record;
+    let last = shared.reader().last_log();
     let last = last.map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
     reachable.extend(membership.nodes().filter(|(_, member)| member.is_record()).map(|(id, _)| *id));
     survey.is_isolated = !had_leader && !is_quorum(membership, &reachable);
     // A leader with a quorum has the cluster's log, whatever a damaged member sends.
     survey.is_contradicted = shared.stale_logs.is_contradicted() && !survey.leads;
     survey.is_outlived = is_outlived;
-    survey.is_record_unread = has_record && !record.is_usable() && record.trouble().is_none();
+    survey.is_record_unread = has_record && !record.is_usable() && record.error().is_none();
     survey.is_record_ahead = record.refusal(last).is_some();
     survey.removal = shared.removal();
     Some(survey)
@@ -75,24 +79,26 @@ fn follows(shared: &ClusterState, view: &View) -> bool {
     shared.live_leader(view).is_some_and(|leader| leader != shared.id())
 }
 
-/// Passes a member's report to the lookout, and returns this node's.
+/// Passes a member's report to the tip verifier, and returns this node's.
 pub(crate) async fn compare(
     services: &Services,
     name: &str,
     status: MemberStatus,
     report: TipReport,
 ) -> Result<TipReport, Denial> {
-    let lookout = services.registered.tips.get().ok_or(Denial::Stopped)?;
-    lookout.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
+    let tip_verifier = services.registered.tips.get().ok_or(Denial::Stopped)?;
+    tip_verifier.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 
 pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> {
-    let lookout = services.registered.evidence.get().ok_or(Denial::Stopped)?;
-    lookout.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
+    let tip_verifier = services.registered.evidence.get().ok_or(Denial::Stopped)?;
+    tip_verifier.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 
 fn member_tip(name: &str, status: MemberStatus, report: TipReport) -> MemberTip {
     let mut tip = MemberTip::default();
-    (tip.name, tip.is_voter, tip.report) = (name.to_owned(), status == MemberStatus::Voter, report);
+    tip.name = name.to_owned();
+    tip.is_voter = status == MemberStatus::Voter;
+    tip.report = report;
     tip
 }

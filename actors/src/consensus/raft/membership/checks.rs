@@ -38,7 +38,8 @@ impl Situation {
         let Some(condition) = self.conditions.get(&id) else {
             return Err(Refusal::NoReport(name.to_owned()));
         };
-        let (tip, executed) = (condition.tip, condition.executed);
+        let tip = condition.tip;
+        let executed = condition.executed;
         if !condition.witness && executed.0.saturating_add(MAX_EXECUTION_LAG) < tip.0 {
             return Err(Refusal::NotExecuted { name: name.to_owned(), executed, tip });
         }

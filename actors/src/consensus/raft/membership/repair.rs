@@ -47,7 +47,8 @@ impl Situation {
 
     /// Returns whether a change gives a vote to a name that has two disks, because its repair is unfinished.
     pub(super) fn promotes_namesake(&self, change: &MemberChange) -> bool {
-        let has_two = |name: &String| self.membership.nodes().filter(|(_, it)| it.name == *name).count() > 1;
+        let has_two =
+            |name: &String| self.membership.nodes().filter(|(_, member)| member.name == *name).count() > 1;
         match change {
             MemberChange::Promote(names) => names.iter().any(has_two),
             MemberChange::Replace { new, .. } => has_two(new),

@@ -108,7 +108,8 @@ fn a_wiped_disk_is_a_new_member_whatever_its_name() {
 #[test]
 fn a_node_of_another_cluster_or_name_is_not_added() {
     let now = situation(1, 0);
-    let (address, cluster) = ("h:2".to_owned(), Uuid::from_u128(2));
+    let address = "h:2".to_owned();
+    let cluster = Uuid::from_u128(2);
     let other = Identity { cluster: Some(cluster), ..identity(2) };
     let refusal = Refusal::OtherCluster { address: address.clone(), cluster };
     assert_eq!(now.plan(&add(2), false, Some(&other)), Err(refusal));
@@ -158,7 +159,8 @@ fn a_learner_that_lags_in_execution_is_not_promoted() {
     now.conditions.insert(id(4), behind.clone());
     let replace = MemberChange::Replace { old: "n3".into(), new: "n4".into() };
     for change in [replace.clone(), promote(&["n4"])] {
-        let (executed, tip) = (Height(51), Height(3_795));
+        let executed = Height(51);
+        let tip = Height(3_795);
         let behind = Refusal::NotExecuted { name: "n4".into(), executed, tip };
         assert_eq!(planned(&now, &change), Err(behind));
         assert!(now.plan(&change, true, None).is_ok(), "forced");
@@ -240,7 +242,8 @@ fn demotion_keeps_a_voter_as_a_learner_but_removal_does_not() {
 
 #[test]
 fn removing_a_member_with_accepted_txs_requires_force() {
-    let (remove, learner) = (MemberChange::Remove("n3".into()), MemberChange::Remove("n5".into()));
+    let remove = MemberChange::Remove("n3".into());
+    let learner = MemberChange::Remove("n5".into());
     let replace = MemberChange::Replace { old: "n3".into(), new: "n5".into() };
     for change in [&remove, &learner, &replace] {
         let mut now = situation(4, 1);

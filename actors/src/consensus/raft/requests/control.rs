@@ -33,7 +33,8 @@ pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<
     }
     let mut verdict = Verdict::Recorded;
     for command in commands {
-        (_, verdict) = confirmed(shared, &raft, term, command).await?;
+        let (_, outcome) = confirmed(shared, &raft, term, command).await?;
+        verdict = outcome;
     }
     match (verdict, entry) {
         // The key is missing only if a concurrent command has released it since.

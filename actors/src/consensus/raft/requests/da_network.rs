@@ -25,19 +25,21 @@ pub(crate) async fn review(services: &Services, seen: DaNetworkSeen) {
 }
 
 async fn record(services: &Services, seen: &DaNetworkSeen) -> Result<(), Box<dyn Error>> {
-    let (shared, reader) = (&services.cluster, services.cluster.reader());
+    let shared = &services.cluster;
+    let reader = services.cluster.reader();
     let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
     let term = Term(view.current_term);
     // An earlier leader's record may not be applied yet.
     if reader.applied().is_none_or(|(_, applied)| applied != term) {
         return Ok(());
     }
-    let (logged, known) = (reader.logged_da_network(), reader.da_network()?);
+    let logged = reader.logged_da_network();
+    let known = reader.da_network()?;
     let moves = seen.standing == Standing::Destination && known.as_ref() != Some(&seen.id);
-    let id = match known.filter(|_| !moves) {
-        Some(_) if logged.is_some() => return Ok(()),
-        Some(known) => known,
-        None => {
+    let id = match known {
+        Some(_) if !moves && logged.is_some() => return Ok(()),
+        Some(known) if !moves => known,
+        _ => {
             let agreed = da_networks::agreed(services, &view, seen).await;
             agreed.filter(|id| !moves || *id == seen.id).ok_or("too few voters use it")?
         }
@@ -46,7 +48,8 @@ async fn record(services: &Services, seen: &DaNetworkSeen) -> Result<(), Box<dyn
     if moves {
         warn!(network = id, "the chain moves to another DA network: posting all blocks again");
         // These notes come first, so that no log has the new network without them.
-        let (first, progress) = (reader.initial_height(), reader.da_progress());
+        let first = reader.initial_height();
+        let progress = reader.da_progress();
         for (lane, done) in [(Lane::Header, progress.headers), (Lane::Data, progress.data)] {
             let lost = Submitted::noting(lane, (first, done), DaNote::Lost);
             commands.extend((done >= first).then_some(Command::Submitted(lost)));

@@ -51,7 +51,8 @@ pub(crate) async fn record(
         return Err(ChangeError::NotLeader(shared.hint()));
     }
     let refused = |refusal: Refusal| ChangeError::Refused(refusal.to_string());
-    let (term, active) = (Term(view.current_term), shared.reader().command_version());
+    let term = Term(view.current_term);
+    let active = shared.reader().command_version();
     // A new cluster activates its version only at the leader's next maintenance run. Do it now instead.
     let supported = if active < PAUSE_VERSION {
         supported_version(shared, &view).await.map_err(refused)?.max(active)
@@ -105,7 +106,7 @@ fn waiting_reason(cause: &str) -> String {
     shortened(format!("{RESUME_AWAITS_DA} {cause}"))
 }
 
-/// Cuts a reason to the length that the log takes. The lookout's reasons quote the DA node.
+/// Cuts a reason to the length that the log takes. The tip verifier's reasons quote the DA node.
 fn shortened(mut reason: String) -> String {
     while reason.len() > MAX_PAUSE_REASON {
         reason.pop();
@@ -113,12 +114,16 @@ fn shortened(mut reason: String) -> String {
     reason
 }
 
-/// Returns the lookout's reply to [`CheckResume`].
+/// Returns the tip verifier's reply to [`CheckResume`].
 async fn check_tip(shared: &ClusterState) -> Result<(), ChangeError> {
-    let Some(lookout) = shared.check_resume.get() else { return Ok(()) };
+    let Some(tip_verifier) = shared.check_resume.get() else { return Ok(()) };
     let check = CheckResume { within: shared.times.request_timeout * 3 / 4 };
     // The next request gets the result, or finds another leader if this node is stopping.
-    lookout.send(check).timeout(shared.times.request_timeout).await.unwrap_or(Err(ChangeError::InProgress))
+    tip_verifier
+        .send(check)
+        .timeout(shared.times.request_timeout)
+        .await
+        .unwrap_or(Err(ChangeError::InProgress))
 }
 
 async fn append(

@@ -88,7 +88,8 @@ impl Handler<GetReadIndex> for Raft {
         let members = participants(self.shared.id(), leader, membership.get_joint_config());
         let calls = members.into_iter().map(|id| self.request_report(id, membership.get_node(&id).cloned()));
         let calls = calls.collect();
-        let (shared, passed_on) = (self.shared.clone(), self.read_rounds.passed_on.clone());
+        let shared = self.shared.clone();
+        let passed_on = self.read_rounds.passed_on.clone();
         Box::pin(async move {
             let (vote, committed) = confirm(leader, calls).await?;
             if planted(Mutation::ReadBeforeCommitIsKnown) {
@@ -102,7 +103,8 @@ impl Handler<GetReadIndex> for Raft {
 
 impl Raft {
     fn request_report(&mut self, id: MemberId, member: Option<Member>) -> LocalBoxFuture<'static, Reply> {
-        let (shared, token) = (self.shared.clone(), self.read_rounds.calls.entry(id).or_default().clone());
+        let shared = self.shared.clone();
+        let token = self.read_rounds.calls.entry(id).or_default().clone();
         let has_room = Rc::strong_count(&token) <= 1 + MAX_CALLS_PER_MEMBER;
         let report = async move {
             let _token = has_room.then_some(token)?;
@@ -121,7 +123,8 @@ impl Raft {
 
 /// Reads the vote record, but only while a voting machine is silent. Otherwise reads would load the store.
 async fn record_report(shared: &ClusterState, record: &Member) -> Option<ReadReport> {
-    let (view, record_id) = (shared.view()?, MemberId::of(record.storage));
+    let view = shared.view()?;
+    let record_id = MemberId::of(record.storage);
     let is_silent = |id: MemberId| shared.report_age(id).is_none_or(|age| age > shared.times.election_max);
     let mut others =
         view.membership_config.membership().voter_ids().filter(|id| ![record_id, shared.id()].contains(id));
@@ -134,7 +137,8 @@ async fn record_report(shared: &ClusterState, record: &Member) -> Option<ReadRep
 
 /// Requests another member's report. Failures are not recorded, because status reports already reveal them.
 async fn remote_report(shared: &Arc<ClusterState>, member: Member) -> Option<ReadReport> {
-    let (member, request) = (shared.moved.find(member), wire::encode(&Request::ReadIndex));
+    let member = shared.moved.find(member);
+    let request = wire::encode(&Request::ReadIndex);
     let call = shared.transport.call(member, Class::Urgent, request, shared.times.election_max);
     let (responder, answer) = call.await.ok()?;
     // A member whose disk was rolled back may have forgotten a vote.
@@ -234,7 +238,8 @@ mod tests {
 
     #[test]
     fn a_quorum_in_no_later_term_confirms_the_leader() {
-        let (three, five) = (|| leading(&[&[1, 2, 3]]), || leading(&[&[1, 2, 3, 4, 5]]));
+        let three = || leading(&[&[1, 2, 3]]);
+        let five = || leading(&[&[1, 2, 3, 4, 5]]);
         let joint = || leading(&[&[1, 2, 3], &[1, 4, 5]]);
         for (case, replies, is_confirmed) in [
             ("a sole voter", vec![leading(&[&[1]])], true),

@@ -96,7 +96,8 @@ pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admit
         return Err(no_leader(ACTIVATING));
     }
     // Progress does not extend this call. Its clients stop waiting, and abandoned batches would fill a slow link.
-    let (question, within) = (question::admit(posts), shared.times.request_timeout);
+    let question = question::admit(posts);
+    let within = shared.times.request_timeout;
     let reply = timeout(within, shared.ask_leader(Some(leader), &question)).await;
     reply.map_err(|_| no_leader(CallError::TimedOut(within)))?.map_err(|error| match error {
         LeaderError::Call(_, CallError::TooLarge { bytes, limit }) => RelayError::TooLarge { bytes, limit },
@@ -112,7 +113,9 @@ const FIRST_REPORT_BEATS: u32 = 4;
 /// Returns whether a voter runs an earlier release, or has not reported its release in time. A node that is still
 /// replaying the log from before its own admission cannot tell, because its voters may be long gone.
 fn has_old_voter(shared: &ClusterState) -> bool {
-    let (membership, conditions, own) = (shared.reader().membership(), shared.conditions(), shared.id());
+    let membership = shared.reader().membership();
+    let conditions = shared.conditions();
+    let own = shared.id();
     let has_waited = || {
         shared.awaits_reports_since.get_or_init(Instant::now).elapsed()
             >= shared.times.heartbeat * FIRST_REPORT_BEATS
@@ -133,7 +136,9 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
         view.map(|view| Term(view.current_term))
             .ok_or_else(|| no_leader(format!("{} is not the leader", shared.own.name)))
     };
-    let (term, reader, within) = (led_term()?, shared.reader(), shared.times.request_timeout);
+    let term = led_term()?;
+    let reader = shared.reader();
+    let within = shared.times.request_timeout;
     let append = |command| async move {
         let written = timeout(within, write(shared.raft().map_err(no_leader)?, term, command)).await;
         written.map_err(|_| no_leader("the leader has no quorum"))?.map_err(no_leader)

@@ -5,58 +5,68 @@ use super::*;
 const WAIT: Duration = Duration::from_secs(1);
 
 /// Returns a member whose state has lasted.
-fn member(id: u64, harm: Harm) -> Standing {
+fn member(id: u64, impairment: Impairment) -> Candidate {
     let time = |holds: bool| if holds { WAIT } else { Duration::ZERO };
-    let (sick, healthy) = (time(harm != Harm::NONE), time(harm == Harm::NONE));
-    let ages = Ages { sick, healthy, usable: time(!harm.is_grave()), ..Ages::default() };
-    Standing {
+    let sick = time(impairment != Impairment::NONE);
+    let healthy = time(impairment == Impairment::NONE);
+    let ages = Ages { sick, healthy, usable: time(!impairment.is_grave()), ..Ages::default() };
+    Candidate {
         id: MemberId(id),
         votes: true,
-        harm,
-        defect: harm,
+        impairment,
+        defect: impairment,
         priority: Some(0),
         ages,
-        ..Standing::default()
+        ..Candidate::default()
     }
 }
 
-fn as_leader(member: &Standing) -> Leader {
-    let harm = member.harm.without(Effect::TakesOver).without(Effect::Votes);
-    let harm = if member.is_witness { harm.with(Effect::Produces) } else { harm };
-    Leader { harm, priority: member.rank(), prefer_after: Some(WAIT), ..Leader::default() }
+fn as_leader(member: &Candidate) -> Leader {
+    let impairment = member.impairment.without(Effect::TakesOver).without(Effect::Votes);
+    let impairment = if member.is_witness { impairment.with(Effect::Produces) } else { impairment };
+    Leader { impairment, priority: member.rank(), prefer_after: Some(WAIT), ..Leader::default() }
 }
 
 /// Returns every subset of `effects`.
-fn combinations(effects: &[Effect]) -> Vec<Harm> {
-    effects
-        .iter()
-        .fold(vec![Harm::NONE], |all, effect| all.iter().flat_map(|it| [*it, it.with(*effect)]).collect())
+fn combinations(effects: &[Effect]) -> Vec<Impairment> {
+    effects.iter().fold(vec![Impairment::NONE], |all, effect| {
+        all.iter().flat_map(|subset| [*subset, subset.with(*effect)]).collect()
+    })
 }
 
 /// Lets each leader decide until one stays, and checks that no member is better.
-fn settle(all: &[Standing; 3], first: usize) {
+fn settle(all: &[Candidate; 3], first: usize) {
     // The order in the manual, stated without `RANKING`.
-    let faults = |harm: Harm| {
+    let faults = |impairment: Impairment| {
         use Effect::{Advisory, Pace, Posts, Produces, Stalls, TakesOver, Unproven};
-        [Produces, Stalls, TakesOver, Posts, Unproven, Pace, Advisory].map(|effect| harm.has(effect))
+        [Produces, Stalls, TakesOver, Posts, Unproven, Pace, Advisory].map(|effect| impairment.has(effect))
     };
     let others = |of: usize| [all[(of + 1) % 3], all[(of + 2) % 3]];
-    let (mut leader, mut hand_overs) = (first, 0);
+    let mut leader = first;
+    let mut hand_offs = 0;
     while let Some(next) = decide(&as_leader(&all[leader]), &others(leader)).successor {
-        (leader, hand_overs) = (next.0 as usize, hand_overs + 1);
-        assert!(hand_overs <= 2, "the lead circles from {first}: {all:?}");
-        assert!(!all[leader].is_witness && !all[leader].harm.has(Effect::Produces), "{all:?}");
+        leader = next.0 as usize;
+        hand_offs += 1;
+        assert!(hand_offs <= 2, "the lead circles from {first}: {all:?}");
+        assert!(!all[leader].is_witness && !all[leader].impairment.has(Effect::Produces), "{all:?}");
     }
     let last = as_leader(&all[leader]);
-    for other in others(leader).iter().filter(|it| !it.is_witness && !it.harm.has(Effect::Produces)) {
-        assert!(faults(last.harm) <= faults(other.harm), "{leader} leads {all:?}");
-        assert!(other.harm != Harm::NONE || other.rank() <= last.priority, "{leader} leads {all:?}");
+    for other in
+        others(leader).iter().filter(|member| !member.is_witness && !member.impairment.has(Effect::Produces))
+    {
+        assert!(faults(last.impairment) <= faults(other.impairment), "{leader} leads {all:?}");
+        assert!(
+            other.impairment != Impairment::NONE || other.rank() <= last.priority,
+            "{leader} leads {all:?}"
+        );
     }
-    let is_shared = all.iter().all(|it| it.is_witness || (it.harm == all[0].harm && it.harm != Harm::NONE));
-    assert!(!is_shared || hand_overs == 0 || all[first].is_witness, "a shared cause moves the lead: {all:?}");
+    let is_shared = all.iter().all(|member| {
+        member.is_witness || (member.impairment == all[0].impairment && member.impairment != Impairment::NONE)
+    });
+    assert!(!is_shared || hand_offs == 0 || all[first].is_witness, "a shared cause moves the lead: {all:?}");
 }
 
-fn settle_with_priorities(mut all: [Standing; 3], first: usize) {
+fn settle_with_priorities(mut all: [Candidate; 3], first: usize) {
     for priorities in [[0, 0, 0], [2, 1, 0], [0, 1, 2], [1, 2, 0]] {
         all.iter_mut().zip(priorities).for_each(|(member, priority)| member.priority = Some(priority));
         settle(&all, first);
@@ -66,11 +76,11 @@ fn settle_with_priorities(mut all: [Standing; 3], first: usize) {
 #[test]
 fn a_best_of_three_members_leads_and_stays() {
     // A member that cannot produce is no successor whatever else it has, as the next test shows.
-    let mut harms = combinations(&RANKING[..6]);
-    harms.extend(&combinations(&RANKING[6..])[1..]);
-    for &a in &harms {
-        for &b in &harms {
-            for &c in &harms {
+    let mut impairments = combinations(&RANKING[..6]);
+    impairments.extend(&combinations(&RANKING[6..])[1..]);
+    for &a in &impairments {
+        for &b in &impairments {
+            for &c in &impairments {
                 settle_with_priorities([member(0, a), member(1, b), member(2, c)], 0);
             }
         }
@@ -79,12 +89,16 @@ fn a_best_of_three_members_leads_and_stays() {
 
 #[test]
 fn three_members_settle_with_every_combination_of_effects() {
-    let harms = combinations(&RANKING);
+    let impairments = combinations(&RANKING);
     // A running leader ignores two effects, and followers of equal priority are interchangeable.
-    for &a in harms.iter().filter(|it| !it.has(Effect::TakesOver) && !it.has(Effect::Votes)) {
-        for (index, &b) in harms.iter().enumerate() {
-            let (leader, follower) = (member(0, a), member(1, b));
-            for &c in &harms[index..] {
+    for &a in impairments
+        .iter()
+        .filter(|impairment| !impairment.has(Effect::TakesOver) && !impairment.has(Effect::Votes))
+    {
+        for (index, &b) in impairments.iter().enumerate() {
+            let leader = member(0, a);
+            let follower = member(1, b);
+            for &c in &impairments[index..] {
                 settle(&[leader, follower, member(2, c)], 0);
             }
         }
@@ -93,9 +107,10 @@ fn three_members_settle_with_every_combination_of_effects() {
 
 #[test]
 fn a_best_of_two_members_with_a_witness_leads_and_stays() {
-    let (harms, witness) = (combinations(&RANKING), Standing { is_witness: true, ..member(2, Harm::NONE) });
-    for &a in &harms {
-        for &b in &harms {
+    let impairments = combinations(&RANKING);
+    let witness = Candidate { is_witness: true, ..member(2, Impairment::NONE) };
+    for &a in &impairments {
+        for &b in &impairments {
             for first in [0, 2] {
                 settle_with_priorities([member(0, a), member(1, b), witness], first);
             }
@@ -103,33 +118,37 @@ fn a_best_of_two_members_with_a_witness_leads_and_stays() {
     }
 }
 
-fn repairs(leader: Harm, others: &[Standing]) -> Vec<Repair> {
+fn repairs(leader: Impairment, others: &[Candidate]) -> Vec<Repair> {
     decide(&Leader { repair_after: Some(WAIT), ..as_leader(&member(0, leader)) }, others).changes
 }
 
-fn spare(id: u64, harm: Harm) -> Standing {
-    Standing { votes: false, ..member(id, harm) }
+fn spare(id: u64, impairment: Impairment) -> Candidate {
+    Candidate { votes: false, ..member(id, impairment) }
 }
 
 #[test]
 fn a_vote_moves_only_to_a_better_spare() {
-    let harms = combinations(&RANKING);
-    for &old in &harms {
-        for &new in &harms {
-            let moves = !repairs(Harm::NONE, &[member(1, old), spare(2, new)]).is_empty();
+    let impairments = combinations(&RANKING);
+    for &old in &impairments {
+        for &new in &impairments {
+            let moves = !repairs(Impairment::NONE, &[member(1, old), spare(2, new)]).is_empty();
             assert!(!moves || (new < old && !new.is_grave()), "{old:?} to {new:?}");
-            assert!(moves || old == Harm::NONE || new != Harm::NONE, "{old:?} stays");
+            assert!(moves || old == Impairment::NONE || new != Impairment::NONE, "{old:?} stays");
         }
     }
 }
 
 #[test]
 fn a_voter_keeps_its_vote_through_brief_and_shared_trouble() {
-    let (slow, healthy) = (Harm::of([Kind::Slow]), spare(2, Harm::NONE));
+    let slow = Impairment::of([Kind::Slow]);
+    let healthy = spare(2, Impairment::NONE);
     assert_eq!(repairs(slow, &[member(1, slow), healthy]), []);
-    assert_eq!(repairs(Harm::NONE, &[Standing { ages: Ages::default(), ..member(1, slow) }, healthy]), []);
-    for unsuited in [Standing { is_witness: true, ..healthy }, Standing { priority: None, ..healthy }] {
-        assert_eq!(repairs(Harm::NONE, &[member(1, slow), unsuited]), []);
+    assert_eq!(
+        repairs(Impairment::NONE, &[Candidate { ages: Ages::default(), ..member(1, slow) }, healthy]),
+        []
+    );
+    for unsuited in [Candidate { is_witness: true, ..healthy }, Candidate { priority: None, ..healthy }] {
+        assert_eq!(repairs(Impairment::NONE, &[member(1, slow), unsuited]), []);
     }
 }
 
@@ -139,8 +158,9 @@ fn a_reason_that_ends_unaided_costs_no_vote() {
     for (kinds, moves) in [(&[Execution, Refused, Stalled, Unproven][..], false), (&[Da, DaNode, Slow], true)]
     {
         for &kind in kinds {
-            let voter = Standing { defect: Harm::of_defects([kind]), ..member(1, Harm::of([kind])) };
-            let changes = repairs(Harm::NONE, &[voter, spare(2, Harm::NONE)]);
+            let voter =
+                Candidate { defect: Impairment::of_defects([kind]), ..member(1, Impairment::of([kind])) };
+            let changes = repairs(Impairment::NONE, &[voter, spare(2, Impairment::NONE)]);
             assert_eq!(changes.len(), usize::from(moves), "{kind:?}");
         }
     }
@@ -148,14 +168,17 @@ fn a_reason_that_ends_unaided_costs_no_vote() {
 
 #[test]
 fn only_a_vote_that_was_taken_returns() {
-    let voters = [member(1, Harm::NONE), member(2, Harm::NONE)];
+    let voters = [member(1, Impairment::NONE), member(2, Impairment::NONE)];
     for (priority, stand_in, old) in
         [(1, Some(2), Some(2)), (1, Some(0), Some(1)), (1, None, None), (0, Some(2), None)]
     {
-        let new =
-            Standing { priority: Some(priority), stand_in: stand_in.map(MemberId), ..spare(3, Harm::NONE) };
+        let new = Candidate {
+            priority: Some(priority),
+            stand_in: stand_in.map(MemberId),
+            ..spare(3, Impairment::NONE)
+        };
         let expected = old.map(|old| Repair::Relieve { old: MemberId(old), new: new.id });
-        assert_eq!(repairs(Harm::NONE, &[voters[0], voters[1], new]), Vec::from_iter(expected));
+        assert_eq!(repairs(Impairment::NONE, &[voters[0], voters[1], new]), Vec::from_iter(expected));
     }
 }
 
@@ -163,7 +186,7 @@ fn only_a_vote_that_was_taken_returns() {
 fn no_reason_that_all_members_have_moves_the_lead() {
     let pairs = Kind::ALL.iter().map(|kind| (*kind, *kind)).chain([(Kind::Progress, Kind::Stalled)]);
     for (own, other) in pairs {
-        let leader = Leader { harm: Harm::of_leader([own]), ..Leader::default() };
-        assert_eq!(decide(&leader, &[member(1, Harm::of([other]))]).successor, None, "{own:?}");
+        let leader = Leader { impairment: Impairment::of_leader([own]), ..Leader::default() };
+        assert_eq!(decide(&leader, &[member(1, Impairment::of([other]))]).successor, None, "{own:?}");
     }
 }

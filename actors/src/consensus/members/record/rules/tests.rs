@@ -61,7 +61,8 @@ fn a_vote_needs_a_new_term_and_a_log_as_new() {
 
 #[test]
 fn a_term_has_one_vote_which_can_be_requested_again() {
-    let (first, second) = (ballot(4, 2, at(3, 10)), ballot(4, 1, at(3, 11)));
+    let first = ballot(4, 2, at(3, 10));
+    let second = ballot(4, 1, at(3, 11));
     let voted = led().after(&Change::Vote(first)).expect("granted");
     assert_eq!([first, second].map(|ballot| voted.after(&Change::Vote(ballot))), [None; 2]);
     assert!(voted.has_granted(&first) && !voted.has_granted(&second));
@@ -86,7 +87,8 @@ fn a_leader_records_only_entries_of_its_term() {
 
 #[test]
 fn renewals_refuse_the_pre_votes_of_other_members() {
-    let (other, quiet) = (ballot(4, 2, at(3, 10)), RENEW_INTERVAL + ELECTION_MAX);
+    let other = ballot(4, 2, at(3, 10));
+    let quiet = RENEW_INTERVAL + ELECTION_MAX;
     let checkpoint = Change::Checkpoint { vote: leader(3, 1), committed: Some(at(3, 10)) };
     for (state, ballot, unchanged_for, granted) in [
         (led(), other, RENEW_INTERVAL, false),
@@ -104,26 +106,27 @@ fn renewals_refuse_the_pre_votes_of_other_members() {
 fn a_lost_record_is_recognised() {
     let of = |value: String, uid| RecordState::of(&stored(value, uid), led().identity("a"));
     assert_eq!(of(led().encode(), "a"), Ok(led()));
-    assert_eq!(of(String::new(), "a"), Err(Trouble::Missing));
-    assert_eq!(of(led().encode(), "b"), Err(Trouble::Replaced));
-    assert_eq!(of(RecordState::new(CLUSTER, at(1, 3)).encode(), "a"), Err(Trouble::Replaced));
-    assert_eq!(of("{".to_owned(), "a"), Err(Trouble::Replaced));
+    assert_eq!(of(String::new(), "a"), Err(RecordError::Missing));
+    assert_eq!(of(led().encode(), "b"), Err(RecordError::Replaced));
+    assert_eq!(of(RecordState::new(CLUSTER, at(1, 3)).encode(), "a"), Err(RecordError::Replaced));
+    assert_eq!(of("{".to_owned(), "a"), Err(RecordError::Replaced));
     assert_eq!([5, 6, COUNTER_AFTER_RESTORE].map(|seen| led().is_restored(seen)), [false, true, true]);
     assert!(RecordState { restored: true, ..led() }.is_restored(0));
 }
 
 #[test]
 fn a_claim_replaces_only_an_earlier_one_of_its_cluster() {
-    let (new, other) = (RecordState::new(CLUSTER, at(3, 20)), Uuid::from_u128(8));
+    let new = RecordState::new(CLUSTER, at(3, 20));
+    let other = Uuid::from_u128(8);
     for (value, verdict) in [
         (String::new(), Ok(())),
         (led().encode(), Ok(())),
         (new.encode(), Ok(())),
-        (RecordState { counter: 1, ..new }.encode(), Err(Trouble::Claimed)),
-        (RecordState::new(CLUSTER, at(4, 1)).encode(), Err(Trouble::Claimed)),
-        (RecordState::new(other, at(1, 1)).encode(), Err(Trouble::OtherCluster(other))),
-        (RecordState { format: 2, ..led() }.encode(), Err(Trouble::Foreign)),
-        ("a password".to_owned(), Err(Trouble::Foreign)),
+        (RecordState { counter: 1, ..new }.encode(), Err(RecordError::Claimed)),
+        (RecordState::new(CLUSTER, at(4, 1)).encode(), Err(RecordError::Claimed)),
+        (RecordState::new(other, at(1, 1)).encode(), Err(RecordError::OtherCluster(other))),
+        (RecordState { format: 2, ..led() }.encode(), Err(RecordError::Foreign)),
+        ("a password".to_owned(), Err(RecordError::Foreign)),
     ] {
         assert_eq!(new.may_replace(&value), verdict, "{value}");
     }
