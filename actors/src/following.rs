@@ -3,7 +3,7 @@
 //! - [`p2p`]: gossip and requests between peers. It is the only actor here that also runs on members.
 //! - [`peer_sync`], [`da_retriever`], `archive_source`: fetch blocks from peers, the DA layer and an archive.
 //! - [`header_verifier`]: verifies the signatures of headers, on its own thread.
-//! - [`follower_health`]: tracks the health of a full or light node.
+//! - [`health_observer`]: tracks the health of a full or light node.
 //!
 //! **Receives** `PublishBlock` from the executor. **Sends** the blocks that it finds to the syncer, which verifies
 //! and stores them.
@@ -13,7 +13,7 @@
 #[doc(hidden)]
 pub mod archive_source;
 pub mod da_retriever;
-pub mod follower_health;
 pub mod header_verifier;
+pub mod health_observer;
 pub mod p2p;
 pub mod peer_sync;

@@ -29,5 +29,5 @@ pub mod notary {
 }
 
 pub mod observer {
-    pub use crate::following::follower_health::{FollowerHealth as Observer, *};
+    pub use crate::following::health_observer::{HealthObserver as Observer, *};
 }

@@ -62,7 +62,7 @@ const MOVED: &[(&str, &str)] = &[
     ("baton_actors::members", "baton_actors::consensus::members"),
     ("baton_actors::monitor", "baton_actors::execution::slow_block_monitor"),
     ("baton_actors::notary", "baton_actors::signing::signature_tracker"),
-    ("baton_actors::observer", "baton_actors::following::follower_health"),
+    ("baton_actors::observer", "baton_actors::following::health_observer"),
     ("baton_actors::p2p", "baton_actors::following::p2p"),
     ("baton_actors::patience", "baton_actors::support::patience"),
     ("baton_actors::peer_sync", "baton_actors::following::peer_sync"),

@@ -10,8 +10,8 @@ use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, Syncer, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::following::da_retriever::{self, DaRetriever};
-use baton_actors::following::follower_health::{self, FollowerHealth};
 use baton_actors::following::header_verifier::HeaderVerifier;
+use baton_actors::following::health_observer::{self, HealthObserver};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::following::peer_sync::{self, PeerSync};
 use baton_actors::retention::history::{self, History};
@@ -28,7 +28,7 @@ use crate::following::{Following, FullNode, OnOmission, ReadArchive};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
-    observer: Addr<FollowerHealth>,
+    observer: Addr<HealthObserver>,
     syncer: Addr<Syncer>,
     peer_sync: Addr<PeerSync>,
     p2p: Option<Addr<P2p>>,
@@ -80,7 +80,7 @@ impl Following {
             timed: None,
             forks: None,
         };
-        let observer_ctx = context::<FollowerHealth>();
+        let observer_ctx = context::<HealthObserver>();
         let syncer_ctx = context::<Syncer>();
         let peer_sync_ctx = context::<PeerSync>();
         let (observer, syncer, peer_sync) =
@@ -205,15 +205,15 @@ impl Following {
     ///
     /// `left_out` is set if the store records that the chain omitted a forced transaction. It describes that
     /// violation.
-    fn observer(&self, left_out: Option<String>) -> FollowerHealth {
+    fn observer(&self, left_out: Option<String>) -> HealthObserver {
         let evidence = self.parts.store.reader().evidence();
         // The store may hold evidence of several forks. Report the lowest one, because no block at or above
         // its height becomes final.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork =
             lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));
-        FollowerHealth::new(
-            follower_health::Links { integrity_stop: self.integrity_stop.clone() },
+        HealthObserver::new(
+            health_observer::Links { integrity_stop: self.integrity_stop.clone() },
             fork,
             left_out,
         )

@@ -243,7 +243,7 @@ impl Following {
                  if the key was rotated, run a full node instead",
                 hex::encode(&successor.address)
             );
-            // `FollowerHealth` logs the reason.
+            // `HealthObserver` logs the reason.
             self.links.rotation.do_send(RotationSuspected { reason: Some(reason) });
         }
     }

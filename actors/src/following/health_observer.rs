@@ -1,4 +1,4 @@
-//! `FollowerHealth` tracks the health of a full or light node, and stops the node when manual intervention is
+//! `HealthObserver` tracks the health of a full or light node, and stops the node when manual intervention is
 //! required.
 //!
 //! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the syncer and the
@@ -35,7 +35,7 @@ enum Part {
 }
 
 #[derive(Debug)]
-pub struct FollowerHealth {
+pub struct HealthObserver {
     links: Links,
     executed: Height,
     errors: BTreeMap<Part, String>,
@@ -45,7 +45,7 @@ pub struct FollowerHealth {
     waits: Vec<String>,
 }
 
-impl FollowerHealth {
+impl HealthObserver {
     /// Creates the actor with the findings of an earlier run, if any. `fork` describes a fork. `left_out`
     /// describes forced transactions that the proposer omitted.
     #[must_use]
@@ -78,11 +78,11 @@ impl FollowerHealth {
     }
 }
 
-impl Actor for FollowerHealth {
+impl Actor for HealthObserver {
     type Context = Context<Self>;
 }
 
-impl Handler<ExecutionFollowed> for FollowerHealth {
+impl Handler<ExecutionFollowed> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: ExecutionFollowed, _: &mut Context<Self>) {
@@ -90,7 +90,7 @@ impl Handler<ExecutionFollowed> for FollowerHealth {
     }
 }
 
-impl Handler<ExecutionTrouble> for FollowerHealth {
+impl Handler<ExecutionTrouble> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: ExecutionTrouble, _: &mut Context<Self>) {
@@ -103,7 +103,7 @@ impl Handler<ExecutionTrouble> for FollowerHealth {
     }
 }
 
-impl Handler<EngineHealthChanged> for FollowerHealth {
+impl Handler<EngineHealthChanged> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: EngineHealthChanged, _: &mut Context<Self>) {
@@ -111,7 +111,7 @@ impl Handler<EngineHealthChanged> for FollowerHealth {
     }
 }
 
-impl Handler<BlockExecuted> for FollowerHealth {
+impl Handler<BlockExecuted> for HealthObserver {
     type Result = ();
 
     /// Ignores the event. The syncer checks each execution result against the chain, and then reports the
@@ -119,7 +119,7 @@ impl Handler<BlockExecuted> for FollowerHealth {
     fn handle(&mut self, _: BlockExecuted, _: &mut Context<Self>) {}
 }
 
-impl Handler<DiskHealthChanged> for FollowerHealth {
+impl Handler<DiskHealthChanged> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
@@ -127,7 +127,7 @@ impl Handler<DiskHealthChanged> for FollowerHealth {
     }
 }
 
-impl Handler<DaGapChanged> for FollowerHealth {
+impl Handler<DaGapChanged> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, DaGapChanged(error): DaGapChanged, _: &mut Context<Self>) {
@@ -135,7 +135,7 @@ impl Handler<DaGapChanged> for FollowerHealth {
     }
 }
 
-impl Handler<RetrievalChanged> for FollowerHealth {
+impl Handler<RetrievalChanged> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: RetrievalChanged, _: &mut Context<Self>) {
@@ -143,7 +143,7 @@ impl Handler<RetrievalChanged> for FollowerHealth {
     }
 }
 
-impl Handler<RotationSuspected> for FollowerHealth {
+impl Handler<RotationSuspected> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: RotationSuspected, _: &mut Context<Self>) {
@@ -151,7 +151,7 @@ impl Handler<RotationSuspected> for FollowerHealth {
     }
 }
 
-impl Handler<ForkFound> for FollowerHealth {
+impl Handler<ForkFound> for HealthObserver {
     type Result = ();
 
     /// Records the fork, which makes the node unready. Blocks at or above the fork's height never become
@@ -162,7 +162,7 @@ impl Handler<ForkFound> for FollowerHealth {
     }
 }
 
-impl Handler<ForcedLeftOut> for FollowerHealth {
+impl Handler<ForcedLeftOut> for HealthObserver {
     type Result = ();
 
     /// Records that the proposer omitted forced transactions. The node keeps serving its stored blocks.
@@ -171,7 +171,7 @@ impl Handler<ForcedLeftOut> for FollowerHealth {
     }
 }
 
-impl Handler<ForcedIncluded> for FollowerHealth {
+impl Handler<ForcedIncluded> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, _: ForcedIncluded, _: &mut Context<Self>) {
@@ -179,7 +179,7 @@ impl Handler<ForcedIncluded> for FollowerHealth {
     }
 }
 
-impl Handler<ProductionWaits> for FollowerHealth {
+impl Handler<ProductionWaits> for HealthObserver {
     type Result = ();
 
     fn handle(&mut self, message: ProductionWaits, _: &mut Context<Self>) {
@@ -187,7 +187,7 @@ impl Handler<ProductionWaits> for FollowerHealth {
     }
 }
 
-impl Handler<GetObserverView> for FollowerHealth {
+impl Handler<GetObserverView> for HealthObserver {
     type Result = MessageResult<GetObserverView>;
 
     fn handle(&mut self, _: GetObserverView, _: &mut Context<Self>) -> Self::Result {
