@@ -6,7 +6,7 @@
 //! - `da_network`: keeps a node on the DA network that holds its chain.
 //! - [`da_pace`], [`da_backlog`], [`da_cost`]: measure the DA block time, the unposted blocks and the fees.
 //!
-//! **Receives** `StartProducing` from the supervisor, `Applied` from Raft, and `GetBlobs` from every reader of DA.
+//! **Receives** `GetBlobs` from every reader of DA. The supervisor starts the submitter, and a timer drives it.
 //! **Sends** `Record` to Raft, and `DaStateChanged` to the supervisor.
 //!
 //! **Promises.** Posting and finality survive a failover (P7). Only executed blocks are posted (P10).

@@ -8,7 +8,7 @@
 //! **Receives** `PublishBlock` from the executor. **Sends** the blocks that it finds to the syncer, which verifies
 //! and stores them.
 //!
-//! **Promises.** Only executed blocks are published (P10). No peer can stop the node (P11).
+//! **Promises.** Only executed blocks are published (P10). Two blocks for one height raise an alert (P13).
 
 #[doc(hidden)]
 pub mod archive_source;

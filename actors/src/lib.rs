@@ -1,31 +1,40 @@
 //! Baton's actors: a cluster of them sequences one chain, and never signs two blocks for one height.
 //!
+//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P14 are the
+//! promises in `docs/concepts/promises.md`.
+//!
 //! # The six core actors
 //!
 //! | actor | job | runs on |
 //! | --- | --- | --- |
-//! | [`production::reaper`] | moves transactions from the engine's pool to the queue | the leader |
-//! | [`production::executor`] | builds blocks from the queue, and proposes them | the leader |
+//! | [`production::reaper`] | moves transactions from the engine's own pool, if it has one, to the queue | the leader |
+//! | [`production::executor`] | builds blocks, and has them committed, executed and signed | the leader |
 //! | [`consensus::raft`] | commits a block once a majority has stored it | every member |
-//! | [`execution::syncer`] | has the engine execute committed blocks | every node |
+//! | [`execution::syncer`] | has the engine execute and finalize committed blocks | every node |
 //! | [`availability::da_submitter`] | posts blocks to the data availability (DA) layer | the leader |
-//! | [`leadership::supervisor`] | starts and stops the leader's three actors, the *producers* | every member |
+//! | [`leadership::supervisor`] | starts and stops the actors that run on the leader, the *producers* | every member |
 //!
 //! # A block
 //!
-//! 1. The reaper or a client adds transactions to the queue, which is [`production::sequencer`].
-//! 2. The executor reads them (`NextBatch`), and the engine selects a block from them (`BuildBlock`).
-//! 3. Raft replicates the block (`ProposeBlock`). Each member stores it, and notifies its actors (`Applied`).
-//! 4. The executor has it executed (`ExecuteBlock`) and signed (`SignHeader`). On a follower, the syncer sends
-//!    `ExecuteBlock`.
-//! 5. The DA submitter posts it (`SubmitBlobs`) and logs that (`Record`). The syncer finalizes it (`SetFinal`).
+//! 1. A server in `node/` sends a client's transaction (`PostTxs`) to the queue, [`production::sequencer`]. On an
+//!    Ethereum chain it passes the mempool first (`node/evm/engine`). A follower passes it on to the leader.
+//! 2. The executor reads the queue (`NextBatch`), and the engine selects a block from it (`BuildBlock`).
+//! 3. Raft replicates the block (`ProposeBlock`). On each member, `storage/src/writer.rs` then stores it, and a
+//!    callback in `raft/opening.rs` notifies the actors (`Applied`).
+//! 4. The executor has the block executed (`ExecuteBlock`) and, at the same time, signed (`SignHeader`). Every
+//!    member's syncer sends `ExecuteBlock` too; an engine executes a block only once.
+//! 5. The DA submitter finds the block in the store, posts it (`SubmitBlobs`), and logs `Command::Included`.
+//! 6. After that entry's `Applied`, the syncer reads the included height from the store, and sends `SetFinal`.
 //!
 //! # A failover
 //!
-//! 1. Raft elects a leader (`LeadershipChanged`), which applies the entries of earlier terms (`TermApplied`).
-//! 2. The syncer reports that the engine has executed the last block (`ExecutionFollowed`).
-//! 3. The supervisor starts the producers with a *grant*, which is valid for this term (`StartProducing`).
-//! 4. The executor waits for earlier proposals (`Settle`), checks the guard (`CheckGuard`), and continues the chain.
+//! 1. The followers notice closed connections (`raft/succession.rs`), or their election timeout passes.
+//! 2. Raft elects a leader (`LeadershipChanged`), which applies the entries of earlier terms (`TermApplied`).
+//! 3. The supervisor waits until the last block is executed (`ExecutionFollowed`); usually it already is.
+//!    `supervisor/plan.rs` has all conditions.
+//! 4. It creates the producers with a *grant*, which is valid for this term (`supervisor/producers.rs`).
+//! 5. The executor waits for this node's own earlier proposal, if any (`Settle`). It checks the clock, and the
+//!    signer's record of its last header (`CheckGuard`). Then it continues with step 2 of a block.
 //!
 //! # The groups
 //!
@@ -43,8 +52,13 @@
 //!
 //! # How to follow a message
 //!
-//! Actors communicate only through the typed messages in `baton-messages`. An actor's `Links` list the messages that
-//! it sends, and a search for `Handler<ProposeBlock>` finds a message's receiver. `node/wiring` connects the two.
+//! Actors communicate through the typed messages in `baton-messages`, and read the chain from the store through a
+//! `Reader`. An actor's `Links` list the messages that it must be able to send; builder methods add optional ones.
+//! To find a receiver, search for `Handler<ProposeBlock>`, or see the macro in `raft/delegating.rs`. `node/wiring`
+//! connects senders and receivers.
+//!
+//! Skip every branch under `planted(…)`. It is a deliberate bug that only the simulation switches on, to test its checks.
+//!
 //! No actor imports another, and the groups form no import cycle; `tests/tests/layering.rs` checks both.
 
 pub mod availability;

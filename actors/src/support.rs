@@ -3,6 +3,7 @@
 //! - [`journal`]: the actor that writes audit events to a [`record_file`].
 //! - [`rules`]: validation of received headers and blocks.
 //! - [`snapshot_plan`]: handles to the node's state snapshots.
+//! - `history_pieces`: transfers a large record of an old block in pieces.
 //! - [`tally`]: counts voters by their settings.
 //! - [`log_throttle`], `patience`, `timer`, `blocking`: repeated log lines, timeouts, timers and disk I/O.
 

@@ -1,7 +1,7 @@
 //! The DA submitter posts committed blocks to the DA layer.
 //!
 //! It runs on the leader for the duration of one grant, and posts only blocks that are executed and signed
-//! (P10). `Applied` messages and a timer trigger its work. It reports problems with `DaStateChanged`.
+//! (P10). A timer triggers its work. It reports problems with `DaStateChanged`.
 //!
 //! Headers and data travel in two independent *lanes*. Each lane posts in height order and has at most one
 //! submission in flight. A lane takes the first of these steps that applies:

@@ -354,7 +354,7 @@ impl Syncer {
             .is_some();
         let conflict = cluster.and_then(|cluster| self.rules.conflict(cluster));
         let conflict = conflict.filter(|conflict| conflict.affects(self.reader.tip().time));
-        let engine = Engine {
+        let engine = EngineCalls {
             links: self.links.clone(),
             reader: self.reader.clone(),
             reply_timeout: self.config.reply_within,
@@ -599,7 +599,7 @@ impl Handler<TermApplied> for Syncer {
 }
 
 /// The engine calls of one step. Owns copies of its inputs so that the future does not borrow the actor.
-struct Engine {
+struct EngineCalls {
     links: Links,
     reader: Reader,
     reply_timeout: Duration,
@@ -609,7 +609,7 @@ struct Engine {
     writer: Option<Writer>,
 }
 
-impl Engine {
+impl EngineCalls {
     async fn reply<T>(
         &self,
         request: impl Future<Output = Result<Result<T, EngineError>, MailboxError>>,

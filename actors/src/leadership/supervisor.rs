@@ -17,7 +17,7 @@ pub mod da;
 mod duty;
 pub mod election;
 pub mod eligibility_log;
-mod failover;
+mod failover_trace;
 mod handlers;
 pub mod handoff;
 mod leading;
@@ -221,7 +221,7 @@ pub struct Supervisor {
     duty: duty::Duty,
     da: da::DaHealth,
     settings_check: settings::SettingsCheck,
-    failover: failover::FailoverTrace,
+    failover: failover_trace::FailoverTrace,
     reporting: report::Reporting,
     pace: Option<pace::SpeedCheck>,
 }
@@ -261,7 +261,7 @@ impl Supervisor {
             duty: duty::Duty::new(&config),
             da: da::DaHealth::new(config.da_limit, config.da_every),
             settings_check: settings::SettingsCheck::default(),
-            failover: failover::FailoverTrace::new(),
+            failover: failover_trace::FailoverTrace::new(),
             reporting: report::Reporting::default(),
             pace: None,
             config,

@@ -1,6 +1,6 @@
 //! The timekeeper compares block timestamps with this node's clock (hazard A19).
 //!
-//! It runs on every node and warns the operator about clock skew. It also estimates the chain's current time
+//! It runs on every member and warns the operator about clock skew. It also estimates the chain's current time
 //! and passes the estimate to `World`, the node's source of time. `World` needs the estimate to detect a
 //! clock that was already fast at startup. If a node with a fast clock becomes leader, it *holds back* its
 //! block timestamps: they stay behind its clock.

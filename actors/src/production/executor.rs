@@ -1,8 +1,8 @@
 //! The executor builds blocks, proposes them to Raft, and has them executed and signed.
 //!
-//! An executor runs for one grant. At startup it waits until earlier proposals are decided and checks the
-//! guard. Then each round takes a batch from the sequencer, lets the engine choose from it, and proposes a
-//! block. `phase.rs` lists the steps.
+//! An executor runs for one grant. At startup it waits until this node's earlier proposals are decided, and
+//! checks the guard and the clock. Then each round takes a batch from the sequencer, lets the engine choose from
+//! it, and proposes a block. `phase.rs` lists the steps.
 //!
 //! Blocks are serial. Block h is committed first, then executed and signed concurrently. Block h+1 is built
 //! on the resulting state root. No block is signed, and no result is stored, before the block is committed (P2,
@@ -206,8 +206,8 @@ pub struct Executor {
     round_began: Instant,
     /// Tracing span of the current round, with the block's height and term.
     round_span: Span,
-    /// Tracing span of the failover that led to this grant. The first block's span is its child, so one trace
-    /// covers the whole failover. Later blocks link to it with `follows_from`.
+    /// Tracing span of the failover that led to this grant. The spans of blocks link to it with
+    /// `follows_from`. Only the span of a chain's first block is its child.
     failover_span: Span,
     last_block_at: Option<Instant>,
     /// The tip at which lazy mode last waited for transactions.
@@ -655,7 +655,7 @@ impl Actor for Executor {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         let tick = (self.config.record_signature_after / 2).max(Duration::from_millis(1));
-        ctx.run_interval(tick, Self::begin_recording);
+        ctx.run_interval(tick, Self::sign_and_record);
         self.begin_settling(ctx);
     }
 }

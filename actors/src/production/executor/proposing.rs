@@ -115,7 +115,7 @@ impl Executor {
         self.trace_roots(block);
         self.signatures.committed_to = block.height();
         fail::fail_point!("executor.after_commit_before_execute");
-        self.begin_recording(ctx);
+        self.sign_and_record(ctx);
         let began = Instant::now();
         let execute = ExecuteBlock { block: block.clone() };
         let request = self.links.execute.send(execute);

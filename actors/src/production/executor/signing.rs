@@ -285,7 +285,7 @@ impl Executor {
                 let ready = self.publish_queue.signed(block, signature.clone());
                 self.begin_publishing(ready, ctx);
                 self.signatures.unrecorded.push_back(HeaderSignature { height, hash, signature });
-                self.begin_recording(ctx);
+                self.sign_and_record(ctx);
                 self.check_again(ctx);
             }
             // Another leader has signed this block, and the guard has moved past it.
@@ -346,7 +346,7 @@ impl Executor {
     ///
     /// Normally the next proposal carries that signature. The signature gets its own log entry if the chain
     /// is idle, or if another block cannot be signed until this signature is in the log.
-    pub(super) fn begin_recording(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn sign_and_record(&mut self, ctx: &mut Context<Self>) {
         if self.phase.is_closed() {
             // The executor has stopped for a hand-off. The next leader can take over only once it has the
             // whole log, so any further entry would delay the hand-off.

@@ -83,18 +83,18 @@ impl Wiring {
 
     /// Like [`Self::start`]. With a tip verifier, the node produces only once its tip is confirmed (P13).
     #[must_use]
-    pub fn start_with(self, lookout: Option<tip_verifier::Setup>) -> Node {
-        self.start_with_extras(Extras { lookout, ..Extras::default() }).0
+    pub fn start_with(self, verifier: Option<tip_verifier::Setup>) -> Node {
+        self.start_with_extras(Extras { lookout: verifier, ..Extras::default() }).0
     }
 
     /// Like [`Self::start`], with optional actors.
     #[must_use]
     pub fn start_with_extras(
         mut self,
-        Extras { lookout, archiver, da_start, da_meter }: Extras,
+        Extras { lookout: verifier, archiver, da_start, da_meter }: Extras,
     ) -> (Node, ExtraPorts) {
-        let lookout = lookout.map(|setup| (setup, context::<TipVerifier>()));
-        let lookout_address = lookout.as_ref().map(|(_, ctx)| ctx.address());
+        let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
+        let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
         let supervisor_ctx = context::<Supervisor>();
         let builder = Builder {
@@ -105,7 +105,7 @@ impl Wiring {
             history: history_ctx.address(),
             timed: Some(port(&supervisor_ctx.address())),
             worked: Some(port(&supervisor_ctx.address())),
-            forks: lookout_address.as_ref().map(port),
+            forks: verifier_address.as_ref().map(port),
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
@@ -126,7 +126,7 @@ impl Wiring {
             self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
         });
         let producers = self.producers(&actors);
-        let audit = lookout.as_ref().and_then(|(setup, _)| setup.audit.clone());
+        let audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let supervisor =
             supervisor.pacing(self.settings.executor.block_time, builder.store.clone(), port(&actors.raft));
@@ -134,12 +134,13 @@ impl Wiring {
         let supervisor = supervisor
             .with_schedule(executor.block_time, executor.lazy.then_some(executor.lazy_interval))
             .with_da_readings(port(&actors.raft));
-        let doubts = lookout.is_some() && reads_da;
-        let supervisor = supervisor_ctx.run(if doubts { supervisor.doubting_tip() } else { supervisor });
+        let verifies_tip = verifier.is_some() && reads_da;
+        let supervisor =
+            supervisor_ctx.run(if verifies_tip { supervisor.with_tip_verification() } else { supervisor });
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
         let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
-        if let Some((setup, ctx)) = lookout {
-            ctx.run(self.lookout(
+        if let Some((setup, ctx)) = verifier {
+            ctx.run(self.tip_verifier(
                 setup,
                 &actors,
                 &supervisor,
@@ -148,7 +149,7 @@ impl Wiring {
                 objects.zip(archive.clone()),
             ));
         }
-        self.start_notary(&actors);
+        self.start_signature_tracker(&actors);
 
         let links = self.links(&builder, &actors, &producers);
         for OnStart(connect) in mem::take(&mut self.on_start) {
@@ -174,10 +175,12 @@ impl Wiring {
             .serving_history(served)
             .serving_keys(keys)
             .serving_times(port(&supervisor), port(&supervisor));
-        let lookout = lookout_address.as_ref();
-        let raft = raft.with_fresh_evidence(lookout.map(port));
-        raft_ctx
-            .run(raft.serving_tips(lookout.map(port)).with_lookout(lookout.map(|it| (port(it), port(it)))));
+        let verifier = verifier_address.as_ref();
+        let raft = raft.with_fresh_evidence(verifier.map(port));
+        raft_ctx.run(
+            raft.serving_tips(verifier.map(port))
+                .with_lookout(verifier.map(|address| (port(address), port(address)))),
+        );
         (
             node,
             ExtraPorts {
@@ -399,7 +402,7 @@ impl Wiring {
         Some(executor::Inbox { next: port(&inbox), read: port(&inbox), every })
     }
 
-    fn lookout(
+    fn tip_verifier(
         &self,
         setup: tip_verifier::Setup,
         actors: &Actors,
@@ -483,7 +486,7 @@ impl Wiring {
         context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader).with_held_bytes(held))
     }
 
-    fn start_notary(&self, actors: &Actors) {
+    fn start_signature_tracker(&self, actors: &Actors) {
         let links = signature_tracker::Links {
             note_signed: actors.signer.note_signed.clone(),
             integrity_stop: self.integrity_stop.clone(),
