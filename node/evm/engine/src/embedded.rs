@@ -282,6 +282,7 @@ impl Evm {
         at.checkpoints.add_block(self.backend.as_ref(), &mut batch, self.checkpoints, &record, &head)?;
         self.commit(batch, head, Some(record))?;
         self.pace.finished(changes, sealing + began.elapsed());
+        self.follow_pending_rotation();
         let results = skipped.iter().map(|skipped| match skipped {
             None => TxResult::Applied(Bytes::new()),
             Some(reason) => TxResult::Skipped(reason.to_string()),
@@ -453,6 +454,8 @@ impl Execution for Evm {
 
     async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
         let answer = self.named_proposer(height.0);
+        // This request precedes every block, and continues while a lazy chain has none.
+        self.follow_pending_rotation();
         self.retryable_if_reopened(answer)
     }
 

@@ -2,11 +2,13 @@
 
 pub mod block;
 pub mod build;
+pub(crate) mod confirmation;
 pub(crate) mod fill;
 pub mod filter;
 mod keccak;
 pub mod machine;
 pub(crate) mod pace;
+pub(crate) mod pending_rotations;
 pub(crate) mod pool_link;
 pub mod receipt;
 pub(crate) mod rotations;

@@ -183,6 +183,7 @@ impl Pool {
                 is_strict,
                 decoded,
                 limit_candidates: Arc::default(),
+                offer_confirmations: Arc::default(),
                 drop_txs: Arc::default(),
                 survey_keys: Arc::default(),
                 announced_proposer: Arc::default(),

@@ -3,6 +3,7 @@
 mod commands;
 mod kms;
 mod old_key;
+mod pending;
 mod rotation;
 mod takeover;
 mod vault;

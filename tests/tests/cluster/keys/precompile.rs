@@ -1,5 +1,7 @@
 //! Tests which calls of the proposer precompile a leader mines. The key plan still names the proposers.
 
+mod pending;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

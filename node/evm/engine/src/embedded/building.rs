@@ -21,6 +21,7 @@ use super::working::Observed;
 use super::{Evm, LoadedState};
 use crate::execution::block::{self, ExecutionOutput};
 use crate::execution::build::Builder;
+use crate::execution::confirmation;
 use crate::execution::fill::{self, Listed};
 use crate::execution::filter::{self, Filter};
 use crate::execution::pool_link::LimitCandidates;
@@ -86,11 +87,12 @@ impl Evm {
         let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
         let mut filling = fill::Filling::new(&filter, request, self.pace, &mut self.policy);
         let database = StateAt::cached(backend, &at.state);
-        let ran = block::run_with(chain, database, env, block::after(parent.hash), |block| {
+        let mut ran = block::run_with(chain, database, env, block::after(parent.hash), |block| {
             filling
                 .fill(&mut Observed(block, &self.observer), |sender| at.state.values.account(backend, sender))
         })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
+        confirmation::apply(chain, backend, &txs, &mut ran)?;
         let (parent, time) = (parent.hash, seconds(head, request.time));
         // revm caches what a discarded transaction has read. On a precompile's account, which can have storage without
         // code or nonce, that changes later reads. Other nodes never run the transaction.
@@ -106,6 +108,7 @@ impl Evm {
         {
             link.do_send(LimitCandidates(limit));
         }
+        self.follow_pending_rotation();
         Ok(statuses)
     }
 
@@ -136,9 +139,10 @@ impl Evm {
         let listed: Vec<Listed> = read.into_iter().map(|tx| fill::listed(&*tx?)).collect();
         let (env, context) = (self.next_env(time), block::after(parent.hash));
         let context = block::Context { tx_count_hint: Some(listed.len()), ..context };
-        let ran = block::run_with(&self.shared.chain, self.database(), env, context, |block| {
+        let mut ran = block::run_with(&self.shared.chain, self.database(), env, context, |block| {
             block::execute_all(&mut Observed(block, &self.observer), &listed)
         })?;
+        confirmation::apply(&self.shared.chain, self.backend.as_ref(), block.txs(), &mut ran)?;
         self.sealed(Progress::Executed(Box::new(ran), listed))
     }
 

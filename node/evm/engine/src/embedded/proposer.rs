@@ -10,10 +10,11 @@ use baton_messages::engine::EngineError;
 use baton_messages::types::Hash;
 use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
+use tracing::debug;
 
 use super::Evm;
 use crate::rules::chain::extensions::active;
-use crate::rules::proposer::{PRECOMPILE, SLOT};
+use crate::rules::proposer::{PENDING_SLOT, PRECOMPILE, SLOT};
 use crate::state;
 
 /// Key in `Family::KvMeta` of the number of the block after the first change. It is written and rolled back with
@@ -62,6 +63,18 @@ impl Evm {
             genesis: control.value(allocated.map_or(U256::ZERO, Into::into)),
             current: control.value(state::slot(store, PRECOMPILE, SLOT)?),
         }))
+    }
+
+    /// Passes the pending key to the leader's policy. A failed read only delays the rotation.
+    pub(super) fn follow_pending_rotation(&mut self) {
+        let Some(head) = self.at.as_ref().map(|at| at.head.number) else { return };
+        if !self.shared.chain.has_pending_rotations_at(head + 1) {
+            return;
+        }
+        let stored = state::slot(self.backend.as_ref(), PRECOMPILE, PENDING_SLOT)
+            .inspect_err(|error| debug!(%error, "cannot read the pending proposer"));
+        let pending = stored.ok().filter(|value| !value.is_zero()).map(|value| Hash(value.to_be_bytes()));
+        self.policy.pending.follow(&self.shared.pool, head, pending);
     }
 
     /// Reads the value of [`ROTATED`].

@@ -22,11 +22,13 @@ use alloy_primitives::map::HashSet;
 use alloy_primitives::{Address, B256, Bloom, U256};
 use alloy_rlp::Encodable;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::types::Hash;
 use baton_storage::StoreError;
 use bytes::Bytes;
 use revm::context::Block;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
 use revm::database::{BundleAccount, State};
+use revm::state::EvmState;
 use tokio::time::Instant;
 
 use super::machine::{Machine, mint};
@@ -108,8 +110,29 @@ pub(crate) fn execute_all(
         .collect()
 }
 
-/// Decides whether a transaction may change the next proposer, given the new address and the gas used.
-pub(crate) type MayRotate<'a> = &'a mut dyn FnMut(B256, u64) -> bool;
+/// The key that a transaction names.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rotation {
+    pub(crate) proposer: Hash,
+    /// Whether the key still needs a confirmation.
+    pub(crate) is_pending: bool,
+}
+
+impl Rotation {
+    /// Finds the rotation in a transaction's changes. If it has both kinds, the one that takes effect counts.
+    fn of(changes: &EvmState) -> Option<Self> {
+        let storage = &changes.get(&proposer::PRECOMPILE)?.storage;
+        let changed = |key: U256| Some(storage.get(&key).filter(|slot| slot.is_changed())?.present_value);
+        if let Some(value) = changed(proposer::SLOT) {
+            return Some(Self { proposer: Hash(value.to_be_bytes()), is_pending: false });
+        }
+        let value = changed(proposer::PENDING_SLOT).filter(|value| !value.is_zero())?;
+        Some(Self { proposer: Hash(value.to_be_bytes()), is_pending: true })
+    }
+}
+
+/// Decides whether a transaction may name a proposer, given the gas that it has used.
+pub(crate) type MayRotate<'a> = &'a mut dyn FnMut(Rotation, u64) -> bool;
 
 /// A block whose transactions are being executed.
 pub(crate) trait OpenBlock {
@@ -214,9 +237,8 @@ pub(crate) fn run_with(
                 Ok(result.gas().tx_gas_used())
             };
             if can_rotate
-                && let Some(account) = ran.result.state.get(&proposer::PRECOMPILE)
-                && let Some(slot) = account.storage.get(&proposer::SLOT).filter(|slot| slot.is_changed())
-                && !may_rotate(slot.present_value.into(), result.gas().tx_gas_used())
+                && let Some(rotation) = Rotation::of(&ran.result.state)
+                && !may_rotate(rotation, result.gas().tx_gas_used())
             {
                 outcome = Err(Refusal::Other("the leader declines this rotation".to_owned()));
                 return CommitChanges::No;

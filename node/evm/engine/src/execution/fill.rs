@@ -1,7 +1,7 @@
 //! Fills a block by executing candidates, up to its gas limit, its size limit and a time budget.
 //!
 //! Every other node executes the resulting list under the rules of `block.rs`. Only a forced transaction is listed
-//! although it cannot run, because full nodes require it in the chain.
+//! although it cannot run, because full nodes require it in the chain. The confirmation of a rotation may end the list.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,13 +12,15 @@ use baton_messages::engine::{BuildBlock, FilterStatus};
 use baton_messages::types::{Hash, Tx};
 use baton_storage::StoreError;
 
-use super::block::OpenBlock;
+use super::block::{OpenBlock, Rotation};
 use super::filter::{self, Candidate, Filter};
 use super::pace::Pace;
+use super::pending_rotations::PendingRotations;
 use super::rotations::Rotations;
 use super::unpaid::Unpaid;
 use crate::rules::envelope::Sent;
 use crate::rules::pending::PendingTx;
+use crate::rules::proposer::{confirmation, confirmed_by};
 use crate::rules::tx::{self, Refusal};
 use crate::state::tables::Account;
 
@@ -46,6 +48,7 @@ pub(crate) struct Filled {
 #[derive(Default)]
 pub(crate) struct Policy {
     rotations: Rotations,
+    pub(crate) pending: PendingRotations,
     unpaid: Unpaid,
 }
 
@@ -58,6 +61,8 @@ pub(crate) struct Filling<'a> {
     filled: Filled,
     /// Total encoded size of the listed transactions.
     bytes: usize,
+    /// The key that this block should confirm.
+    confirms: Option<Hash>,
 }
 
 impl<'a> Filling<'a> {
@@ -67,7 +72,8 @@ impl<'a> Filling<'a> {
         pace: Pace,
         policy: &'a mut Policy,
     ) -> Self {
-        Self { filter, request, pace, policy, filled: Filled::default(), bytes: 0 }
+        let confirms = policy.pending.due();
+        Self { filter, request, pace, policy, filled: Filled::default(), bytes: 0, confirms }
     }
 
     /// Executes the candidates that fit. Returns for each listed transaction the reason why it was skipped, if it was.
@@ -77,13 +83,23 @@ impl<'a> Filling<'a> {
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
     ) -> Result<Vec<Option<Refusal>>, StoreError> {
         let mut skipped = self.add_forced(block)?;
-        self.add_queued(block, account)?;
+        // Full blocks must not delay a rotation forever.
+        let reserved =
+            self.confirms.map_or(0, |proposer| confirmation(self.number(), proposer).encoded_len());
+        self.add_queued(block, account, self.request.candidates.max_bytes.saturating_sub(reserved))?;
         skipped.resize(self.filled.txs.len(), None);
+        if self.filter.chain.has_pending_rotations_at(self.number()) {
+            skipped.extend(self.add_confirmation().map(Some));
+        }
         Ok(skipped)
     }
 
     pub(crate) fn finish(self) -> Filled {
         self.filled
+    }
+
+    fn number(&self) -> u64 {
+        self.filter.head.number + 1
     }
 
     fn list(&mut self, raw: &Tx, tx: Listed) {
@@ -126,6 +142,7 @@ impl<'a> Filling<'a> {
         &mut self,
         block: &mut dyn OpenBlock,
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
+        max_bytes: usize,
     ) -> Result<(), StoreError> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let began = block.now();
@@ -153,22 +170,28 @@ impl<'a> Filling<'a> {
             }
             let gas_left =
                 if block.gas_used() == 0 { limit } else { target.saturating_sub(block.gas_used()) };
-            let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= request.max_bytes;
+            let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= max_bytes;
             let Some(sent) = listed(&tx).ok().filter(|_| fits) else {
                 stopped_senders.insert(tx.sender);
                 is_closed = self.filter.pool.is_strict;
                 continue;
             };
             let mut declined = None;
-            let outcome = block.execute_if(&sent, &mut |proposer, gas| {
+            let mut is_deferred = false;
+            let outcome = block.execute_if(&sent, &mut |rotation, gas| {
                 declined =
-                    self.policy.rotations.judge(self.filter.pool, &tx, Hash(proposer.0)).zip(Some(gas));
-                declined.is_none()
+                    self.policy.rotations.judge(self.filter.pool, &tx, rotation.proposer).zip(Some(gas));
+                is_deferred = declined.is_none() && !self.admit(rotation);
+                declined.is_none() && !is_deferred
             })?;
             let before = std::mem::replace(&mut now, block.now());
             if let Some((status, gas)) = declined {
                 self.policy.unpaid.add(gas, before, now, self.request.budget);
                 self.filled.statuses[index] = status;
+                stopped_senders.insert(tx.sender);
+                continue;
+            }
+            if is_deferred {
                 stopped_senders.insert(tx.sender);
                 continue;
             }
@@ -187,5 +210,35 @@ impl<'a> Filling<'a> {
             self.filled.late_after = is_closed.then_some(place + 1);
         }
         Ok(())
+    }
+
+    /// Returns whether a checked rotation runs in this block. It then replaces any earlier pending one.
+    fn admit(&mut self, Rotation { proposer, is_pending }: Rotation) -> bool {
+        let number = self.number();
+        if is_pending && self.policy.pending.defers(proposer, number) {
+            return false;
+        }
+        self.confirms = is_pending.then_some(proposer);
+        true
+    }
+
+    /// Ends the list with the wanted confirmation, if it is a candidate. Returns the reason why the EVM skips that entry.
+    fn add_confirmation(&mut self) -> Option<Refusal> {
+        let request = &self.request.candidates;
+        let mut wanted = None;
+        for (index, raw) in request.txs.iter().enumerate().skip(request.forced) {
+            let Some(proposer) = confirmed_by(raw, self.number()) else { continue };
+            // The entry is in no queue, so there is nothing to remove.
+            self.filled.statuses[index] = FilterStatus::Later;
+            if self.confirms == Some(proposer) && self.bytes + raw.encoded_len() <= request.max_bytes {
+                wanted = Some((index, raw));
+            }
+        }
+        let (index, raw) = wanted?;
+        let read = filter::read(self.filter.pool, self.filter.senders, std::slice::from_ref(raw)).pop()?;
+        let refusal = read.and_then(|tx| listed(&tx)).err()?;
+        self.list(raw, Err(refusal.clone()));
+        self.filled.statuses[index] = filter::at(request.txs.len());
+        Some(refusal)
     }
 }

@@ -10,11 +10,36 @@ use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Tx};
 
 use crate::rules::pending::PendingTx;
+use crate::rules::proposer::confirmation;
 
 /// Offer at most this many candidates per block. Sent by the engine, which has no time to examine a whole backlog.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct LimitCandidates(pub(crate) usize);
+
+/// Add the confirmations of these keys to each block's candidates. Sent by the engine; it replaces the previous one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub(crate) struct OfferConfirmations {
+    /// The pending key of the state.
+    pub(crate) pending: Option<Hash>,
+    /// The keys that queued calls name.
+    pub(crate) queued: Vec<Hash>,
+}
+
+impl OfferConfirmations {
+    /// Extends the candidates of block `number`. The executor cuts that list at its end, so a confirmation that is due
+    /// goes first, and one that depends on a candidate goes last.
+    pub(crate) fn add_to(&self, candidates: &mut Vec<Tx>, number: u64) {
+        if !candidates.is_empty() {
+            let others = self.queued.iter().filter(|proposer| self.pending != Some(**proposer));
+            candidates.extend(others.map(|proposer| confirmation(number, *proposer)));
+        }
+        if let Some(proposer) = self.pending {
+            candidates.insert(0, confirmation(number, proposer));
+        }
+    }
+}
 
 /// The part of a pool that an engine uses.
 #[derive(Clone, Debug)]
@@ -24,6 +49,8 @@ pub struct PoolLink {
     pub(crate) decoded: DecodeCache,
     /// Connected when the pool's actor starts.
     pub(crate) limit_candidates: Arc<OnceLock<Recipient<LimitCandidates>>>,
+    /// Connected when the pool's actor starts.
+    pub(crate) offer_confirmations: Arc<OnceLock<Recipient<OfferConfirmations>>>,
     /// Drops transactions with a reason of the engine's own. Connected when the pool's actor starts.
     pub(crate) drop_txs: Arc<OnceLock<Recipient<DropTxs>>>,
     /// Connected on a member of a cluster.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use actix::Recipient;
 use baton_messages::cluster::{MemberKeys, SurveyKeys};
 use baton_messages::engine::FilterStatus;
 use baton_messages::sequencer::DropTxs;
@@ -27,7 +28,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// Number of blocks after which a transaction that is no longer a candidate is forgotten. This bounds the table.
-const REMEMBERED_BLOCKS: u64 = 16;
+pub(super) const REMEMBERED_BLOCKS: u64 = 16;
 
 /// A candidate that rotates the key.
 struct Found {
@@ -37,6 +38,41 @@ struct Found {
     block: u64,
 }
 
+/// Surveys of the members' keys, which run while blocks continue.
+#[derive(Default)]
+pub(super) struct Surveys {
+    /// The survey in flight, with its start. `Shared` keeps the engine `Sync`.
+    running: Option<(Instant, Shared<BoxFuture<'static, Vec<MemberKeys>>>)>,
+    /// The last complete survey, with its start.
+    last: Option<(Instant, Vec<MemberKeys>)>,
+}
+
+impl Surveys {
+    /// Takes the result of the survey in flight, if it has arrived.
+    pub(super) fn poll(&mut self) {
+        if let Some((began, reply)) = &mut self.running
+            && let Some(members) = reply.now_or_never()
+        {
+            self.last = Some((*began, members));
+            self.running = None;
+        }
+    }
+
+    /// Starts a survey, unless one is in flight or has begun within `interval`.
+    pub(super) fn repeat(&mut self, link: &Recipient<SurveyKeys>, interval: Duration) {
+        if self.running.is_none() && self.last.as_ref().is_none_or(|(began, _)| began.elapsed() >= interval) {
+            let reply = link.send(SurveyKeys).timeout(SURVEY_TIMEOUT).map(Result::unwrap_or_default);
+            self.running = Some((Instant::now(), reply.boxed().shared()));
+        }
+    }
+
+    /// Returns whether a majority can sign for `proposer`, or `None` if no complete survey began within `max_age`.
+    pub(super) fn has_majority(&self, proposer: Hash, max_age: Duration) -> Option<bool> {
+        let (_, members) = self.last.as_ref().filter(|(began, _)| began.elapsed() <= max_age)?;
+        Some(matches!(support(members, proposer), Support::Majority))
+    }
+}
+
 /// The queued rotations that a leader has found.
 #[derive(Default)]
 pub(crate) struct Rotations {
@@ -44,10 +80,7 @@ pub(crate) struct Rotations {
     found: BTreeMap<Hash, Found>,
     /// The block that is being built.
     block: u64,
-    /// The survey in flight, with its start. `Shared` keeps the engine `Sync`.
-    running: Option<(Instant, Shared<BoxFuture<'static, Vec<MemberKeys>>>)>,
-    /// The last complete survey, with its start.
-    survey: Option<(Instant, Vec<MemberKeys>)>,
+    surveys: Surveys,
 }
 
 impl Rotations {
@@ -55,12 +88,7 @@ impl Rotations {
     pub(crate) fn begin_block(&mut self, number: u64) {
         self.block = number;
         self.found.retain(|_, found| number.abs_diff(found.block) <= REMEMBERED_BLOCKS);
-        if let Some((began, reply)) = &mut self.running
-            && let Some(members) = reply.now_or_never()
-        {
-            self.survey = Some((*began, members));
-            self.running = None;
-        }
+        self.surveys.poll();
     }
 
     /// Repeats [`judge`](Self::judge) for a known rotation, so that it is not executed again while it waits.
@@ -76,7 +104,7 @@ impl Rotations {
         let at = self.found.get(&tx.id).map_or(now, |found| found.at);
         self.found.insert(tx.id, Found { proposer, at, block });
         // An earlier survey could miss a key that the operator has just added.
-        if let Some((began, members)) = self.survey.as_ref().filter(|(began, _)| *began >= at) {
+        if let Some((began, members)) = self.surveys.last.as_ref().filter(|(began, _)| *began >= at) {
             match support(members, proposer) {
                 Support::Majority => return None,
                 Support::Unknown if *began - at < MAX_WAIT => {}
@@ -87,12 +115,7 @@ impl Rotations {
                 }
             }
         }
-        if self.running.is_none()
-            && self.survey.as_ref().is_none_or(|(began, _)| now - *began >= SURVEY_INTERVAL)
-        {
-            let reply = link.send(SurveyKeys).timeout(SURVEY_TIMEOUT).map(Result::unwrap_or_default);
-            self.running = Some((now, reply.boxed().shared()));
-        }
+        self.surveys.repeat(link, SURVEY_INTERVAL);
         Some(FilterStatus::Later)
     }
 }

@@ -28,7 +28,7 @@ use super::index::{Departure, Index};
 use super::metrics::Cause;
 use super::sender::Sender;
 use super::{Fate, Ledger, Metrics, PendingTx, Pool, Reading};
-use crate::execution::pool_link::LimitCandidates;
+use crate::execution::pool_link::{LimitCandidates, OfferConfirmations};
 use crate::rules::tx::Refusal;
 
 /// Interval of expiry, metrics and the rereading of accounts.
@@ -85,6 +85,7 @@ pub struct Mempool {
     /// A request for candidates that waits for the sequencer's report of the previous block.
     next_batch: Option<(NextBatch, oneshot::Sender<Batch>)>,
     max_candidates: usize,
+    confirmations: OfferConfirmations,
     /// Number of the last candidates that the engine could not run.
     held_candidates: usize,
     waiters: BTreeMap<B256, Vec<oneshot::Sender<Option<Fate>>>>,
@@ -122,6 +123,7 @@ impl Mempool {
             changes_known_to: 0,
             next_batch: None,
             max_candidates: MAX_TXS,
+            confirmations: OfferConfirmations::default(),
             held_candidates: 0,
             waiters: BTreeMap::new(),
             waiter_count: 0,
@@ -338,8 +340,10 @@ impl Mempool {
         // The engine's limit saves time, and candidates that cannot run take almost none.
         let limit = self.max_candidates + std::mem::take(&mut self.held_candidates).min(self.max_candidates);
         txs.extend(index.substitutes(&txs, limit - txs.len(), max_bytes, is_external));
+        let mut txs: Vec<Tx> = txs.iter().map(|tx| tx.raw.clone()).collect();
+        self.confirmations.add_to(&mut txs, request.height.0);
         // The executor may have stopped.
-        let _ = reply.send(Batch { txs: txs.iter().map(|tx| tx.raw.clone()).collect(), current: true });
+        let _ = reply.send(Batch { txs, current: true });
     }
 }
 
@@ -349,6 +353,7 @@ impl Actor for Mempool {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.pool.0.mempool.set(ctx.address()).expect("a pool has one owner");
         self.pool.0.link.limit_candidates.get_or_init(|| ctx.address().recipient());
+        self.pool.0.link.offer_confirmations.get_or_init(|| ctx.address().recipient());
         self.pool.0.link.drop_txs.get_or_init(|| ctx.address().recipient());
         ctx.run_interval(TICK, Self::tick);
         let wait = if self.queue.is_some() { LOAD_WAIT } else { Duration::ZERO };
@@ -434,6 +439,14 @@ impl Handler<LimitCandidates> for Mempool {
 
     fn handle(&mut self, LimitCandidates(limit): LimitCandidates, _: &mut Context<Self>) {
         self.max_candidates = limit;
+    }
+}
+
+impl Handler<OfferConfirmations> for Mempool {
+    type Result = ();
+
+    fn handle(&mut self, confirmations: OfferConfirmations, _: &mut Context<Self>) {
+        self.confirmations = confirmations;
     }
 }
 

@@ -5,6 +5,7 @@
 use alloy_primitives::{Address, B256, Bytes, U256, address, keccak256};
 use alloy_sol_types::{SolCall, sol};
 use baton_messages::key_proof::KeyProof;
+use baton_messages::types::{Hash, Tx};
 
 /// The address of the precompile.
 pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F101");
@@ -13,8 +14,21 @@ pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000
 #[doc(hidden)]
 pub const SLOT: U256 = U256::ZERO;
 
-/// The storage slot of the number of proven rotations.
+/// The storage slot of the number of proven or confirmed rotations.
 pub(crate) const COUNT_SLOT: U256 = U256::ONE;
+
+/// The storage slot of the key that awaits its confirmation, or zero.
+pub(crate) const PENDING_SLOT: U256 = U256::from_limbs([2, 0, 0, 0]);
+
+/// No Ethereum transaction begins like this, so a confirmation can be neither queued nor forced.
+const CONFIRMATION_PREFIX: &[u8] = b"\0baton confirms";
+
+pub(crate) mod pending {
+    alloy_sol_types::sol! {
+        /// The function that `pendingRotations` adds.
+        function pendingProposer() external view returns (bytes32);
+    }
+}
 
 pub(crate) mod proven {
     alloy_sol_types::sol! {
@@ -68,6 +82,21 @@ pub fn next_proposer() -> Bytes {
 #[must_use]
 pub fn set_next_proposer(proposer: B256) -> Bytes {
     IProposerControl::setNextProposerCall { proposer }.abi_encode().into()
+}
+
+/// Returns the last entry in the list of block `number`, if that block completes the pending rotation to `proposer`.
+#[doc(hidden)]
+#[must_use]
+pub fn confirmation(number: u64, proposer: Hash) -> Tx {
+    Tx([CONFIRMATION_PREFIX, &number.to_be_bytes(), &proposer.0].concat().into())
+}
+
+/// Returns the key that `entry` confirms, if it is a [`confirmation`] for block `number`.
+#[doc(hidden)]
+#[must_use]
+pub fn confirmed_by(entry: &Tx, number: u64) -> Option<Hash> {
+    let address = entry.0.strip_prefix(CONFIRMATION_PREFIX)?.strip_prefix(&number.to_be_bytes()[..])?;
+    address.try_into().ok().map(Hash)
 }
 
 /// Returns the value that the next key must sign, after `count` proven rotations.

@@ -128,6 +128,7 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         ("mintAdmin", json!(optional("--mint-admin", &args.mint_admin)?)),
         ("proposerControlAdmin", json!(optional("--proposer-admin", &args.proposer_admin)?)),
         ("provenRotations", json!(args.proposer_admin.as_ref().map(|_| true))),
+        ("pendingRotations", json!(args.proposer_admin.as_ref().map(|_| true))),
     ];
     let given = rules.into_iter().filter(|(_, value)| !value.is_null());
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
@@ -152,7 +153,11 @@ pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
 
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
 pub(super) fn describes(text: &str, existing: &str) -> bool {
-    let mut unproven: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut proven: Value = serde_json::from_str(text).unwrap_or_default();
+    if let Some(Value::Object(evolve)) = proven.pointer_mut("/config/evolve") {
+        evolve.remove("pendingRotations");
+    }
+    let mut unproven = proven.clone();
     if let Some(Value::Object(evolve)) = unproven.pointer_mut("/config/evolve") {
         evolve.remove("provenRotations");
     }
@@ -164,7 +169,8 @@ pub(super) fn describes(text: &str, existing: &str) -> bool {
         }
     }
     text == existing
-        || serde_json::from_str(existing).is_ok_and(|existing: Value| [unproven, earlier].contains(&existing))
+        || serde_json::from_str(existing)
+            .is_ok_and(|existing: Value| [proven, unproven, earlier].contains(&existing))
 }
 
 /// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
@@ -304,14 +310,16 @@ mod tests {
         let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
         let evolve = json!({
             "minBaseFee": 2 * GWEI, "gasPerByte": 100, "parameterAdmin": ONE, "baseFeeSink": ONE, "mintAdmin": ONE,
-            "proposerControlAdmin": ONE, "provenRotations": true,
+            "proposerControlAdmin": ONE, "provenRotations": true, "pendingRotations": true,
             "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
             "deployAllowlist": [ONE], "strictPrecompiles": true, "batchTransactions": false,
         });
         assert_eq!(file["config"]["evolve"], evolve);
-        let mut unproven = file.clone();
-        unproven["config"]["evolve"].as_object_mut().unwrap().remove("provenRotations");
-        assert!(describes(&file.to_string(), &unproven.to_string()));
+        let mut earlier = file.clone();
+        for key in ["pendingRotations", "provenRotations"] {
+            earlier["config"]["evolve"].as_object_mut().unwrap().remove(key);
+            assert!(describes(&file.to_string(), &earlier.to_string()), "{key}");
+        }
         assert!(!created(&format!("{flags} --batch-transactions")).unwrap().contains("batchTransactions"));
         let first = chain(&flags).first_header(Default::default());
         assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));

@@ -8,7 +8,7 @@ use baton_storage::{Backend, Batch, StoreError};
 
 use crate::embedded::building::seconds;
 use crate::embedded::{Evm, LoadedState};
-use crate::execution::{block, fill, filter};
+use crate::execution::{block, confirmation, fill, filter};
 use crate::state::database::StateAt;
 use crate::state::tables::damaged;
 
@@ -30,8 +30,9 @@ impl Evm {
         let read = filter::read(&self.shared.pool, &self.shared.senders, next.txs());
         let listed: Vec<fill::Listed> = read.into_iter().map(|tx| fill::listed(&*tx?)).collect();
         let env = self.shared.chain.next(&last.header, seconds(&last.header, next.header().time));
-        let ran =
+        let mut ran =
             block::run(&self.shared.chain, StateAt::now(staged), env, block::after(last.hash), &listed)?;
+        confirmation::apply(&self.shared.chain, staged, next.txs(), &mut ran)?;
         state.change(staged, &mut Batch::default(), ran.number(), &ran.changes)
     }
 }

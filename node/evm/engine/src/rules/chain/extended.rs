@@ -47,9 +47,14 @@ impl Chain {
         self.extensions().filter(|extensions| extensions.from <= number)
     }
 
-    /// Returns whether a rotation in block `number` needs a signature of the new key.
+    /// Returns whether a call in block `number` needs a signature of the new key to rotate by itself.
     pub(crate) fn has_proven_rotations_at(&self, number: u64) -> bool {
-        active(&self.switches.proven_rotations, number).is_some()
+        active(&self.switches.proven_rotations, number).is_some() || self.has_pending_rotations_at(number)
+    }
+
+    /// Returns whether `setNextProposer` in block `number` leaves a rotation pending.
+    pub(crate) fn has_pending_rotations_at(&self, number: u64) -> bool {
+        active(&self.switches.pending_rotations, number).is_some()
     }
 
     /// Returns the rules by which the embedded EVM decodes this chain's transactions.

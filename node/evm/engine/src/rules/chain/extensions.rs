@@ -62,6 +62,8 @@ pub(super) struct Switches {
     pub(super) batches: Option<Scheduled<bool>>,
     /// A rotation needs a signature of the new key.
     pub(super) proven_rotations: Option<Scheduled<()>>,
+    /// A rotation without that signature is pending until a block confirms it.
+    pub(super) pending_rotations: Option<Scheduled<()>>,
 }
 
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an

@@ -22,6 +22,7 @@ impl Chain {
             .flat_map(|extensions| extensions.rules())
             .chain(self.batch_rules())
             .chain(Rule::of("provenRotations", &self.switches.proven_rotations, |()| "on".to_owned()))
+            .chain(Rule::of("pendingRotations", &self.switches.pending_rotations, |()| "on".to_owned()))
             .collect()
     }
 

@@ -1,5 +1,7 @@
 //! Tests the proposer precompile in blocks, and the proposer that the engine derives from it.
 
+mod pending;
+
 use baton_messages::key_proof::{self, KeyProof};
 use baton_messages::types::Hash;
 use baton_ports::key::{FileKey, Key as _};

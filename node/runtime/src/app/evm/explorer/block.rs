@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use alloy_primitives::{Address, B256, U64, U256};
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
+use baton_evm_engine::rules::proposer::confirmed_by;
 use baton_messages::chain::Block;
 use baton_messages::types::Height;
 use serde_json::json;
@@ -39,7 +40,10 @@ impl Accounts {
                 None => {
                     row.push(brief(tx_link(hash)).to(link));
                     row.resize(5, Cell::default());
-                    row.push(Cell::text("skipped: invalid").state(State::Failed));
+                    row.push(match confirmed_by(tx, block.height().0) {
+                        Some(_) => Cell::text("confirms a key rotation"),
+                        None => Cell::text("skipped: invalid").state(State::Failed),
+                    });
                 }
             }
             rows.push(row);

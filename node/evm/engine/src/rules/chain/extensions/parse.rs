@@ -61,7 +61,8 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     };
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
-    keys.finish().map(|()| (extensions, Switches { batches, proven_rotations }))
+    let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
+    keys.finish().map(|()| (extensions, Switches { batches, proven_rotations, pending_rotations }))
 }
 
 fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
