@@ -17,7 +17,10 @@ pub trait DaLayer {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError>;
 
     /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that
-    /// does not exist yet is an error, and so is a pruned one, even without namespaces.
+    /// does not exist yet is an error, and so is a pruned one.
+    ///
+    /// Without namespaces, an empty list is always a valid result. If this method or [`DaLayer::header`] then reports
+    /// a pruned height, the node finds the oldest block without downloading blobs.
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError>;
 
     /// Returns the blob with this commitment, or `None` if it is not at that height.

@@ -247,7 +247,7 @@ impl Handler<GetBlobs> for Da {
         // Without a namespace, the DA node needs only the header.
         let watcher = (self.read_watch.is_some() && !message.namespaces.is_empty()).then(|| ctx.address());
         let layer = Rc::clone(&self.layer);
-        let work = async move { layer.get_all(message.height, &message.namespaces).await };
+        let work = async move { super::da_reader::read(&*layer, message.height, &message.namespaces).await };
         let began = Instant::now();
         let read = self.run("get_all", &self.reads, work);
         Box::pin(async move {

@@ -125,7 +125,10 @@ impl<'a> DaReader<'a> {
     pub async fn tail(&self, pruned: DaHeight, head: DaHeight) -> Result<DaHeight, DaError> {
         // A light node may search its peers for minutes for the blobs of its oldest blocks, so request none.
         let probe = Self::of(self.source.clone(), &[], self.within);
-        da_tail::find(pruned, head, async |height| probe.block(height).await).await
+        // Some layers report pruning only for blobs. Their probes would show a tail that is far too low.
+        let shows_pruning = matches!(probe.block(pruned).await, Err(DaError::Pruned(_)));
+        let reader = if shows_pruning { &probe } else { self };
+        da_tail::find(pruned, head, async |height| reader.block(height).await).await
     }
 
     async fn request(&self, height: DaHeight) -> Result<Vec<Blob>, DaError> {
@@ -134,12 +137,26 @@ impl<'a> DaReader<'a> {
                 let request = GetBlobs { height, namespaces: self.namespaces.clone() };
                 get.send(request).timeout(self.within).await.ok()
             }
-            Source::Layer(layer) => timeout(self.within, layer.get_all(height, &self.namespaces)).await.ok(),
+            Source::Layer(layer) => timeout(self.within, read(*layer, height, &self.namespaces)).await.ok(),
         };
         let mut blobs = reply.ok_or_else(silent)??;
         blobs.retain(|blob| self.namespaces.contains(&blob.namespace));
         Ok(blobs)
     }
+}
+
+/// Reads one block from a layer. Without namespaces, a success shows that the DA node serves the block's header.
+pub(crate) async fn read(
+    layer: &dyn DaLayer,
+    height: DaHeight,
+    namespaces: &[Namespace],
+) -> Result<Vec<Blob>, DaError> {
+    let blobs = layer.get_all(height, namespaces).await?;
+    if namespaces.is_empty() {
+        // The layer may have replied without contacting its DA node.
+        layer.header(height).await?;
+    }
+    Ok(blobs)
 }
 
 /// Requests the newest block from the DA actor.
@@ -223,6 +240,9 @@ impl Scan {
         (RETRY_PAUSE * 2u32.pow(self.failures - 1)).min(block_time.max(RETRY_PAUSE))
     }
 }
+
+#[cfg(test)]
+mod shortcut_tests;
 
 #[cfg(test)]
 mod tests {
