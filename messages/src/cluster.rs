@@ -47,7 +47,7 @@ pub struct Condition {
     pub term: Term,
     /// The member's [reasons](crate::reason). There are at most eight, each up to 200 bytes long.
     ///
-    /// They include warnings, so test eligibility with [`Condition::is_eligible`].
+    /// They include warnings, which [`Condition::reasons_without_warnings`] leaves out.
     pub reasons: Vec<String>,
     /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
@@ -98,6 +98,11 @@ impl Condition {
     #[must_use]
     pub fn is_eligible(&self) -> bool {
         self.kinds().all(Kind::is_warning) && !self.witness && !self.closing
+    }
+
+    /// Returns the reasons that make [`Condition::is_eligible`] false. A healthy member has none.
+    pub fn reasons_without_warnings(&self) -> impl Iterator<Item = &str> + Clone {
+        self.reasons.iter().map(String::as_str).filter(|reason| !Kind::of(reason).is_warning())
     }
 
     /// Returns the kinds of the member's reasons.

@@ -189,3 +189,14 @@ fn the_alerts_name_the_reasons_of_the_table() {
         assert!(!needs_alert || names.contains(&kind.name()), "no alert names {kind:?}");
     }
 }
+
+#[test]
+fn a_condition_lists_its_reasons_without_warnings() {
+    for kind in Kind::ALL {
+        let reasons = [Kind::Deadline, *kind].map(|kind| kind.because("text").to_string());
+        let condition =
+            baton_messages::cluster::Condition { reasons: reasons.to_vec(), ..Default::default() };
+        let expected = if condition.is_eligible() { &[][..] } else { &reasons[1..] };
+        assert_eq!(condition.reasons_without_warnings().collect::<Vec<_>>(), expected, "{kind:?}");
+    }
+}
