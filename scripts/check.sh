@@ -11,7 +11,7 @@ check() { step "$@" || failed+=("$1"); }
 
 scripts_check() {
     local files=(scripts/*.sh scripts/packages/*.sh .ci/run contrib/*.sh contrib/debian/{postinst,prerm,postrm} tests/hosts/* tests/packages/*) file
-    files+=(scripts/chart/*.sh contrib/helm/*.sh contrib/helm/baton/files/*.sh)
+    files+=(scripts/chart/*.sh contrib/helm/*.sh contrib/helm/baton/files/*.sh tests/guides/*.sh tests/guides/scenarios/*.sh)
     for file in "${files[@]}"; do bash -n "$file" || return 1; done
     if command -v shellcheck >/dev/null; then
         shellcheck -x "${files[@]}"

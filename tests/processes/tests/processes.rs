@@ -51,6 +51,7 @@ mod one_url;
 mod operator;
 mod page;
 mod production;
+mod released_guides;
 mod signer_service;
 mod signers;
 mod simulated_settings;

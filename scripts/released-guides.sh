@@ -1,0 +1,82 @@
+#!/usr/bin/env bash
+# Runs the commands of earlier releases' guides against $BATON_BIN, as root. See tests/guides/README.md.
+#
+#     scripts/released-guides.sh [SCENARIO...]    default: all, and a check that no block is left out
+#
+# $RELEASES selects directories of tests/outside.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+program=$(realpath -m "${BATON_BIN:-$root/target/release/baton}")
+[ -x "$program" ] || die "there is no program at $program: build it, or name one in BATON_BIN"
+guides=$root/tests/guides
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+# The hosts' users must reach their files.
+chmod 755 "$work"
+# shellcheck source=tests/guides/blocks.sh
+. "$guides/blocks.sh"
+
+lacks() { ! command -v "$1" >/dev/null; }
+
+find_programs() {
+    local name cast=$cache/cast-1.7.1
+    PATH+=:/usr/sbin
+    if lacks vault; then PATH+=:$(dirname "$("$root/scripts/signers.sh" vault)"); fi
+    if lacks softhsm2-util; then "$root/scripts/signers.sh" softhsm >/dev/null; fi
+    if lacks etcd; then PATH+=:$("$root/scripts/record-stores.sh"); fi
+    if lacks cast; then
+        npm install --silent --ignore-scripts --prefix "$cast" "@foundry-rs/cast@${cast##*-}"
+        PATH+=:$(echo "$cast"/node_modules/@foundry-rs/cast-linux-*/bin)
+    fi
+    for name in grpcurl haproxy openssl pkcs11-tool prometheus promtool; do
+        if lacks "$name"; then die "$name is missing: install it, or select scenarios"; fi
+    done
+    BATON_GETH=${BATON_GETH:-$("$root/scripts/geth.sh")}
+    BATON_GO_ENGINE=${BATON_GO_ENGINE:-$("$root/scripts/engines.sh" go)}
+    export BATON_GETH BATON_GO_ENGINE
+}
+
+follow() { # scenario, release
+    local stage=$work/$1-$2 status=0
+    mkdir "$stage"
+    printf '. %q\n' "$guides/lib.sh" "$guides/scenarios/$1.sh" >"$stage/after.sh"
+    SOURCE=$root BLOCKS=$work/$2 timeout --foreground --signal KILL 30m \
+        unshare --net --mount --pid --fork --kill-child --mount-proc \
+        bash "$root/tests/hosts/run.sh" /dev/null "$program" "$stage" </dev/null >"$stage/output" 2>&1 || status=$?
+    if ((status == 0)); then cp "$stage/ran" "$work/$1-$2.ran" || status=1; else tail -n 400 "$stage/output" >&2; fi
+    rm -rf "$stage"
+    return "$status"
+}
+
+# Succeeds if the scenario has passed with blocks that this release has too.
+has_passed() { # scenario, release
+    local ran
+    for ran in "$work/$1"-*.ran; do
+        if [ -s "$ran" ] && ! grep -qvxFf <(digests "$work/$2"/*) "$ran"; then return 0; fi
+    done
+    return 1
+}
+
+scenarios=("$@")
+if (($# == 0)); then
+    find_programs
+    mapfile -t scenarios < <(basename -s .sh "$guides"/scenarios/*.sh)
+fi
+failed=()
+for release in ${RELEASES:-$(cd "$root/tests/outside" && dirname -- */guides.txt)}; do
+    unpack "$work/$release" <"$root/tests/outside/$release/guides.txt"
+    for scenario in "${scenarios[@]}"; do
+        [ -e "$guides/scenarios/$scenario.sh" ] || die "there is no scenario $scenario"
+        if has_passed "$scenario" "$release"; then
+            say "== $scenario of $release: the same commands have passed"
+        else
+            step "$scenario of $release" follow "$scenario" "$release" || failed+=("$scenario of $release;")
+        fi
+    done
+    if (($# == 0 && ${#failed[@]} == 0)); then
+        step "all blocks of $release" check_coverage "$work/$release" "$work"/*.ran || failed+=("blocks of $release;")
+    fi
+done
+((${#failed[@]} == 0)) || die "failed: ${failed[*]}"
