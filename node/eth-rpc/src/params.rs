@@ -1,5 +1,7 @@
 //! Parses the positional parameters of a JSON-RPC request.
 
+mod spelling;
+
 use alloy_eips::BlockId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -53,6 +55,13 @@ pub(crate) fn parse_argument<T: DeserializeOwned>(index: usize, json: &RawValue)
     value.and_then(serde_json::from_value).map_err(|error| invalid(index, &error))
 }
 
+/// Returns parameters in their usual spelling, for an external client. Those that this server cannot read stay as they
+/// are, because the client may accept them.
+pub(super) fn respelled(params: Box<RawValue>) -> Box<RawValue> {
+    let Ok(parsed) = Params::parse(Some(&params)) else { return params };
+    serde_json::value::to_raw_value(parsed.left.as_slice()).unwrap_or(params)
+}
+
 fn invalid(index: usize, error: &serde_json::Error) -> RpcError {
     RpcError::params(format!("invalid argument {index}: {error}"))
 }
@@ -82,7 +91,7 @@ impl Params {
         }
     }
 
-    /// Creates a cursor from the text of a request's parameters.
+    /// Creates a cursor from the text of a request's parameters, which may have any spelling that Go accepts.
     ///
     /// # Errors
     ///
@@ -94,7 +103,7 @@ impl Params {
             let limits = format!("at most {MAX_OBJECTS} objects and {MAX_ELEMENTS} elements");
             return Err(RpcError::params(format!("the parameters have too many values: {limits}")));
         }
-        Self::new(serde_json::from_str(text).map_err(|error| RpcError::params(error.to_string()))?)
+        Self::new(spelling::parse(text).map_err(|error| RpcError::params(error.to_string()))?)
     }
 
     /// Parses the next parameter. It may be missing or `null` only if `T` is an `Option`.

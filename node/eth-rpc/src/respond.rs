@@ -18,7 +18,7 @@ use super::gateway::{self, Gateway};
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
 use super::metrics::OTHER_METHOD;
-use super::params::Params;
+use super::params::{Params, respelled};
 use super::socket::Subscriptions;
 use super::table::{Answer, Handler, Local, Shared};
 use super::{Api, Server, body, methods};
@@ -189,7 +189,13 @@ impl Server {
                     .await
             }
             (cost, Route::External(gateway)) => {
-                gateway.call(cost, method, params.unwrap_or(no_params())).await
+                let params = params.unwrap_or(no_params());
+                if methods::find(method).is_none() || !params.get().contains('{') {
+                    return gateway.call(cost, method, params).await;
+                }
+                let params = params.to_owned();
+                let params = self.capacity().run(parsing, move || Ok(respelled(params))).await?;
+                gateway.call(cost, method, params).await
             }
             (cost, Route::Local(api, handler)) => {
                 let (api, params, limit) = (api.clone(), params.map(ToOwned::to_owned), self.result_bytes());

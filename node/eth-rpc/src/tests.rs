@@ -25,6 +25,7 @@ mod parity;
 mod proofs;
 mod relaying;
 mod sockets;
+mod spelling;
 mod stalls;
 
 use std::sync::Arc;
