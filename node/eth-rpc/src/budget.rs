@@ -16,6 +16,7 @@ use tokio::time::Instant;
 pub(super) use self::json::Json;
 pub(super) use self::meter::Metered;
 use super::error::RpcError;
+use super::faults::Instruction;
 
 /// Limits of one request that executes code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +93,7 @@ pub(super) struct Budget {
     failure: OnceCell<RpcError>,
     /// Whether `failure` is an exceeded limit rather than a failed read.
     exceeded: Cell<bool>,
+    last_instruction: Cell<Instruction>,
 }
 
 impl Budget {
@@ -106,6 +108,7 @@ impl Budget {
             recorded: Cell::new(0),
             failure: OnceCell::new(),
             exceeded: Cell::new(false),
+            last_instruction: Cell::default(),
         })
     }
 
@@ -113,6 +116,11 @@ impl Budget {
     pub(super) fn shorten(&self, timeout: Duration) {
         let left = self.limits.timeout.saturating_sub(self.began.elapsed());
         self.requested.set((timeout < left).then(|| (Instant::now(), timeout)));
+    }
+
+    /// Returns the last instruction that [`Metered`] has seen. The result of a halted call does not name it.
+    pub(super) const fn last_instruction(&self) -> Instruction {
+        self.last_instruction.get()
     }
 
     pub(super) fn time_left(&self) -> Duration {

@@ -10,7 +10,7 @@ use revm_inspectors::access_list::AccessListInspector;
 use super::Api;
 use super::budget::Work;
 use super::error::RpcError;
-use super::reasons::{output, refused};
+use super::reasons::refused;
 use super::request::check_blob_fee;
 use super::sandbox::Sandbox;
 
@@ -39,7 +39,7 @@ impl Api {
             let error = refused(error, &tx, &sandbox.env);
             RpcError { message: format!("err: {} (supplied gas {})", error.message, tx.gas_limit), ..error }
         })?;
-        output(done.result)
+        sandbox.budget().last_instruction().output(done.result)
     }
 
     /// Handles `eth_createAccessList`: finds the accounts and slots that a transaction accesses.
@@ -51,6 +51,15 @@ impl Api {
     ) -> Result<AccessListResult, RpcError> {
         check_blob_fee(&request)?;
         let mut sandbox = self.sandbox(id, Work::Call)?.overridden(state, None)?;
+        // Unlike for `eth_call`, geth completes half a pair of fees.
+        match (request.max_fee_per_gas, request.max_priority_fee_per_gas) {
+            (None, Some(tip)) if tip > 0 => {
+                request.max_fee_per_gas =
+                    Some(tip.saturating_add(2 * u128::from(sandbox.env.block_env.basefee)));
+            }
+            (Some(fee), None) => request.max_priority_fee_per_gas = Some(self.suggested_tip()?.min(fee)),
+            _ => {}
+        }
         let mut tried = Vec::new();
         loop {
             let list = request.access_list.clone().unwrap_or_default();
@@ -67,7 +76,9 @@ impl Api {
                 let gas_used = U256::from(done.result.tx_gas_used());
                 let error = match done.result {
                     ExecutionResult::Revert { .. } => Some("execution reverted".to_owned()),
-                    result => output(result).err().map(|error| error.message),
+                    result => {
+                        sandbox.budget().last_instruction().output(result).err().map(|error| error.message)
+                    }
                 };
                 return Ok(AccessListResult { access_list: found, gas_used, error });
             }

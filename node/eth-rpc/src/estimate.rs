@@ -12,7 +12,7 @@ use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransa
 use super::Api;
 use super::budget::Work;
 use super::error::RpcError;
-use super::reasons::{output, refused};
+use super::reasons::refused;
 use super::request::check_blob_fee;
 use super::sandbox::Sandbox;
 use super::view::View;
@@ -133,7 +133,7 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
         Some(ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. }) | None => {
             return Err(RpcError::server(format!("gas required exceeds allowance ({high})")));
         }
-        Some(failed) => return output(failed).map(|_| high),
+        Some(failed) => return sandbox.budget().last_instruction().output(failed).map(|_| high),
     };
     let mut low = first.tx_gas_used().saturating_sub(1);
     let likely = (first.gas().total_gas_spent() + STIPEND) * 64 / 63;

@@ -24,6 +24,7 @@ mod cursor;
 mod elections;
 pub mod error;
 mod estimate;
+mod faults;
 mod feed;
 mod fees;
 mod fill;

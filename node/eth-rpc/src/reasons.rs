@@ -1,22 +1,12 @@
 //! Converts EVM errors and halt reasons into geth's messages, which tools match on.
 
 use alloy_evm::EvmEnv;
-use alloy_primitives::Bytes;
 use revm::context::TxEnv;
-use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction, OutOfGasError};
+use revm::context::result::{EVMError, HaltReason, InvalidTransaction, OutOfGasError};
 
 use super::error::RpcError;
 
-/// Returns the output of a successful call, or the error for a revert or halt.
-pub(super) fn output(result: ExecutionResult) -> Result<Bytes, RpcError> {
-    match result {
-        ExecutionResult::Success { output, .. } => Ok(output.into_data()),
-        ExecutionResult::Revert { output, .. } => Err(RpcError::reverted(&output)),
-        ExecutionResult::Halt { reason, .. } => Err(RpcError::server(halted(&reason))),
-    }
-}
-
-/// Returns geth's message for a halt reason.
+/// Returns geth's message for a halt reason, without the details that depend on the instruction.
 pub(super) fn halted(reason: &HaltReason) -> String {
     match reason {
         HaltReason::OutOfGas(OutOfGasError::InvalidOperand) => "gas uint64 overflow",

@@ -15,6 +15,7 @@ mod front;
 mod full_nodes;
 mod fuzz;
 mod history;
+mod like_geth;
 mod limits;
 mod metrics;
 mod next_block;

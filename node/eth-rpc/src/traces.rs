@@ -5,7 +5,6 @@
 
 mod actions;
 mod erc7562;
-mod faults;
 mod filter;
 mod flat;
 mod frames;

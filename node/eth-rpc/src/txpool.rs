@@ -18,8 +18,8 @@ use super::{Server, blocks, to_json};
 const MAX_LISTED_TXS: usize = 10_000;
 const MAX_LISTED_BYTES: usize = 8 << 20;
 
-/// Transactions by sender and nonce.
-type Pooled = BTreeMap<Address, BTreeMap<u64, Listed>>;
+/// Transactions by sender and nonce. As in geth, the sender's address has its checksum.
+type Pooled = BTreeMap<String, BTreeMap<u64, Listed>>;
 
 /// The result of a listing.
 #[derive(Serialize)]
@@ -63,8 +63,11 @@ impl Server {
         let (mut pending, mut queued) = (Pooled::new(), Pooled::new());
         for (sender, Content { gapless, gapped }) in content {
             for (pool, txs) in [(&mut pending, gapless), (&mut queued, gapped)] {
-                for tx in txs {
-                    pool.entry(sender).or_default().insert(tx.nonce, Listed(tx));
+                if !txs.is_empty() {
+                    pool.insert(
+                        sender.to_string(),
+                        txs.into_iter().map(|tx| (tx.nonce, Listed(tx))).collect(),
+                    );
                 }
             }
         }
@@ -88,7 +91,7 @@ impl Server {
             let lines = |txs: BTreeMap<u64, Listed>| {
                 txs.into_iter().map(|(nonce, tx)| (nonce, summary(&tx.0))).collect()
             };
-            pool.into_iter().map(|(sender, txs)| (sender.to_string(), lines(txs))).collect()
+            pool.into_iter().map(|(sender, txs)| (sender, lines(txs))).collect()
         };
         to_raw(&Listing { pending: brief(pending), queued: brief(queued) })
     }
@@ -96,7 +99,7 @@ impl Server {
     /// Handles `txpool_contentFrom`, which returns the transactions of one sender.
     pub(super) fn pool_of(&self, sender: Address) -> Result<Box<RawValue>, RpcError> {
         let (mut pending, mut queued) = self.pooled(Some(sender))?;
-        let own = |pool: &mut Pooled| pool.remove(&sender).unwrap_or_default();
+        let own = |pool: &mut Pooled| pool.remove(&sender.to_string()).unwrap_or_default();
         to_raw(&Listing { pending: own(&mut pending), queued: own(&mut queued) })
     }
 }

@@ -13,6 +13,7 @@ use revm::interpreter::{
 };
 
 use super::Budget;
+use crate::faults::Instruction;
 
 /// Gas between two checks. Reading the clock costs more than most instructions.
 const CHECK_INTERVAL_GAS: u64 = 16_384;
@@ -97,6 +98,7 @@ impl<CTX: ContextTr<Journal: JournalExt>, I: Inspector<CTX>> Inspector<CTX> for 
             interp.halt_fatal();
             return;
         }
+        self.budget.last_instruction.set(Instruction::next(interp));
         self.gas_before = interp.gas.remaining();
         self.inner.step(interp, context);
     }

@@ -35,8 +35,9 @@ use super::plan::Planned;
 use super::roots::Change;
 use crate::budget::Metered;
 use crate::error::RpcError;
+use crate::faults::Instruction;
 use crate::precompiles::Replaced;
-use crate::reasons::{code, halted, refused};
+use crate::reasons::{code, refused};
 use crate::request::{BLOBS, is_free, runnable};
 use crate::unsigned::{Unsigned, unsigned};
 
@@ -48,6 +49,7 @@ struct ExecutedCall {
     tx: Unsigned,
     sender: Address,
     result: ExecutionResult,
+    last_instruction: Instruction,
     logs: Vec<Event>,
     /// Whether the call's gas limit was lowered to the gas that the whole simulation has left.
     capped: bool,
@@ -135,7 +137,14 @@ impl Simulation<'_> {
                 tx_type: TxType(unsigned.tx.ty()),
             });
             let logs = executor.evm.inspector_mut().inner.take();
-            done.push(ExecutedCall { tx: unsigned, sender, result, logs, capped: wanted > tx.gas_limit });
+            done.push(ExecutedCall {
+                tx: unsigned,
+                sender,
+                result,
+                last_instruction: self.budget.last_instruction(),
+                logs,
+                capped: wanted > tx.gas_limit,
+            });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
         change.accounts = baton_evm_engine::execution::block::changes(self.take_bundle()).0;
@@ -312,7 +321,7 @@ fn rpc_block(
         });
         let logs: Vec<Log> = logs.collect();
         log_index += logs.len() as u64;
-        outcome(call.result, logs, call.capped)
+        outcome(call.result, call.last_instruction, logs, call.capped)
     });
     let calls = calls.collect();
     SimulatedBlock {
@@ -321,7 +330,7 @@ fn rpc_block(
     }
 }
 
-fn outcome(result: ExecutionResult, logs: Vec<Log>, capped: bool) -> SimCallResult {
+fn outcome(result: ExecutionResult, last: Instruction, logs: Vec<Log>, capped: bool) -> SimCallResult {
     let gas_used = result.tx_gas_used();
     // The minimum cost of calldata (EIP-7623) can exceed the gas that was spent.
     let max_used_gas = Some(result.gas().total_gas_spent().max(gas_used));
@@ -334,7 +343,7 @@ fn outcome(result: ExecutionResult, logs: Vec<Log>, capped: bool) -> SimCallResu
         }
         ExecutionResult::Halt { reason, .. } => {
             let why = if capped { " (gas limit was capped by the RPC server's global gas cap)" } else { "" };
-            let message = halted(&reason) + why;
+            let message = last.halt_message(reason) + why;
             (Default::default(), Some(SimulateError { code: -32015, message, data: None }))
         }
     };

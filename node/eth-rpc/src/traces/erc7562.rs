@@ -12,9 +12,9 @@ use revm::interpreter::Interpreter;
 use revm::interpreter::interpreter_types::Jumps;
 use serde::{Deserialize, Serialize};
 
-use super::faults::{failure, has_no_code};
 use super::frames::Frames;
 use crate::budget::{Budget, Json};
+use crate::faults::{failure, has_no_code};
 
 /// Memory per map entry.
 const ENTRY_BYTES: usize = 128;

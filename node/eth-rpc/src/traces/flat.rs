@@ -4,9 +4,9 @@ use alloy_primitives::U64;
 use revm::bytecode::opcode;
 
 use super::Position;
-use super::faults::REVERTED;
 use super::frames::Frame;
 use crate::budget::Json;
+use crate::faults::REVERTED;
 
 /// Prefixes of geth's errors, with Parity's messages for them.
 const PARITY_ERRORS: [(&str, &str); 11] = [

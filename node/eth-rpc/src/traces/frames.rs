@@ -14,9 +14,9 @@ use revm::interpreter::{
     Interpreter, InterpreterResult,
 };
 
-use super::faults::{Instruction, REVERTED};
 use crate::budget::{Budget, Json};
 use crate::error::RpcError;
+use crate::faults::{Instruction, REVERTED};
 use crate::minting::{self, Transfer};
 
 /// Memory per frame, excluding its input and output. The list is copied when it grows.

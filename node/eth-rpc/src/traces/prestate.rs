@@ -1,7 +1,7 @@
 //! `prestateTracer`: the accounts that a transaction accesses, or the changes that it makes to them.
 
-use alloy_primitives::{B256, KECCAK256_EMPTY};
-use alloy_rpc_types_trace::geth::{PreStateConfig, PreStateFrame};
+use alloy_primitives::{B256, KECCAK256_EMPTY, U256};
+use alloy_rpc_types_trace::geth::{AccountState, PreStateConfig, PreStateFrame};
 use revm::DatabaseRef;
 use revm::context::result::ResultAndState;
 use revm::state::EvmState;
@@ -17,6 +17,23 @@ pub(super) fn trace(
     done: &ResultAndState,
 ) -> Result<PreStateFrame, RpcError> {
     let mut frame = GethTraceBuilder::new(Vec::new()).geth_prestate_traces(done, config, &sandbox.db)?;
+    if config.include_empty == Some(true) {
+        let PreStateFrame::Default(accounts) = &mut frame else {
+            return Err(RpcError::server("cannot use diffMode with includeEmpty"));
+        };
+        for (address, account) in &done.state {
+            accounts.0.entry(*address).or_insert_with(|| {
+                let mut empty = AccountState { balance: Some(U256::ZERO), ..AccountState::default() };
+                if config.storage_enabled() {
+                    let slots = account.storage.iter();
+                    empty.storage = slots
+                        .map(|(key, slot)| (B256::from(*key), B256::from(slot.original_value)))
+                        .collect();
+                }
+                empty
+            });
+        }
+    }
     add_code_hashes(&mut frame, sandbox, &done.state)?;
     Ok(frame)
 }

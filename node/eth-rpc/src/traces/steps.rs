@@ -12,8 +12,8 @@ use revm::context::{ContextTr, JournalTr};
 use revm::interpreter::interpreter_types::{InputsTr, Jumps, LoopControl, ReturnData};
 use revm::interpreter::{FrameInput, InstructionResult, Interpreter, InterpreterAction};
 
-use super::faults::{Instruction, failure, has_no_code};
 use crate::budget::{Budget, Json};
+use crate::faults::{Instruction, failure, has_no_code};
 
 /// Memory per remembered storage slot.
 const SLOT_BYTES: usize = 128;

@@ -15,9 +15,9 @@ use revm::interpreter::{
     CallInputs, CallOutcome, CreateInputs, CreateOutcome, InstructionResult, Interpreter, InterpreterAction,
 };
 
-use super::faults::failure;
 use super::frames::Precompiles;
 use crate::budget::Json;
+use crate::faults::failure;
 
 /// An instruction whose effects have not been written.
 #[derive(Debug)]

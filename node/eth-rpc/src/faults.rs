@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 
+use alloy_primitives::Bytes;
 use revm::bytecode::opcode::{self, OpCode};
-use revm::context::result::HaltReason;
+use revm::context::result::{ExecutionResult, HaltReason};
 use revm::interpreter::interpreter_types::{Jumps, LoopControl};
 use revm::interpreter::{InstructionResult, Interpreter, SuccessOrHalt};
 
+use crate::error::RpcError;
 use crate::reasons::halted;
 
 pub(super) const REVERTED: &str = "execution reverted";
@@ -27,6 +29,23 @@ impl Instruction {
         match OpCode::new(self.op) {
             Some(known) => known.as_str().into(),
             None => format!("opcode {:#x} not defined", self.op).into(),
+        }
+    }
+
+    /// Returns the output of a call that ended at this instruction, or the error for its revert or halt.
+    pub(super) fn output(self, result: ExecutionResult) -> Result<Bytes, RpcError> {
+        match result {
+            ExecutionResult::Success { output, .. } => Ok(output.into_data()),
+            ExecutionResult::Revert { output, .. } => Err(RpcError::reverted(&output)),
+            ExecutionResult::Halt { reason, .. } => Err(RpcError::server(self.halt_message(reason))),
+        }
+    }
+
+    /// Returns the error of a call that halted at this instruction.
+    pub(super) fn halt_message(self, reason: HaltReason) -> String {
+        match reason {
+            HaltReason::PrecompileErrorWithContext(message) => message,
+            reason => self.error(reason.clone().into()).unwrap_or_else(|| halted(&reason)),
         }
     }
 
