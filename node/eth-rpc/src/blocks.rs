@@ -199,7 +199,17 @@ impl Api {
 
     /// Returns all receipts of a block.
     pub(super) fn receipts(&self, block: &BlockRecord) -> Result<Vec<TransactionReceipt>, RpcError> {
-        if block.txs.is_empty() {
+        self.selected_receipts(block, |_| true)
+    }
+
+    /// Returns the receipts of a block's transactions whose hashes are selected.
+    pub(super) fn selected_receipts(
+        &self,
+        block: &BlockRecord,
+        is_selected: impl Fn(&B256) -> bool,
+    ) -> Result<Vec<TransactionReceipt>, RpcError> {
+        let mut selected = (0..block.txs.len()).filter(|index| is_selected(&block.txs[*index])).peekable();
+        if selected.peek().is_none() {
             return Ok(vec![]);
         }
         let (indexed, body) = self.indexed_with_body(block.header.number)?;
@@ -207,7 +217,7 @@ impl Api {
             return Err(chain_changed());
         }
         let mut hashes = BloomHashes::default();
-        (0..block.txs.len()).map(|index| Ok(receipt(&indexed, &body, index, &mut hashes)?)).collect()
+        selected.map(|index| Ok(receipt(&indexed, &body, index, &mut hashes)?)).collect()
     }
 
     /// Returns the receipt of a transaction, or `None` if no stored block has executed it.

@@ -1,11 +1,11 @@
-//! Subscriptions to new blocks, logs and pending transactions, for a node with an external Ethereum client.
+//! Subscriptions to new blocks, logs, receipts and pending transactions, for a node with an external Ethereum client.
 //!
 //! A feed reports every event or ends with an error. It never skips an event or ends silently.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_primitives::U64;
+use alloy_primitives::{B256, U64};
 use baton_evm_engine::rules::envelope::Sent;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
@@ -20,6 +20,7 @@ use super::error::RpcError;
 use super::gateway::Gateway;
 use super::log_query::LogQuery;
 use super::params::{Params, parse_argument};
+use super::receipt_query::ReceiptQuery;
 use super::table::to_raw;
 
 /// Block fields that are not part of the header.
@@ -43,14 +44,29 @@ pub(crate) enum Feed {
     Syncing,
 }
 
-/// A feed of the header of each new block, or of its matching logs.
+/// A feed of the header of each new block, or of its matching logs or receipts.
 #[derive(Debug)]
 pub(crate) struct Blocks {
     gateway: Gateway,
     heads: watch::Receiver<u64>,
     /// The number of the last reported block.
     reported: u64,
-    filter: Option<LogFilter>,
+    subject: Subject,
+}
+
+/// The part of each new block that a subscription reports.
+#[derive(Debug)]
+enum Subject {
+    Header,
+    Logs(LogFilter),
+    Receipts(ReceiptQuery),
+}
+
+/// The field of a receipt by which it is selected.
+#[derive(serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReceiptKey {
+    transaction_hash: B256,
 }
 
 /// The criteria of a log subscription, as the subscriber sent them.
@@ -67,9 +83,10 @@ impl Gateway {
     ///
     /// Returns an error if the parameters are invalid.
     pub(crate) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
-        let filter = match params.next::<String>()?.as_str() {
-            "newHeads" => None,
-            "logs" => Some(match params.optional::<Box<RawValue>>()? {
+        let subject = match params.next::<String>()?.as_str() {
+            "newHeads" => Subject::Header,
+            "transactionReceipts" => Subject::Receipts(ReceiptQuery::parse(&mut params)?),
+            "logs" => Subject::Logs(match params.optional::<Box<RawValue>>()? {
                 Some(filter) => {
                     parse_argument::<LogQuery>(1, &filter).and_then(|_| parse_argument(1, &filter))?
                 }
@@ -84,7 +101,7 @@ impl Gateway {
         };
         let heads = self.shared.head.subscribe();
         let reported = *heads.borrow();
-        Ok(Feed::Blocks(Box::new(Blocks { gateway: self.clone(), heads, reported, filter })))
+        Ok(Feed::Blocks(Box::new(Blocks { gateway: self.clone(), heads, reported, subject })))
     }
 }
 
@@ -139,12 +156,29 @@ impl Blocks {
             self.gateway.read(Cost::Notify, "eth_getBlockByNumber", (U64::from(number), false)).await?;
         let mut block =
             block.ok_or_else(|| RpcError::unavailable(format!("the engine lacks block {number}")))?;
-        let Some(LogFilter { address, topics }) = &self.filter else {
-            block.retain(|field, _| !NON_HEADER_FIELDS.contains(&field.as_str()));
-            return Ok(vec![to_raw(&block)?]);
-        };
         // Query by hash, because some clients answer a range beyond their head with an empty list.
-        let filter = json!({ "blockHash": block.get("hash"), "address": address, "topics": topics });
-        self.gateway.read(Cost::Notify, "eth_getLogs", [filter]).await
+        match &self.subject {
+            Subject::Header => {
+                block.retain(|field, _| !NON_HEADER_FIELDS.contains(&field.as_str()));
+                Ok(vec![to_raw(&block)?])
+            }
+            Subject::Logs(LogFilter { address, topics }) => {
+                let filter = json!({ "blockHash": block.get("hash"), "address": address, "topics": topics });
+                self.gateway.read(Cost::Notify, "eth_getLogs", [filter]).await
+            }
+            Subject::Receipts(query) => {
+                let all: Vec<Box<RawValue>> =
+                    self.gateway.read(Cost::Scan, "eth_getBlockReceipts", [block.get("hash")]).await?;
+                let mut selected = Vec::new();
+                for receipt in all {
+                    let key: ReceiptKey =
+                        serde_json::from_str(receipt.get()).map_err(|error| RpcError::internal(&error))?;
+                    if query.matches(&key.transaction_hash) {
+                        selected.push(receipt);
+                    }
+                }
+                if selected.is_empty() { Ok(vec![]) } else { Ok(vec![to_raw(&selected)?]) }
+            }
+        }
     }
 }

@@ -59,6 +59,7 @@ pub mod proof;
 mod queued;
 mod raw;
 mod reasons;
+mod receipt_query;
 mod replay;
 mod request;
 mod respond;

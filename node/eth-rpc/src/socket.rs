@@ -144,11 +144,14 @@ impl Feed {
                 let permit = sender.reserve().await.map_err(|error| RpcError::internal(&error))?;
                 let results = feed.read().await?;
                 while !results.is_empty() {
-                    if let Ok(notifications) = notifications(capacity, head, &results) {
-                        permit.send(notifications);
-                        break;
+                    match notifications(capacity, head, &results) {
+                        Ok(notifications) => {
+                            permit.send(notifications);
+                            break;
+                        }
+                        Err(_) if feed.has_small_chunks() => tokio::time::sleep(MEMORY_RETRY).await,
+                        Err(error) => return Err(error),
                     }
-                    tokio::time::sleep(MEMORY_RETRY).await;
                 }
                 Ok(())
             }

@@ -1,7 +1,8 @@
 //! The sources of subscription notifications.
 //!
 //! A [`Feed`] buffers no events. It holds a position in the chain and reads the next chunk on request, so a
-//! connection sets its own pace, and a block of any size takes bounded memory.
+//! connection sets its own pace, and a block of any size takes bounded memory. Only the receipts of a block are
+//! never split, because geth reports them in one notification.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +18,11 @@ use super::Api;
 use super::capacity::{Capacity, Cost};
 use super::cursor::{Budget, Cursor, HEADER_BYTES, Stop};
 use super::error::RpcError;
+use super::history::chain_changed;
 use super::lanes::Slot;
 use super::log_query::LogQuery;
 use super::params::Params;
+use super::receipt_query::ReceiptQuery;
 use super::watch::{LogWatch, PendingWatch};
 
 /// Size limit of a chunk, in bytes. A larger notification is a chunk of its own.
@@ -43,11 +46,18 @@ pub(super) struct Feed {
     source: Source,
 }
 
+/// The part of each new block that a subscription reports.
+#[derive(Clone, Debug)]
+enum Subject {
+    Header,
+    Logs(Arc<LogWatch>),
+    Receipts(ReceiptQuery),
+}
+
 #[derive(Debug)]
 enum Source {
-    /// New logs that match `logs`, or new headers if it is `None`.
     Chain {
-        logs: Option<Arc<LogWatch>>,
+        subject: Subject,
         next: Cursor,
         /// Whether the last read found nothing up to the head.
         is_idle: bool,
@@ -65,12 +75,18 @@ impl Api {
     /// Creates the feed for the parameters of `eth_subscribe`. It reports all events after this call.
     pub(super) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
         let source = match params.next::<String>()?.as_str() {
-            "newHeads" => Source::Chain { logs: None, next: self.cursor_after_head(), is_idle: false },
+            "newHeads" => {
+                Source::Chain { subject: Subject::Header, next: self.cursor_after_head(), is_idle: false }
+            }
             "logs" => {
                 // Expired filters still hold a share of the budget for criteria.
                 self.filters.expire();
                 let (watch, next) = self.watch_logs(params.optional::<LogQuery>()?.unwrap_or_default())?;
-                Source::Chain { logs: Some(watch), next, is_idle: false }
+                Source::Chain { subject: Subject::Logs(watch), next, is_idle: false }
+            }
+            "transactionReceipts" => {
+                let subject = Subject::Receipts(ReceiptQuery::parse(&mut params)?);
+                Source::Chain { subject, next: self.cursor_after_head(), is_idle: false }
             }
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
@@ -83,20 +99,40 @@ impl Api {
         Ok(Feed { api: self.clone(), heads: self.shared.head.subscribe(), source })
     }
 
-    /// Reads the next headers or logs, and returns them with the new position.
-    fn read_chunk(&self, logs: Option<&LogWatch>, next: Cursor) -> Result<(Chunk, Cursor, Stop), RpcError> {
+    /// Reads the next headers, logs or receipts, and returns them with the new position.
+    fn read_chunk(&self, subject: &Subject, next: Cursor) -> Result<(Chunk, Cursor, Stop), RpcError> {
         let budget = Budget { items: usize::MAX, bytes: CHUNK_BYTES, deadline: Instant::now() + TIME_SLICE };
-        if let Some(watch) = logs {
-            let step = self.next_logs(watch, next, budget)?;
-            return Ok((encode(&step.items)?, step.next, step.stop));
+        match subject {
+            Subject::Header => {
+                let budget = Budget { items: CHUNK_BYTES / HEADER_BYTES, ..budget };
+                let step = self.read_headers(next, self.head(), budget, Header::from_sealed)?;
+                Ok((encode(&step.items)?, step.next, step.stop))
+            }
+            Subject::Logs(watch) => {
+                let step = self.next_logs(watch, next, budget)?;
+                Ok((encode(&step.items)?, step.next, step.stop))
+            }
+            Subject::Receipts(query) => {
+                let step = self
+                    .read_headers(next, self.head(), Budget { items: 1, ..budget }, |header| header.hash())?;
+                let mut lists = Vec::new();
+                for hash in step.items {
+                    let block = self.block(hash.into())?.ok_or_else(chain_changed)?;
+                    lists.push(self.selected_receipts(&block, |tx| query.matches(tx))?);
+                }
+                lists.retain(|receipts| !receipts.is_empty());
+                Ok((encode(&lists)?, step.next, step.stop))
+            }
         }
-        let budget = Budget { items: CHUNK_BYTES / HEADER_BYTES, ..budget };
-        let step = self.read_headers(next, self.head(), budget, Header::from_sealed)?;
-        Ok((encode(&step.items)?, step.next, step.stop))
     }
 }
 
 impl Feed {
+    /// Returns whether a chunk is small enough to be kept outside the memory budget until that has room.
+    pub(super) const fn has_small_chunks(&self) -> bool {
+        !matches!(self.source, Source::Chain { subject: Subject::Receipts(_), .. })
+    }
+
     /// Waits until `read` may have something to report. Cancel safe.
     ///
     /// # Errors
@@ -142,11 +178,13 @@ impl Feed {
     pub(super) async fn read(&mut self) -> Result<Chunk, RpcError> {
         let Self { api, source, .. } = self;
         match source {
-            Source::Chain { logs, next, is_idle } => {
-                let (reader, logs, from) = (api.clone(), logs.clone(), *next);
-                let read = move || reader.read_chunk(logs.as_deref(), from);
+            Source::Chain { subject, next, is_idle } => {
+                // Receipts take as long as `eth_getBlockReceipts`, and must not delay other notifications.
+                let cost = if matches!(subject, Subject::Receipts(_)) { Cost::Scan } else { Cost::Notify };
+                let (reader, subject, from) = (api.clone(), subject.clone(), *next);
+                let read = move || reader.read_chunk(&subject, from);
                 let (chunk, to, stop) =
-                    Capacity::run_in(slot(&api.capacity).await, Cost::Notify, read).await??;
+                    Capacity::run_in(slot(&api.capacity, cost).await, cost, read).await??;
                 (*next, *is_idle) = (to, chunk.is_empty() && stop == Stop::End);
                 Ok(chunk)
             }
@@ -160,7 +198,7 @@ impl Feed {
                     hashes => encode(hashes.as_hashes().unwrap_or_default()),
                 };
                 if watch.is_full() {
-                    Capacity::run_in(slot(&api.capacity).await, Cost::Notify, encoded).await?
+                    Capacity::run_in(slot(&api.capacity, Cost::Notify).await, Cost::Notify, encoded).await?
                 } else {
                     encoded()
                 }
@@ -191,9 +229,9 @@ impl Feed {
 }
 
 /// Waits for a slot without a time limit, because a busy server is no reason to end a subscription.
-async fn slot(capacity: &Capacity) -> Slot {
+async fn slot(capacity: &Capacity, cost: Cost) -> Slot {
     loop {
-        if let Ok(slot) = capacity.enter(Cost::Notify).await {
+        if let Ok(slot) = capacity.enter(cost).await {
             return slot;
         }
     }

@@ -24,6 +24,7 @@ mod overload;
 mod overrides;
 mod parity;
 mod proofs;
+mod receipts;
 mod relaying;
 mod sockets;
 mod spelling;

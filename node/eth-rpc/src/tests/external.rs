@@ -39,6 +39,9 @@ fn answer(method: &str, params: &Value) -> Value {
             json!({ "number": params[0], "hash": B256::ZERO, "transactions": [] })
         }
         "eth_getLogs" => json!(vec![json!({ "blockHash": params[0]["blockHash"] }); 1_100]),
+        "eth_getBlockReceipts" => {
+            json!([1, 2].map(|byte| json!({ "transactionHash": B256::repeat_byte(byte) })))
+        }
         "eth_newFilter" => json!("0xf1"),
         "eth_getFilterChanges" => params.clone(),
         "trace_block" => json!("a".repeat(1_000)),
