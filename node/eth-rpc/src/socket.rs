@@ -48,6 +48,7 @@ const MEMORY_RETRY: Duration = Duration::from_millis(50);
 pub(super) async fn serve(server: Server, stream: impl AsyncRead + AsyncWrite + Unpin) {
     let mut wire = Wire::new(stream, server.config().request_bytes, server.capacity().socket_memory()).await;
     let Err(Ended) = exchange(&server, &mut wire).await;
+    wire.finish().await;
 }
 
 async fn exchange(

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::error::CapacityError;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::memory::Reservation;
 
@@ -38,6 +39,9 @@ const CONTROL_HEADER_BYTES: usize = 6;
 /// Maximum size of the reason in a close frame (RFC 6455).
 const MAX_REASON_BYTES: usize = 123;
 
+/// Maximum size of the input that is discarded after an oversized message.
+const MAX_DISCARDED_BYTES: u64 = 128 << 20;
+
 /// The connection has ended or must be dropped.
 #[derive(Debug)]
 pub(super) struct Ended;
@@ -50,6 +54,8 @@ pub(super) struct Wire<S> {
     awaits_pong: bool,
     /// Whether the last check found an unfinished message that is still unfinished.
     has_stale_message: bool,
+    /// The size limit, once a message has exceeded it.
+    exceeded_limit: Option<usize>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
@@ -68,6 +74,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             check_at: Instant::now() + PING_INTERVAL,
             awaits_pong: false,
             has_stale_message: false,
+            exceeded_limit: None,
         }
     }
 
@@ -93,6 +100,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
                 Some(Ok(Message::Close(_))) => {
                     // Send the close frame that tungstenite has queued in reply.
                     let _ = timeout(FRAME_TIMEOUT, self.socket.flush()).await;
+                    return Err(Ended);
+                }
+                Some(Err(Error::Capacity(CapacityError::MessageTooLong { max_size, .. }))) => {
+                    self.exceeded_limit = Some(max_size);
                     return Err(Ended);
                 }
                 Some(Ok(Message::Frame(_)) | Err(_)) | None => return Err(Ended),
@@ -134,6 +145,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             in_time(self.socket.flush()).await
         };
         timeout(MESSAGE_TIMEOUT, all).await.unwrap_or(Err(Ended))
+    }
+
+    /// Drops the connection after it has ended. If an oversized message was the cause, reports that with code 1009.
+    pub(super) async fn finish(mut self) {
+        let Some(limit) = self.exceeded_limit else { return };
+        let frame =
+            CloseFrame { code: CloseCode::Size, reason: format!("the message exceeds {limit} bytes").into() };
+        let _ = in_time(async {
+            self.socket.close(Some(frame)).await.map_err(io::Error::other)?;
+            // Unread input would reset the connection before the client has read the frame.
+            let stream = &mut self.socket.get_mut().stream;
+            stream.shutdown().await?;
+            tokio::io::copy(&mut stream.take(MAX_DISCARDED_BYTES), &mut tokio::io::sink()).await.map(drop)
+        })
+        .await;
     }
 
     /// Reports an error to the client in a close frame.

@@ -109,3 +109,12 @@ async fn half_sent_messages_count_against_a_budget() {
     served.await.unwrap();
     assert_eq!(since.elapsed(), Duration::ZERO);
 }
+
+#[tokio::test]
+async fn an_oversized_message_is_closed_with_code_1009() {
+    let config = Config { request_bytes: 10_000, ..Config::default() };
+    let (mut socket, _served) = connect(&server(&Node::at(0), config)).await;
+    socket.send(Message::text(" ".repeat(100_000))).await.unwrap();
+    let Message::Close(Some(frame)) = socket.next().await.unwrap().unwrap() else { panic!("no close frame") };
+    assert_eq!((u16::from(frame.code), frame.reason.as_str()), (1009, "the message exceeds 10000 bytes"));
+}
