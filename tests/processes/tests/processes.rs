@@ -40,6 +40,7 @@ mod follow_p2p;
 mod follow_snapshot;
 mod forced;
 mod guide;
+mod idle;
 mod import;
 mod interop;
 mod join;

@@ -210,6 +210,7 @@ settings! {
     RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`). `consistent` begins when every voter supports it."),
         scope(Shared, VOTERS),
         recommended("consistent", Nodes::Members, "no member answers from an older state than another has shown");
+    RPC_IDLE_TIMEOUT = own("rpc.idle_timeout", Duration, "120s").rule(Rule::Positive).doc("Time after its last request at which an HTTP connection is closed, on all ports except `control.address`. It must exceed the idle timeout of a load balancer in front.");
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
     // control

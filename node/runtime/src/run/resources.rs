@@ -111,6 +111,7 @@ impl Resources {
         limits: Limits,
         needs_every_block: bool,
     ) -> Result<(Self, ForActors), ExitError> {
+        let limits = Limits { idle: config.settings.value(table::RPC_IDLE_TIMEOUT), ..limits };
         let has_engine = has_engine(&config);
         let Engine { execution, view, mut app } =
             if has_engine { Engine::open(&config, &genesis, &store, &world)? } else { Engine::default() };

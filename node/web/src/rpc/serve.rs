@@ -123,6 +123,9 @@ const MAX_HEADER_BYTES: usize = 64 << 10;
 const BACKLOG: u32 = 4096;
 /// Size of a connection's unsent data in the kernel at which writes wait. See [`Listener::with_short_send_queues`].
 const SEND_QUEUE_BYTES: libc::c_int = 64 << 10;
+/// Maximum time for which an unread response holds memory, however long a connection may be idle.
+const MAX_UNREAD_TIME: Duration = Duration::from_secs(120);
+
 /// Time allowed for the graceful shutdown of an idle connection.
 const IDLE_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff after an accept error, such as running out of file descriptors.
@@ -374,6 +377,7 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
             }
         }
     };
+    let unread_timeout = limits.idle.min(MAX_UNREAD_TIME);
     let idle_timer = Arc::new(IdleTimer::new(limits));
     let unsent = Unsent::new(answers);
     let service = service_fn(|mut request: hyper::Request<hyper::body::Incoming>| {
@@ -412,7 +416,7 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
     loop {
         // Wake up regularly to check for unread responses. The idle timeout alone is not enough, because a
         // client that keeps sending requests is never idle, even if it reads no response.
-        let due = last.unwrap_or_else(|| idle_timer.due().min(Instant::now() + limits.idle / 4));
+        let due = last.unwrap_or_else(|| idle_timer.due().min(Instant::now() + unread_timeout / 4));
         tokio::select! {
             biased;
             ended = connection.as_mut() => {
@@ -433,7 +437,7 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
                 if last.is_some() {
                     return;
                 }
-                if unsent.oldest().is_some_and(|since| since.elapsed() >= limits.idle) {
+                if unsent.oldest().is_some_and(|since| since.elapsed() >= unread_timeout) {
                     debug!("closed a connection whose client does not read replies");
                     return;
                 }
