@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_primitives::Bytes;
+use alloy_primitives::{Bytes, U128};
 use baton_evm_engine::remote::client::{CallError, Client};
 use baton_evm_engine::remote::{RemoteHandle, code_limit};
 use baton_messages::types::Tx;
@@ -99,7 +99,14 @@ impl Gateway {
     /// Returns the client's error, or an error if it does not reply or a limit is exceeded.
     pub(crate) async fn call(&self, cost: Cost, method: &str, params: impl Serialize) -> Answer {
         let result: Option<Box<RawValue>> = self.read(cost, method, params).await?;
-        Ok(result.unwrap_or_else(|| RawValue::NULL.to_owned()))
+        let result = result.unwrap_or_else(|| RawValue::NULL.to_owned());
+        let fee = || serde_json::from_str::<U128>(result.get()).unwrap_or_default().to::<u128>();
+        match method {
+            "eth_maxPriorityFeePerGas" => self.shared.pool.record_suggested_tip(fee()),
+            "eth_gasPrice" => self.shared.pool.record_suggested_price(fee()),
+            _ => {}
+        }
+        Ok(result)
     }
 
     /// Like `call`, but parses the result.

@@ -10,6 +10,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use alloy_primitives::{B256, U128};
+use baton_evm_engine::pool::MAX_SUGGESTED_TIP;
 use baton_evm_engine::state::records;
 use baton_evm_engine::state::tables::BlockRecord;
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -22,9 +23,6 @@ use super::history::PRUNED;
 
 /// The lowest suggestion, in wei. It is geth's default minimum tip.
 const DEFAULT_TIP: u128 = 1_000_000;
-
-/// The highest suggestion that recent blocks can cause, in wei. Matches geth.
-const MAX_TIP: u128 = 500_000_000_000;
 
 /// Number of recent blocks that are sampled. Matches geth.
 const SAMPLED_BLOCKS: usize = 20;
@@ -86,11 +84,13 @@ impl Api {
         let latest = tips.first().copied().unwrap_or_default();
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
-        Ok(usual
+        let tip = usual
             .max(latest)
-            .clamp(DEFAULT_TIP, MAX_TIP)
+            .clamp(DEFAULT_TIP, MAX_SUGGESTED_TIP)
             .max(self.backlog_tip())
-            .max(self.shared.pool.min_tip()))
+            .max(self.shared.pool.min_tip());
+        self.shared.pool.record_suggested_tip(tip);
+        Ok(tip)
     }
 
     /// Returns the tip that leaves about one block like the latest ahead of a transaction, or zero without a backlog.
@@ -101,13 +101,16 @@ impl Api {
             let gas = self.shared.newest().map_or(0, |header| header.gas_used).max(SURE_GAS);
             *known = Some((pool.tip_to_overtake(gas).max(pool.tip_for_bytes(0)), Instant::now()));
         }
-        known.map_or(0, |(tip, _)| tip.min(MAX_TIP))
+        let tip = known.map_or(0, |(tip, _)| tip.min(MAX_SUGGESTED_TIP));
+        pool.record_suggested_tip(tip);
+        tip
     }
 
     /// Suggests a tip for a transaction with this much input, which matters while DA limits blocks.
     pub(super) fn suggested_tip_for(&self, input_bytes: usize) -> Result<u128, RpcError> {
-        let tip = self.shared.pool.tip_for_bytes(input_bytes + ENVELOPE_BYTES);
-        Ok(self.suggested_tip()?.max(tip.min(MAX_TIP)))
+        let tip = self.shared.pool.tip_for_bytes(input_bytes + ENVELOPE_BYTES).min(MAX_SUGGESTED_TIP);
+        self.shared.pool.record_suggested_tip(tip);
+        Ok(self.suggested_tip()?.max(tip))
     }
 
     /// On a full node, fetches a member's suggestion. Without a reply, recent blocks alone decide.
@@ -123,7 +126,9 @@ impl Api {
     pub(super) fn gas_price(&self) -> Result<u128, RpcError> {
         let head = self.block_with_state(None)?.header;
         let base_fee = head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_base_fee(&head));
-        Ok(self.suggested_tip()?.saturating_add(base_fee.into()))
+        let price = self.suggested_tip()?.saturating_add(base_fee.into());
+        self.shared.pool.record_suggested_price(price);
+        Ok(price)
     }
 
     /// Returns the tip that each recent block needed, newest first. Each block is read only once.

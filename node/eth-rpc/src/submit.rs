@@ -1,6 +1,7 @@
 //! Submits signed transactions to this member's queue, or forwards them to a member from a full node.
 //!
-//! `verify the signature -> check funds, or offer to the external client -> the client's turn -> pool -> durable queue`
+//! `verify the signature -> check the tip -> check funds, or offer to the external client`
+//! `-> the client's turn -> pool -> durable queue`
 
 use std::time::Duration;
 
@@ -74,11 +75,13 @@ impl Server {
         } else {
             self.capacity().run(Cost::Submit, check).await
         };
-        let (suspects, mut txs) = match verified {
+        let (mut suspects, mut txs) = match verified {
             Ok(verified) => verified,
             Err(error) => return vec![Err(error); count],
         };
         drop(expected);
+        self.refuse_excessive_tips(&mut txs).await;
+        suspects.retain(|position| txs[*position].is_ok());
         self.refuse_unfunded(&mut txs, &suspects).await;
         let hashes: Vec<_> = txs.iter().map(|tx| tx.as_ref().ok().map(|tx| (tx.id, tx.hash))).collect();
         let mut answers = self.send_verified(txs).await;
@@ -96,6 +99,28 @@ impl Server {
             baton_ports::step!("tx.submit", [Trace::Tx(id)], began.elapsed(), eth.hash = %hash, error);
         }
         answers
+    }
+
+    /// Replaces each transaction whose tip exceeds the cap with its refusal.
+    async fn refuse_excessive_tips(&self, txs: &mut [Result<PendingTx, RpcError>]) {
+        if txs.iter().flatten().all(|tx| self.pool().check_tip(tx).is_ok()) {
+            return;
+        }
+        // Another member may have made the suggestion. Computing the current ones exempts them here too.
+        if let Self::Embedded(api) = self {
+            api.learn_backlog().await;
+        }
+        for method in ["eth_maxPriorityFeePerGas", "eth_gasPrice"] {
+            // After a failure, only the earlier suggestions count.
+            let _ = self.call(method, None).await;
+        }
+        for tx in txs {
+            if let Ok(verified) = tx
+                && let Err(refusal) = self.pool().check_tip(verified)
+            {
+                *tx = Err(refusal.into());
+            }
+        }
     }
 
     pub(super) async fn send_verified(

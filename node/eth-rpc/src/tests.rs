@@ -29,6 +29,7 @@ mod relaying;
 mod sockets;
 mod spelling;
 mod stalls;
+mod tip_cap;
 
 use std::sync::Arc;
 

@@ -30,6 +30,7 @@ mod sponsors;
 mod substitutes;
 #[cfg(test)]
 mod tests;
+mod tip_cap;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError};
@@ -38,7 +39,7 @@ use std::time::Duration;
 use actix::{Addr, Recipient};
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::SurveyKeys;
-use baton_messages::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use baton_messages::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use baton_messages::types::{Hash, Tx};
 use tokio::sync::{broadcast, watch};
 
@@ -50,6 +51,8 @@ use self::mempool::{AwaitDeparture, Forget};
 pub use self::mempool::{Mempool, Queue};
 pub use self::metrics::Metrics;
 use self::relayed::Settle;
+pub use self::tip_cap::MAX_SUGGESTED_TIP;
+use self::tip_cap::TipCap;
 use crate::execution::pool_link::PoolLink;
 use crate::rules::envelope::Sent;
 #[doc(hidden)]
@@ -143,6 +146,7 @@ pub struct Pool(Arc<Shared>);
 struct Shared {
     config: Config,
     index: RwLock<Index>,
+    tip_cap: Mutex<TipCap>,
     feed: broadcast::Sender<Arc<Sent>>,
     /// Whether the index still lacks the transactions that were queued before a restart.
     is_loading: watch::Sender<bool>,
@@ -176,6 +180,7 @@ impl Pool {
         Self(Arc::new(Shared {
             config,
             index: RwLock::new(index),
+            tip_cap: Mutex::default(),
             feed,
             is_loading: watch::Sender::new(false),
             mempool: OnceLock::new(),

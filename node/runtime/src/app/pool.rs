@@ -21,6 +21,7 @@ pub(super) fn configured(settings: &Settings) -> pool::Pool {
         max_waiting: size(settings.value(table::QUEUE_MAX_WAITING)),
     })
     .with_max_tx_gas(settings.value(table::ETH_MAX_TX_GAS))
+    .with_tip_cap(settings.value(table::ETH_MAX_TX_TIP))
     .with_announced_proposer(parse_address(&settings.value(table::ETH_ANNOUNCED_PROPOSER)).ok())
 }
 

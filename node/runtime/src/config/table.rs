@@ -276,6 +276,8 @@ settings! {
         recommended("4096", ETHEREUM, "one account cannot fill the queue");
     ETH_MAX_TX_GAS = own("eth.max_tx_gas", Count, "0").doc("Highest gas limit of a transaction that the pool admits; 0: as the chain allows. It bounds the pause that one transaction can cause before Osaka. Forced transactions are exempt."),
         recommended("60000000", ETHEREUM, "one transaction cannot occupy the engine for minutes");
+    ETH_MAX_TX_TIP = own("eth.max_tx_tip", Fraction, "0").rule(Rule::AtLeast(0)).doc("Highest total tip of a submitted transaction, in coins: its gas limit times its tip at the current base fee (compare geth's `--rpc.txfeecap`); 0: no limit. Suggested fees and forced transactions are exempt."),
+        recommended("1", ETHEREUM, "a tip in the wrong unit is refused, as in geth");
     ETH_ANNOUNCED_PROPOSER = own("eth.announced_proposer", Text, "").doc("Address of another operator's key, in hex, to which the chain may be handed over. The leader drops a queued rotation to any other key that no majority of the voters holds.");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),

@@ -207,6 +207,7 @@ impl Rule {
             (Self::Positive, Value::Duration(value)) => !value.is_zero(),
             (Self::Positive, Value::Number(value)) => *value > 0,
             (Self::AtLeast(least), Value::Number(value)) => *value >= least,
+            (Self::AtLeast(least), Value::Fraction(value)) => *value >= least as f64,
             (Self::Between(least, most), Value::Number(value)) => (least..=most).contains(value),
             (Self::Share, Value::Fraction(value)) => (0.0..=1.0).contains(value),
             (Self::HttpUrls, Value::List(urls)) => {

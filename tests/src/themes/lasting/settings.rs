@@ -92,7 +92,10 @@ pub const EXCLUDED: &[(&str, &str)] = &[
         "it limits old states or snapshots, which neither production nor finality reads",
         "eth.keep_states eth.proof_* eth.address_index snapshot.keep",
     ),
-    ("no client of a history sends what it refuses", "eth.allow_unprotected_txs eth.max_tx_gas"),
+    (
+        "no client of a history sends what it refuses",
+        "eth.allow_unprotected_txs eth.max_tx_gas eth.max_tx_tip",
+    ),
     (
         "it configures a server or an output outside the actors",
         "rpc.address rpc.advertise rpc.enable_da_visualization control.* kv.* instrumentation.* log.* audit.* \

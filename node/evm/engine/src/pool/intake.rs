@@ -18,7 +18,7 @@ use baton_messages::types::{Hash, Height, Tx};
 
 use super::entry::Stage;
 use super::index::Origin;
-use super::{Fate, Ledger, Mempool, PendingTx, Pool, Queue, Reading, Status};
+use super::{Fate, Ledger, MAX_SUGGESTED_TIP, Mempool, PendingTx, Pool, Queue, Reading, Status};
 use crate::rules::tx::Refusal;
 
 /// Timeout for the sequencer to store transactions.
@@ -160,7 +160,10 @@ impl Intake {
         checked: Option<Height>,
     ) -> Vec<Result<Posted, SubmitError>> {
         let all: Vec<Tx> = posts.iter().flat_map(|post| post.txs.iter().cloned()).collect();
-        let mut decoded = self.decode(&all).await.into_iter();
+        let pool = self.pool.clone();
+        // The post may come through another member, whose suggestions this pool does not know.
+        let capped = |tx: Arc<PendingTx>| pool.check_tip_above(&tx, MAX_SUGGESTED_TIP).map(|()| tx);
+        let mut decoded = self.decode(&all).await.into_iter().map(|tx| tx.and_then(capped));
         // Take a post's transactions whole before collecting stops at an error.
         let group =
             |post: &PostTxs| decoded.by_ref().take(post.txs.len()).collect::<Vec<_>>().into_iter().collect();
