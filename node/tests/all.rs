@@ -12,3 +12,4 @@ mod member;
 mod plan;
 #[cfg(feature = "evm")]
 mod recommended;
+mod unused_settings;

@@ -99,7 +99,9 @@ fn a_file_of_ev_node_loads_as_it_is() {
 fn the_file_of_ev_node_has_every_key_that_is_not_flag_only() {
     let yaml: serde_yaml_ng::Value = serde_yaml_ng::from_str(EVNODE).unwrap();
     let flag_only = ["clear_cache", "da.start_height", "signer.passphrase_file"];
-    for key in KEYS.iter().filter(|key| key.is_evnode() && !flag_only.contains(&key.name)) {
+    // The file is that of v1.2.3. `unused_settings.rs` has the later section.
+    let released = KEYS.iter().filter(|key| !key.name.starts_with("da.tx_signer."));
+    for key in released.filter(|key| key.is_evnode() && !flag_only.contains(&key.name)) {
         let found = key.name.split('.').try_fold(&yaml, |at, part| at.get(part));
         assert!(found.is_some(), "{}", key.name);
     }
@@ -312,6 +314,7 @@ fn every_ignored_key_warns_when_it_is_changed() {
     use baton::config::value::Kind;
     for key in KEYS.iter().filter(|key| matches!(key.treatment, Treatment::Ignored(_))) {
         let changed = match key.kind {
+            Kind::Bool if key.default == "true" => "false",
             Kind::Bool => "true",
             Kind::Duration => "7s",
             Kind::Count | Kind::Bytes => "7",

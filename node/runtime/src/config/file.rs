@@ -12,7 +12,7 @@ use crate::config::key::Key;
 use crate::config::old::{self, Now, Old};
 use crate::config::settings::{Settings, Source, redacted};
 use crate::config::table::{find, is_section};
-use crate::config::value::{Kind, Rule};
+use crate::config::value::{Kind, Rule, Value};
 use crate::config::{ConfigError, SettingOrigin, Warning, text};
 
 /// The reason why a YAML entry cannot be used as the value of a key.
@@ -100,6 +100,15 @@ impl Settings {
                     Now::Gone(why) => self.warn_of(file, old, value, why),
                 },
                 (None, None) if is_section(&path) => self.add_yaml(file, &path, value, renamed)?,
+                // ev-node writes the section of each new feature into every file.
+                (None, None)
+                    if is_disabled(value)
+                        || (find(&format!("{at}.enabled")).is_some() && is_disabled(yaml)) =>
+                {
+                    let said =
+                        SettingOrigin { key: "unknown key", source: file.source(&path), value: written };
+                    self.warnings.push(Warning { said, text: "the section has `enabled: false`".to_owned() });
+                }
                 (None, None) => return Err(file.unknown("", &written)),
             }
         }
@@ -219,6 +228,15 @@ impl File<'_> {
         let key = if at.is_empty() { name.to_owned() } else { format!("{at}.{name}") };
         ConfigError::UnknownKey { from: self.source(&key), key }
     }
+}
+
+/// Returns whether `section` is a mapping with `enabled: false`.
+fn is_disabled(section: &Yaml) -> bool {
+    section.as_mapping().into_iter().flatten().any(|(name, value)| {
+        let text = value.as_str().map_or_else(|| shown_yaml(value), str::to_owned);
+        name.as_str().is_some_and(|name| name.eq_ignore_ascii_case("enabled"))
+            && Value::parse(Kind::Bool, &text) == Ok(Value::Bool(false))
+    })
 }
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {

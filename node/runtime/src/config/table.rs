@@ -16,6 +16,7 @@ use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
 const ONLY_FULL_NODES: &str = "for full nodes only";
+const NO_TX_SIGNER: &str = "the DA node signs submissions";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
 /// The treatment of a backup's setting in a restored home.
@@ -198,6 +199,15 @@ settings! {
     DA_MAX_RESPONSE_BYTES = own("da.max_response_bytes", Bytes, "201326592")
         .rule(Rule::AtLeast(1_048_576))
         .doc("Maximum size of a DA response. It must hold all blobs of one namespace in one DA block, which base64 makes a third larger.");
+    DA_TX_SIGNER_ENABLED = unsupported("da.tx_signer.enabled", Bool, "false", &["false"], "Baton cannot sign DA transactions yet: set `da.address` to a DA node that holds the funded key")
+        .doc("Sign DA transactions in this process.");
+    DA_TX_SIGNER_GRPC_ADDRESS = ignored("da.tx_signer.grpc_address", Text, "", NO_TX_SIGNER).doc("Address of the consensus node.");
+    DA_TX_SIGNER_GRPC_AUTH_TOKEN = ignored("da.tx_signer.grpc_auth_token", Text, "", NO_TX_SIGNER).secret().doc("Token of the consensus node.");
+    DA_TX_SIGNER_GRPC_TLS = ignored("da.tx_signer.grpc_tls", Bool, "true", NO_TX_SIGNER).doc("Use TLS.");
+    DA_TX_SIGNER_KEYRING_DIR = ignored("da.tx_signer.keyring_dir", Text, "keys", NO_TX_SIGNER).doc("Directory of the keyring.");
+    DA_TX_SIGNER_KEYRING_BACKEND = ignored("da.tx_signer.keyring_backend", Text, "file", NO_TX_SIGNER).doc("Format of the keyring.");
+    DA_TX_SIGNER_KEY_NAME = ignored("da.tx_signer.key_name", Text, "", NO_TX_SIGNER).doc("Key that pays for blobs.");
+    DA_TX_SIGNER_PASSPHRASE_FILE = ignored("da.tx_signer.passphrase_file", Text, "", NO_TX_SIGNER).doc("File with the keyring's passphrase.");
     // p2p
     P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");

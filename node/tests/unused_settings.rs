@@ -1,0 +1,43 @@
+//! Tests of settings that have no effect.
+
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use baton::config::{Config, ConfigError, Env, Flags};
+
+/// Loads a configuration file, and returns its warnings.
+fn warnings(yaml: &str) -> Result<Vec<String>, ConfigError> {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("evnode.yaml");
+    std::fs::write(&file, yaml).unwrap();
+    let (_, warnings) = Config::load_file(&file, home.path(), &Flags::default(), &Env::default())?;
+    Ok(warnings.iter().map(ToString::to_string).collect())
+}
+
+#[test]
+fn the_da_signer_is_accepted_only_while_it_is_off() {
+    let yaml = "da:\n  tx_signer: {enabled: false, grpc_address: '', grpc_auth_token: '', grpc_tls: true, \
+                keyring_dir: keys, keyring_backend: file, key_name: '', passphrase_file: ''}";
+    assert_eq!(warnings(yaml), Ok(vec![]));
+    let refusal = warnings(&yaml.replace("false", "true")).unwrap_err();
+    assert!(matches!(refusal, ConfigError::NotSupported { key: "da.tx_signer.enabled", .. }), "{refusal}");
+}
+
+#[test]
+fn a_disabled_section_gets_a_warning_without_its_secrets() {
+    for (yaml, name) in [
+        ("da: {future: {token: hidden, enabled: false}}", "da.future"),
+        ("future: {token: hidden, Enabled: 'false'}", "future"),
+        ("da: {tx_signer: {token: hidden, enabled: false}}", "da.tx_signer.token"),
+        ("da: {tx_signer: {grpc_auth_token: hidden, enabled: false}}", "da.tx_signer.grpc_auth_token"),
+    ] {
+        let [warning] = &warnings(yaml).unwrap()[..] else { panic!("{yaml}") };
+        assert!(warning.contains(name) && !warning.contains("hidden"), "{warning}");
+    }
+}
+
+#[test]
+fn other_unknown_keys_are_refused() {
+    for yaml in ["future: {enabled: true}", "future: {size: 1}", "raft: {enabled: false}", "enabled: false"] {
+        assert!(matches!(warnings(yaml), Err(ConfigError::UnknownKey { .. })), "{yaml}");
+    }
+}
