@@ -41,3 +41,11 @@ fn other_unknown_keys_are_refused() {
         assert!(matches!(warnings(yaml), Err(ConfigError::UnknownKey { .. })), "{yaml}");
     }
 }
+
+#[test]
+fn each_chosen_setting_of_another_engine_gets_a_warning() {
+    let yaml = "engine: {options: x, kv_pool: true}\neth: {address: '', order: arrival, min_tip: 1}\nevm: {dialect: testing}";
+    let warnings = warnings(yaml).unwrap();
+    let keys: Vec<_> = warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
+    assert_eq!(keys, ["engine.options", "eth.min_tip", "evm.dialect"]);
+}

@@ -109,7 +109,8 @@ impl Rocks {
     /// # Errors
     ///
     /// Returns an error if the directory does not hold a readable database.
-    pub(crate) fn peek(path: &Path, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    #[doc(hidden)]
+    pub fn peek(path: &Path, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let db = DB::open_cf_for_read_only(&Options::default(), path, [family.name()], false);
         get(&db.map_err(|error| store_error(&error))?, family, key)
     }

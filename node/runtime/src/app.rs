@@ -44,20 +44,14 @@ pub use self::chain_file::ChainFile;
 pub use self::repair::{Fault, StoppedEngine};
 use crate::config::rules::roots;
 use crate::config::{Settings, table};
-use crate::engines;
 pub use crate::engines::names;
+use crate::engines::{self, OWNER};
 use crate::exit::ExitError;
 use crate::explorer::Explorer;
 use crate::home::Home;
 use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
 use crate::wiring::{Make, Pool};
-
-/// Store key for the name of the app that owns the state. The key-value app does not write this key.
-const OWNER: &[u8] = b"app";
-
-/// Store key for the key-value app's last executed block.
-const KV_HEAD: &[u8] = b"head";
 
 /// An execution engine, together with its settings, files and servers.
 pub trait App: Send + Sync + 'static {
@@ -347,12 +341,7 @@ pub fn keeps_state_in_store(kind: &str) -> bool {
 ///
 /// Returns an error if the store holds the state of another app, or cannot be accessed.
 pub fn claim(store: &dyn Backend, name: &str) -> Result<(), ExitError> {
-    let owner = store.get(Family::KvMeta, OWNER)?;
-    let owner = match &owner {
-        Some(owner) => Some(String::from_utf8_lossy(owner).into_owned()),
-        None => store.get(Family::KvMeta, KV_HEAD)?.map(|_| KV.to_owned()),
-    };
-    match owner {
+    match engines::owner(|key| store.get(Family::KvMeta, key))? {
         Some(owner) if owner == name => Ok(()),
         Some(owner) => Err(ExitError::config(format!(
             "engine.kind is {name}, but the chain in this store began with {owner}: set it back in evnode.yaml, or as a flag \

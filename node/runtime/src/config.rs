@@ -10,6 +10,7 @@ pub mod archive_url;
 pub mod celestia;
 pub mod cluster;
 pub mod control;
+mod engine;
 #[doc(hidden)]
 pub mod file;
 pub mod flags;
@@ -423,14 +424,14 @@ impl Config {
     }
 
     /// Reads `<home>/config/evnode.yaml`, the environment and the flags, and runs all checks that need no
-    /// other file.
+    /// other file. Infers `engine.kind` if it is not set.
     ///
     /// # Errors
     ///
     /// Returns an error if the file cannot be read or a setting is invalid.
     pub fn load(home: &Path, flags: &Flags, env: &Env) -> Result<(Self, Vec<Warning>), ConfigError> {
         let settings = Settings::gather(Some(&config_file(home)), flags, env)?;
-        rules::build(home, settings)
+        rules::build(home, settings.with_inferred_engine(home))
     }
 
     /// Like `load`, but reads `file`, which may belong to another home.

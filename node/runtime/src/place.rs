@@ -118,7 +118,8 @@ impl StoppedNode {
     fn at(root: &Path, args: &NodeArgs) -> Result<Self, ExitError> {
         let file = config_file(root);
         let file = file.exists().then_some(file);
-        let settings = Settings::gather(file.as_deref(), &args.flags, &Env::of_process())?;
+        let settings =
+            Settings::gather(file.as_deref(), &args.flags, &Env::of_process())?.with_inferred_engine(root);
         Ok(Self { files: settings.files(root), settings })
     }
 

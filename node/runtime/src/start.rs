@@ -75,7 +75,7 @@ baton_ports::debug_with!(Start { config, genesis });
 /// Returns an error with exit code 78 if an input is invalid, or 75 if a certificate is not valid yet.
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
-    let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
+    let (mut config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
     let enable_spans = crate::traces::start(&config)?;
     for warning in warnings {
         warn!("{warning}");
@@ -84,7 +84,9 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     if let Err(other_owner) = home_to_write(args.home.as_deref()) {
         warn!("{other_owner}");
     }
-    let mut config = assumed::with_engine(config, &root, &args.flags)?;
+    if let Some(kind) = config.settings.inferred_engine() {
+        warn!(kind = %kind.value, reason = %kind.source, "assuming engine.kind: set it in evnode.yaml, so that other commands use it too");
+    }
     config.check_start()?;
     check_certificates(&config)?;
     config.raft.record.check()?;

@@ -34,7 +34,8 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
         ConfigCommand::Show(args) => {
             let root = home(args.home.as_deref())?;
             let file = config_file(&root);
-            let settings = Settings::gather(Some(&file), &args.flags, &Env::of_process())?;
+            let settings =
+                Settings::gather(Some(&file), &args.flags, &Env::of_process())?.with_inferred_engine(&root);
             settings.warnings().iter().for_each(|warning| note(&format!("warning: {warning}")));
             print(&shown(&settings))
         }

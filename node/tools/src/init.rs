@@ -168,6 +168,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         Some(adopted) => flags.0.extend(adopted.flags.0.clone()),
         None => copied::add_engine(&mut flags, &env, root, args)?,
     }
+    add_inferred_engine(&mut flags, &env, root)?;
     let (config, warnings) = Config::without_file(root, &flags, &env)?;
     refuse_complete(&config.files)?;
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
@@ -178,6 +179,15 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     Ok((config, adopted))
+}
+
+/// Adds the engine that other settings indicate, so that the new file names it and has its recommended settings.
+fn add_inferred_engine(flags: &mut Flags, env: &Env, root: &Path) -> Result<(), ExitError> {
+    if let Some(kind) = Settings::gather(None, flags, env)?.with_inferred_engine(root).inferred_engine() {
+        note(&format!("assuming {}", kind.said()));
+        flags.0.insert(kind.key.name, kind.value.to_string());
+    }
+    Ok(())
 }
 
 fn refuse_complete(files: &Home) -> Result<(), ExitError> {

@@ -43,6 +43,7 @@ mod forced;
 mod guide;
 mod idle;
 mod import;
+mod inferred_engine;
 mod interop;
 mod join;
 mod kill;

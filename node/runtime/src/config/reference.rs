@@ -28,6 +28,18 @@ sources, without secrets. An unknown section with `enabled: false`, as a newer e
 * Keys in the file may have any letter case. Quotes and white space around a value are removed, but `raft.node_id` and the DA namespaces are taken from the file verbatim. Invisible characters in addresses and names are refused.
 * Paths are relative to the home, but `signer.passphrase_file` and `signer.kms.gcp.credentials_file` are relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
 
+## The engine
+
+ev-node has one program per engine, so its scripts do not set `engine.kind`. Without that setting, a new chain gets the first engine that applies:
+
+| engine | condition |
+| --- | --- |
+| `engine-api` | `evm.jwt_secret_file`, `evm.genesis_hash`, `evm.engine_url` or `evm.eth_url` differs from its default |
+| `evm` | `eth.genesis` is set, or `config/eth-genesis.json` exists |
+| `kv` | otherwise |
+
+`baton init` writes the result. `baton start` only logs it, so other commands need the same flags or the setting. A chain that has begun keeps its engine, and each setting of another engine causes a warning.
+
 ## All settings
 ";
 

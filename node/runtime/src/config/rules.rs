@@ -38,6 +38,7 @@ pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), 
     let mut warnings = treat(&settings)?;
     warnings.extend(super::signer::check(&settings, home)?);
     check_app(&settings)?;
+    warnings.extend(super::engine::unused(&settings));
     super::archive::check(&settings)?;
     super::archive_url::check(&settings)?;
     cluster::check(&settings)?;

@@ -120,6 +120,7 @@ pub struct Settings {
     /// The warnings about texts that YAML has read as other numbers.
     pub(super) misread: Vec<Warning>,
     pub(super) empty_file: Option<PathBuf>,
+    pub(super) is_engine_inferred: bool,
 }
 
 impl Settings {
@@ -153,7 +154,7 @@ impl Settings {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
         let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
-        Self { values, warnings: vec![], misread: vec![], empty_file: None }
+        Self { values, warnings: vec![], misread: vec![], empty_file: None, is_engine_inferred: false }
     }
 
     /// Replaces the value and the source of one key.

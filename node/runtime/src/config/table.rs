@@ -238,7 +238,7 @@ settings! {
         .doc("HTTP address for `POST /tx` with any engine, and of the key-value app; empty: off. Also `--kv-endpoint`.");
     KV_ADVERTISE = own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`.");
     // engine
-    ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app."),
+    ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app. If unset, it is inferred from the `evm` settings or the Ethereum genesis."),
         scope(Fixed, EXECUTORS).recorded();
     ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
     ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp."),

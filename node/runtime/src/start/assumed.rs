@@ -1,13 +1,11 @@
 //! Completes a full node that is set up like ev-node's: a bare `init`, a copied genesis, and flags at every start.
 
-use std::path::Path;
-
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 use baton_storage::rocks::Rocks;
 use tracing::warn;
 
-use crate::config::{Config, Env, Flags, table};
+use crate::config::Config;
 use crate::exit::ExitError;
 use crate::genesis;
 
@@ -15,24 +13,6 @@ use crate::genesis;
 #[must_use]
 pub fn creates_store(config: &Config) -> bool {
     !config.node.aggregator && config.files.bare_mark().exists() && !Rocks::exists(&config.files.store())
-}
-
-/// Chooses the engine of a bare home that names none. ev-node has one program per engine, and so no such setting.
-pub(super) fn with_engine(config: Config, root: &Path, flags: &Flags) -> Result<Config, ExitError> {
-    if !config.files.bare_mark().exists() || config.settings.setting(table::ENGINE_KIND).is_set() {
-        return Ok(config);
-    }
-    let (kind, reason) = if config.settings.non_empty(table::EVM_JWT_SECRET_FILE).is_some() {
-        ("engine-api", "evm.jwt_secret_file is set")
-    } else if root.join("config/eth-genesis.json").exists() {
-        ("evm", "config/eth-genesis.json exists")
-    } else {
-        return Ok(config);
-    };
-    warn!(kind, reason, "assuming engine.kind: set it in evnode.yaml, so that other commands use it too");
-    let mut flags = flags.clone();
-    flags.0.insert(table::ENGINE_KIND.name, kind.to_owned());
-    Ok(Config::load(root, &flags, &Env::of_process())?.0)
 }
 
 /// Loads the genesis, and logs its repeated keys.

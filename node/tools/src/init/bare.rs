@@ -4,7 +4,7 @@ use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
 
-use super::{InitArgs, member, recommended, refuse_complete};
+use super::{InitArgs, add_inferred_engine, member, recommended, refuse_complete};
 use crate::config::template::template;
 use crate::config::{Config, Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
@@ -33,6 +33,7 @@ pub(super) fn applies(root: &Path, args: &InitArgs) -> Result<bool, ExitError> {
 pub(super) fn create(root: &Path, args: &InitArgs) -> Result<(), ExitError> {
     let (env, mut flags) = (Env::of_process(), Flags::default());
     flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
+    add_inferred_engine(&mut flags, &env, root)?;
     let (config, warnings) = Config::without_file(root, &flags, &env)?;
     refuse_complete(&config.files)?;
     crate::import::refuse_init(&config.files)?;

@@ -1,0 +1,61 @@
+//! Tests sequencers that are set up like ev-node's, without `engine.kind`.
+
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::fs;
+use std::path::Path;
+
+use sim::process::{EthCluster, Site, free_ports};
+
+/// Returns the variables that name an Ethereum client, which does not run.
+fn client(secret: &Path) -> [(&'static str, String); 4] {
+    let url = format!("http://127.0.0.1:{}", free_ports(1));
+    fs::write(secret, "ab".repeat(32)).unwrap();
+    [
+        ("BATON_EVM_ETH_URL", url.clone()),
+        ("BATON_EVM_ENGINE_URL", url),
+        ("BATON_EVM_JWT_SECRET_FILE", secret.display().to_string()),
+        ("BATON_EVM_GENESIS_HASH", format!("0x{}", "cd".repeat(32))),
+    ]
+}
+
+/// Starts and stops the node, and returns its engine.
+async fn engine(site: &Site, env: &[(&str, String)]) -> String {
+    let node = site.start(env);
+    site.until("a status", || async { site.status().await.is_some_and(|status| status["app"].is_string()) })
+        .await;
+    let status = site.status().await.unwrap();
+    node.terminate().await;
+    status["app"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_chain_uses_the_client_that_its_start_names() {
+    let site = Site::new(&["--eth.address="]).await;
+    let env = client(&site.home.root().join("jwt"));
+    for _ in 0..2 {
+        assert_eq!(engine(&site, &env).await, "engine-api");
+    }
+    assert_eq!(site.command("start", &[]).await, Some(78));
+    assert!(site.tail().contains("began with engine-api"), "{}", site.tail());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_existing_chain_keeps_its_engine_and_warns() {
+    for kind in ["kv", "evm"] {
+        let site = Site::new(&["--eth.address=", "--node.block_time=100ms"]).await;
+        if kind == "evm" {
+            fs::write(site.home.root().join("config/eth-genesis.json"), EthCluster::genesis([]).to_string())
+                .unwrap();
+        }
+        let node = site.started().await;
+        site.until("blocks", || async { site.height().await > 1 }).await;
+        node.kill().await;
+        let env = client(&site.home.root().join("jwt"));
+        assert_eq!(engine(&site, &env).await, kind);
+        let log = fs::read_to_string(site.log()).unwrap();
+        for (name, _) in env {
+            assert!(log.contains(&format!("{name}) has no effect: engine.kind is {kind}")), "{log}");
+        }
+    }
+}
