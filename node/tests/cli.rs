@@ -642,8 +642,11 @@ fn keys_can_be_shown_exported_and_imported_without_cli_secrets() {
     let file = node.write("key.hex", &hex).display().to_string();
     let (code, _, message) = node.run(&["keys", "import", &file]);
     assert_eq!(code, 78, "{message}");
-    let (code, again, _) = node.run(&["keys", "import", &file, "--force"]);
-    assert_eq!((code, again), (0, shown));
+    for text in [hex.clone(), format!("\u{feff}{hex}")] {
+        node.write("key.hex", &text);
+        let (code, again, _) = node.run(&["keys", "import", &file, "--force"]);
+        assert_eq!((code, &again), (0, &shown));
+    }
     let (code, _, message) = node.run(&["keys", "guard-from-committed"]);
     assert_eq!(code, 1, "{message}");
 }

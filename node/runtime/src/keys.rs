@@ -204,6 +204,7 @@ pub fn import(
     how: Import,
 ) -> Result<Shown, KeysError> {
     let mut pair = Zeroizing::new([0; 64]);
+    let private_hex = files::utf8(private_hex.to_vec().into());
     hex::decode_to_slice(private_hex.trim_ascii(), &mut *pair).map_err(|_| KeysError::NotAKey)?;
     let key = FileKey::from_pair(&pair).ok_or(KeysError::NotAKey)?;
     let overwrite = if how.force { Overwrite::Replace } else { Overwrite::Refuse };

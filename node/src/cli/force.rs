@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, AuthToken, Celestia};
+use baton_actors::signing::signer::files::utf8;
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::types::{DaHeight, Hash};
 use bytes::Bytes;
@@ -116,7 +117,8 @@ fn blobs(args: &ForceArgs, namespace: Namespace) -> Result<Vec<Blob>, ExitError>
 /// Decodes a transaction that is written in hex, as wallets print it. Other input stays as it is.
 fn decoded(input: Bytes) -> Result<Bytes, ExitError> {
     let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '"');
-    let text = str::from_utf8(&input).unwrap_or_default().trim_matches(is_padding);
+    let converted = utf8(input.to_vec().into());
+    let text = str::from_utf8(&converted).unwrap_or_default().trim_matches(is_padding);
     match text.strip_prefix("0x").filter(|digits| digits.bytes().all(|byte| byte.is_ascii_alphanumeric())) {
         Some(digits) => hex::decode(digits)
             .map(Bytes::from)
@@ -179,6 +181,8 @@ mod tests {
             ["0x02f8", "\u{feff}\"0x02F8\"\r\n"].map(posted),
             [Some(vec![2, 0xf8]), Some(vec![2, 0xf8])]
         );
+        let utf16 = "\u{feff}0x02f8\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(decoded(utf16).unwrap(), vec![2, 0xf8]);
         assert_eq!(["0x02f", "0x0g", "0x"].map(posted), [None, None, None]);
         assert_eq!(posted("0x02=a"), Some(b"0x02=a".to_vec()));
     }

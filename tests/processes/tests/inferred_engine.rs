@@ -59,3 +59,22 @@ async fn an_existing_chain_keeps_its_engine_and_warns() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_infers_the_client_from_a_secret_that_windows_wrote() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let digits = "aB".repeat(32);
+    let marked = format!("\u{feff}0x{digits}\r\n");
+    fs::write(&file, &marked).unwrap();
+    let flags = ["--evm.jwt-secret-file", file.path().to_str().unwrap(), "--evm.genesis-hash", &digits];
+    let site = Site::made_with(&[], &flags).await;
+    assert!(fs::read_to_string(site.home.config()).unwrap().contains("kind: \"engine-api\""));
+    for (secret, code) in [
+        (marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), 0),
+        (format!("\"0X{digits}\"\u{200b}\n").into_bytes(), 0),
+        (format!("{marked}00").into_bytes(), 78),
+    ] {
+        fs::write(&file, secret).unwrap();
+        assert_eq!(site.command("config check", &[]).await, Some(code), "{}", site.tail());
+    }
+}

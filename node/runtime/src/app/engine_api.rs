@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use baton_actors::signing::signer::files::read_public;
+use baton_actors::signing::signer::files::{read_public, utf8};
 use baton_actors::world::Clock;
 use baton_eth_rpc::gateway::Gateway;
 use baton_eth_rpc::{self as rpc, Server};
@@ -62,7 +62,7 @@ fn secret(files: &Home, settings: &Settings) -> Result<Secret, ExitError> {
     let path = files.root().join(text::path(&given));
     let bytes =
         read_public(&path, MAX_SECRET_BYTES).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
-    Secret::read(&String::from_utf8_lossy(&bytes))
+    Secret::read(text::tidy(&String::from_utf8_lossy(&utf8(bytes.into()))))
         .map_err(|rule| ExitError::config(format!("{key}: {}: {rule}", path.display())))
 }
 

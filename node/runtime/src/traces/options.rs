@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use baton_actors::signing::signer::files::utf8;
 use baton_ports::http::{self, Proxy};
 use percent_encoding::percent_decode_str;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
@@ -119,7 +120,7 @@ impl Variables<'_> {
 
     fn file(&self, option: &str) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
         let name = self.name(option);
-        let read = self.get(&name).map(|path| std::fs::read(path).map(Zeroizing::new));
+        let read = self.get(&name).map(|path| std::fs::read(path).map(Zeroizing::new).map(utf8));
         read.transpose().map_err(|error| format!("cannot read the file in {name}: {error}"))
     }
 
