@@ -9,8 +9,10 @@
 //! The test is skipped unless `BATON_GETH` names geth. `BATON_SEED` sets the first seed, and `BATON_GETH_SEEDS`
 //! their number.
 
+mod answers;
 mod intended;
 mod pair;
+mod requests;
 mod users;
 mod watchers;
 
@@ -234,13 +236,17 @@ async fn two_full_nodes_give_the_same_outcomes_as_geth() {
     compare("two_full_nodes_give_the_same_outcomes_as_geth", Through::FullNodes).await;
 }
 
+fn seeds() -> std::ops::Range<u64> {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
+    let first = number("BATON_SEED").unwrap_or(0);
+    first..first + number("BATON_GETH_SEEDS").unwrap_or(DEFAULT_SEEDS)
+}
+
 async fn compare(test: &str, through: Through) {
     let Some(program) = Geth::program() else {
         return sim::skip(test, "geth", "BATON_GETH does not name geth");
     };
-    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let first = number("BATON_SEED").unwrap_or(0);
-    let seeds = first..first + number("BATON_GETH_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let seeds = seeds();
     let funded = seeds.clone().flat_map(|seed| Users::new(seed).funded()).chain(intended::funded());
     let (pair, mut counts) = (Pair::start(&program, through, funded).await, Counts::new());
     for seed in seeds {

@@ -1,0 +1,158 @@
+//! Sends the requests of `requests.rs` to a node and to geth, which have the same blocks, and compares the answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_consensus::TxEip1559;
+use alloy_primitives::{B256, hex, keccak256};
+use baton_evm_engine::dev::Key;
+use serde_json::{Value, json};
+use sim::process::{Eth, EthCluster, EthError, Geth, Wish, quantity};
+
+use super::requests::{PROBE, PROBE_CODE, Requests};
+
+const ROUNDS_PER_SEED: usize = 25;
+
+/// A paused node, with its blocks from block 1 on and their transactions.
+struct Chain {
+    node: EthCluster,
+    blocks: Vec<Value>,
+    txs: Vec<B256>,
+}
+
+impl Chain {
+    async fn mine(genesis: &Value) -> Self {
+        let node = EthCluster::start(
+            Wish::of(1, &["--node.block_time=1100ms"]),
+            genesis,
+            &["--eth.call_timeout=3m"],
+        )
+        .await;
+        let eth = &node.eth[0];
+        let mut txs = vec![];
+        for (nonce, to) in (0..).zip([PROBE, EthCluster::EMITTER, EthCluster::EMITTER, EthCluster::EMITTER]) {
+            let raw = Key::of(0).raw(TxEip1559 {
+                chain_id: EthCluster::CHAIN_ID,
+                nonce,
+                gas_limit: 200_000,
+                max_fee_per_gas: 2_000_000_000,
+                max_priority_fee_per_gas: 1_000_000,
+                to: to.into(),
+                // The last call reverts.
+                input: EthCluster::emit(3 - nonce, u8::from(nonce == 1)),
+                ..TxEip1559::default()
+            });
+            eth.get("eth_sendRawTransaction", json!([raw])).await;
+            txs.push(keccak256(raw));
+        }
+        node.members
+            .until("four transactions", || async { eth.nonce(Key::of(0).address(), "latest").await == 4 })
+            .await;
+        node.pause().await;
+        let mut blocks = vec![];
+        for number in 1..=eth.height().await {
+            blocks.push(eth.block(number).await);
+        }
+        Self { node, blocks, txs }
+    }
+
+    /// geth refuses two blocks within a second, which can follow a stall.
+    fn has_rising_times(&self) -> bool {
+        self.blocks
+            .iter()
+            .map(|block| quantity::<u64>(&block["timestamp"]))
+            .is_sorted_by(|one, next| one < next)
+    }
+
+    async fn copy_to(&self, geth: &Eth) {
+        for block in &self.blocks {
+            let mut txs = vec![];
+            for hash in block["transactions"].as_array().expect("a list") {
+                txs.push(self.node.eth[0].get("eth_getRawTransactionByHash", json!([hash])).await);
+            }
+            let attributes = json!({
+                "timestamp": block["timestamp"],
+                "prevRandao": block["mixHash"],
+                "suggestedFeeRecipient": block["miner"],
+                "withdrawals": [],
+                "parentBeaconBlockRoot": B256::ZERO,
+            });
+            assert_eq!(
+                geth.get("testing_commitBlockV1", json!([attributes, txs, "0x"])).await,
+                block["hash"]
+            );
+        }
+        // geth indexes transactions in the background.
+        let is_indexed = || async {
+            geth.ask("eth_getTransactionReceipt", json!([self.txs.last()]))
+                .await
+                .is_ok_and(|receipt| receipt.is_object())
+        };
+        self.node.members.until("geth's index", is_indexed).await;
+    }
+}
+
+fn comparable(answer: Result<Value, EthError>) -> Value {
+    match answer {
+        Ok(result) => json!({ "result": result }),
+        Err(error) => json!({ "error": format!("{error}") }),
+    }
+}
+
+/// Returns the paths at which two values differ, with both sides.
+fn differences(path: &str, ours: &Value, theirs: &Value) -> Vec<String> {
+    match (ours, theirs) {
+        _ if ours == theirs => vec![],
+        (Value::Object(own), Value::Object(other)) if own.keys().eq(other.keys()) => own
+            .iter()
+            .flat_map(|(name, value)| differences(&format!("{path}/{name}"), value, &other[name]))
+            .collect(),
+        (Value::Array(own), Value::Array(other)) if own.len() == other.len() => (0..own.len())
+            .flat_map(|index| differences(&format!("{path}/{index}"), &own[index], &other[index]))
+            .collect(),
+        _ => vec![format!("  at {path}\n    ours {ours}\n    geth {theirs}\n")],
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn random_requests_get_the_same_answers_as_from_geth() {
+    let Some(program) = Geth::program() else {
+        return sim::skip(
+            "random_requests_get_the_same_answers_as_from_geth",
+            "geth",
+            "BATON_GETH does not name geth",
+        );
+    };
+    let mut genesis = EthCluster::genesis([Key::of(0).address()]);
+    let storage: BTreeMap<_, _> =
+        [0, 1].map(|slot| (B256::with_last_byte(slot), B256::with_last_byte(5))).into();
+    genesis["alloc"][PROBE.to_string()] = json!({ "balance": "0x1", "nonce": "0x1", "code": hex::encode_prefixed(PROBE_CODE), "storage": storage });
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let mut process = Geth::new(&program, home.path(), &genesis.to_string()).await;
+    let ((), mut chain) = tokio::join!(process.start_with(&["--rpc.evmtimeout=3m"]), Chain::mine(&genesis));
+    for _ in 0..10 {
+        if !chain.has_rising_times() {
+            chain = Chain::mine(&genesis).await;
+        }
+    }
+    let geth = Eth::at(process.eth_url().trim_start_matches("http://").parse().expect("an address"));
+    chain.copy_to(&geth).await;
+
+    let (mut failures, mut sent, mut answered) = (vec![], BTreeSet::new(), BTreeSet::new());
+    for seed in super::seeds() {
+        let mut requests = Requests::new(seed, &chain.blocks, &chain.txs);
+        for (method, params) in (0..ROUNDS_PER_SEED).flat_map(|_| requests.round()) {
+            let (ours, theirs) =
+                tokio::join!(chain.node.eth[0].ask(method, params.clone()), geth.ask(method, params.clone()));
+            sent.insert(method);
+            if theirs.is_ok() {
+                answered.insert(method);
+            }
+            let found = differences("", &comparable(ours), &comparable(theirs));
+            if !found.is_empty() {
+                failures.push(format!("seed {seed}: {method} {params}\n{}", found.concat()));
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{} answers differ:\n{}", failures.len(), failures.concat());
+    assert_eq!(answered, sent, "geth refuses every request for a method");
+}
