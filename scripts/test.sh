@@ -59,6 +59,9 @@ if "$with_peers"; then
     fi
     # Use geth only if scripts/geth.sh has already built it.
     if [ -z "${BATON_GETH:-}" ] && geth=$(scripts/geth.sh --built); then export BATON_GETH=$geth; fi
+    if [ -n "${BATON_GETH:-}" ] && [ -z "${BATON_GO_CLIENT:-}" ] && client=$(step "go-ethereum's client" scripts/go-client.sh); then
+        export BATON_GO_CLIENT=$client
+    fi
     # Build the engines of docs/extend/any-language.md if Go, Python and their packages are available.
     if [ -z "${BATON_GO_ENGINE:-}" ] && engine=$(step "an engine in Go" scripts/engines.sh go); then export BATON_GO_ENGINE=$engine; fi
     if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
@@ -84,6 +87,7 @@ has_capability() {
         seaweedfs) [ -x "${BATON_WEED:-}" ] ;;
         ev-reth) [ -x "${BATON_EV_RETH:-}" ] ;;
         geth) [ -x "${BATON_GETH:-}" ] ;;
+        go-client) [ -x "${BATON_GO_CLIENT:-}" ] ;;
         go-engine) [ -x "${BATON_GO_ENGINE:-}" ] ;;
         python-engine) [ -x "${BATON_PYTHON_ENGINE:-}" ] ;;
         otelcol) [ -x "${BATON_OTELCOL:-}" ] ;;

@@ -40,6 +40,7 @@ mod follow;
 mod follow_p2p;
 mod follow_snapshot;
 mod forced;
+mod go_client;
 mod guide;
 mod idle;
 mod import;
