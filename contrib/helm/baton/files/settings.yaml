@@ -56,6 +56,7 @@ p2p.disable_connection_gater: bool
 rpc.address: text
 rpc.advertise: text
 rpc.reads: text
+rpc.idle_timeout: duration
 rpc.enable_da_visualization: bool
 kv.listen: text
 kv.advertise: text
@@ -90,6 +91,7 @@ eth.min_tip: number
 eth.allow_unprotected_txs: bool
 eth.sender_txs: number
 eth.max_tx_gas: number
+eth.max_tx_tip: text
 eth.announced_proposer: text
 eth.tx_lifetime: duration
 eth.client_filters: number
