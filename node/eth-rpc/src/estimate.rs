@@ -136,7 +136,8 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
         Some(failed) => return sandbox.budget().last_instruction().output(failed).map(|_| high),
     };
     let mut low = first.tx_gas_used().saturating_sub(1);
-    let likely = (first.gas().total_gas_spent() + STIPEND) * 64 / 63;
+    // The minimum cost of calldata (EIP-7623) can exceed the gas that was spent.
+    let likely = (first.gas().total_gas_spent().max(first.tx_gas_used()) + STIPEND) * 64 / 63;
     if likely < high {
         if succeeds(attempt(sandbox, tx, likely)?.as_ref()) {
             high = likely;

@@ -17,6 +17,8 @@ mod timeout;
 mod tracer;
 mod vm;
 
+use std::rc::Rc;
+
 use alloy_eips::BlockId;
 use alloy_primitives::B256;
 use alloy_rpc_types_eth::TransactionRequest;
@@ -124,16 +126,24 @@ fn trace(
     if let Some(text) = &options.timeout {
         sandbox.budget().shorten(timeout::parse(text)?);
     }
+    let budget = Rc::clone(sandbox.budget());
+    let failed = |error: RpcError| {
+        if budget.has_failed() {
+            error
+        } else {
+            RpcError { message: format!("tracing failed: {error}"), ..error }
+        }
+    };
     let done = match options.tracer.as_ref().map(|tracer| tracer.as_str()).filter(|name| !name.is_empty()) {
         Some(name) => {
             let mut tracer = Tracer::new(name, &options.tracer_config.0, sandbox)?;
-            let done = sandbox.inspect(tx, &mut tracer)?;
+            let done = sandbox.inspect(tx, &mut tracer).map_err(failed)?;
             tracer.write(sandbox, tx, &done, position, json)?;
             done
         }
         None => {
             let mut logger = StepLogger::begin(options.config, sandbox.budget(), json);
-            let done = sandbox.inspect(tx, &mut logger)?;
+            let done = sandbox.inspect(tx, &mut logger).map_err(failed)?;
             logger.end(&done.result);
             done
         }

@@ -91,9 +91,29 @@ impl Chain {
     }
 }
 
+/// Removes the differences that `docs/ethereum/differences.md` lists.
+fn remove_known_differences(value: &mut Value) {
+    // geth's state diff has an entry for each absent account that was read.
+    if let Some(Value::Object(accounts)) = value.get_mut("post") {
+        accounts.retain(|_, account| *account != json!({ "codeHash": B256::ZERO }));
+    }
+    // Baton repeats the output of a simulated call that reverts.
+    if value["returnData"].is_string() && value["returnData"] == value["error"]["data"] {
+        value["returnData"] = json!("0x");
+    }
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(remove_known_differences),
+        Value::Array(items) => items.iter_mut().for_each(remove_known_differences),
+        _ => {}
+    }
+}
+
 fn comparable(answer: Result<Value, EthError>) -> Value {
     match answer {
-        Ok(result) => json!({ "result": result }),
+        Ok(mut result) => {
+            remove_known_differences(&mut result);
+            json!({ "result": result })
+        }
         Err(error) => json!({ "error": format!("{error}") }),
     }
 }
@@ -102,6 +122,8 @@ fn comparable(answer: Result<Value, EthError>) -> Value {
 fn differences(path: &str, ours: &Value, theirs: &Value) -> Vec<String> {
     match (ours, theirs) {
         _ if ours == theirs => vec![],
+        // Go writes 0.0 as 0.
+        _ if ours.is_f64() && ours.as_f64() == theirs.as_f64() => vec![],
         (Value::Object(own), Value::Object(other)) if own.keys().eq(other.keys()) => own
             .iter()
             .flat_map(|(name, value)| differences(&format!("{path}/{name}"), value, &other[name]))

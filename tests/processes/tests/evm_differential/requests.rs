@@ -19,6 +19,9 @@ const ABSENT: Address = Address::with_last_byte(0xbb);
 
 const IDENTITY_PRECOMPILE: Address = Address::with_last_byte(4);
 
+/// The address to which overrides move the precompile. No contract calls it, because only geth counts it as cold.
+const MOVED: Address = Address::with_last_byte(0xcc);
+
 pub const PROBE_CODE: &[u8] = &hex!(
     // `5952` appends a word to the memory.
     "415952" "425952" "435952" "445952" "455952" "485952" "4a5952" // The block.
@@ -74,7 +77,7 @@ impl<'a> Requests<'a> {
             ("eth_call", json!([self.call(), self.block(), self.state_overrides(), self.block_overrides()])),
             (
                 "eth_estimateGas",
-                json!([self.call(), self.block(), self.state_overrides(), self.block_overrides()]),
+                json!([self.call(), self.block(), self.account_overrides(), self.block_overrides()]),
             ),
             ("eth_createAccessList", json!([self.call(), self.block(), self.account_overrides()])),
             ("eth_simulateV1", json!([self.simulation(), self.block()])),
@@ -108,7 +111,7 @@ impl<'a> Requests<'a> {
     }
 
     fn account(&mut self) -> Value {
-        self.pick(json!([PROBE, PROBE, PROBE, ABSENT, EthCluster::EMITTER, Key::of(1).address()]))
+        self.pick(json!([PROBE, PROBE, PROBE, ABSENT, MOVED, EthCluster::EMITTER, Key::of(1).address()]))
     }
 
     fn block(&mut self) -> Value {
@@ -196,7 +199,7 @@ impl<'a> Requests<'a> {
     }
 
     fn state_overrides(&mut self) -> Value {
-        let moved = json!({ IDENTITY_PRECOMPILE.to_string(): { "movePrecompileToAddress": ABSENT, "code": Bytes::new() } });
+        let moved = json!({ IDENTITY_PRECOMPILE.to_string(): { "movePrecompileToAddress": MOVED, "code": Bytes::new() } });
         let accounts = self.account_overrides();
         self.pick(json!([null, moved, accounts, accounts, accounts, accounts]))
     }
@@ -225,7 +228,16 @@ impl<'a> Requests<'a> {
                 json!({ "index": "0x1", "validatorIndex": "0x2", "address": PROBE, "amount": "0x3" });
             overrides["withdrawals"] = self.pick(json!([null, null, [withdrawal]]));
             overrides["beaconRoot"] = self.pick(json!([null, null, B256::repeat_byte(1)]));
-            blocks.push(json!({ "calls": self.pick(calls), "stateOverrides": self.state_overrides(), "blockOverrides": overrides }));
+            let mut state = self.state_overrides();
+            for account in state.as_object_mut().into_iter().flat_map(Map::values_mut) {
+                // geth's state root would include an account that an override leaves empty.
+                if account["balance"] != "0xabc" && account["code"].as_str().is_none_or(|code| code == "0x") {
+                    account["nonce"] = json!("0x7");
+                }
+            }
+            blocks.push(
+                json!({ "calls": self.pick(calls), "stateOverrides": state, "blockOverrides": overrides }),
+            );
         }
         let mut simulation = self.switches("traceTransfers validation returnFullTransactions");
         simulation["blockStateCalls"] = blocks.into();
