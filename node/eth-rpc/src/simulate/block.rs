@@ -22,6 +22,8 @@ use baton_evm_engine::execution::machine::Machine;
 use baton_evm_engine::execution::receipt::{Receipt, Receipts};
 use baton_evm_engine::rules::envelope::TxType;
 use baton_evm_engine::rules::fees::PRECOMPILE;
+use baton_evm_engine::state::AccountChange;
+use baton_evm_engine::state::tables::Account;
 use revm::Database;
 use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
@@ -148,6 +150,16 @@ impl Simulation<'_> {
         }
         let (_, ended) = executor.finish().map_err(internal)?;
         change.accounts = baton_evm_engine::execution::block::changes(self.take_bundle()).0;
+        // An account whose storage was only cleared is not among the changes, but has a new storage root.
+        for address in &change.emptied {
+            let account = self.state.basic(*address)?.filter(|info| !info.is_empty()).map(|info| Account {
+                nonce: info.nonce,
+                balance: info.balance,
+                code_hash: info.code_hash,
+                ..Account::EMPTY
+            });
+            change.accounts.entry(*address).or_insert(AccountChange { account, slots: BTreeMap::new() });
+        }
         let state_root = self.roots.next(change)?;
         let extra_data = self.chain.extra_data(planned.number, |slot| {
             self.state.basic(PRECOMPILE)?;

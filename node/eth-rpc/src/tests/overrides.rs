@@ -41,3 +41,16 @@ async fn the_simulated_base_fee_saturates() {
         assert_eq!(blocks[1]["baseFeePerGas"], most, "{gas}");
     }
 }
+
+#[tokio::test]
+async fn clearing_storage_alone_changes_the_state_root() {
+    let api = Node::at(0).reads();
+    let block = |slots: Value| json!({ "stateOverrides": { Address::repeat_byte(1).to_string(): { "nonce": "0x1", "state": slots } } });
+    let filled = block(json!({ B256::ZERO.to_string(): B256::with_last_byte(1) }));
+    let mut roots = vec![];
+    for second in [json!({}), block(json!({}))] {
+        let blocks = api.answer("eth_simulateV1", json!([{ "blockStateCalls": [filled, second] }])).await;
+        roots.push(blocks.unwrap()[1]["stateRoot"].clone());
+    }
+    assert_ne!(roots[0], roots[1]);
+}

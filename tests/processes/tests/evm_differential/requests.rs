@@ -86,7 +86,7 @@ impl<'a> Requests<'a> {
             ("debug_getRawBlock", json!([self.block()])),
             ("debug_getRawReceipts", json!([self.block()])),
             ("debug_getRawTransaction", json!([tx])),
-            ("debug_traceCall", json!([self.call(), self.block(), trace])),
+            ("debug_traceCall", json!([self.traced_call(&trace), self.block(), trace])),
             ("debug_traceTransaction", json!([tx, self.tracer()])),
             ("debug_traceBlockByNumber", json!([number, self.tracer()])),
             ("debug_traceBlockByHash", json!([hash, self.tracer()])),
@@ -176,6 +176,17 @@ impl<'a> Requests<'a> {
         };
         for name in unset {
             call[*name] = Value::Null;
+        }
+        call
+    }
+
+    /// Avoids two listed differences: the selector of a moved precompile, and the prestate of a new delegate.
+    fn traced_call(&mut self, options: &Value) -> Value {
+        let mut call = self.call();
+        if (options["tracer"] == "muxTracer" && call["to"] == json!(MOVED))
+            || (options["tracer"] == "prestateTracer" && call["to"] == json!(Key::of(1).address()))
+        {
+            call["to"] = json!(PROBE);
         }
         call
     }
