@@ -1,5 +1,8 @@
 //! The RocksDB backend. All column families share one write-ahead log, which is never disabled (P4).
 
+mod synced;
+
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::{Bound, ControlFlow, Deref};
@@ -18,6 +21,7 @@ use rocksdb::{
     ReadOptions, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
 
+use self::synced::SyncCounter;
 use crate::backend::{
     Backend, Batch, Direction, Family, Operation, ReadMeta, ReadView, StoreError, View, Visit,
 };
@@ -34,6 +38,9 @@ const UNFINISHED: &str = "UNFINISHED";
 /// The name of the table file that `put_large` writes.
 const INCOMING: &str = "INCOMING";
 
+/// Number of attempts to read a database whose files another process replaces.
+const READ_ATTEMPTS: usize = 8;
+
 /// A RocksDB database in a directory.
 pub struct Rocks {
     /// The database; `None` after closing and during a reopen. Never do slow work under this lock, because
@@ -48,13 +55,12 @@ pub struct Rocks {
     path: PathBuf,
     /// The number of reopens. Changes only while `db` is write-locked.
     generation: AtomicU64,
-    access: Access,
 }
 
 /// The treatment of writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 enum Access {
-    ReadWrite,
+    ReadWrite(Arc<SyncCounter>),
     /// Writes are discarded. They do not fail, because the store and the engines record their start.
     ReadOnly,
 }
@@ -76,11 +82,13 @@ impl Rocks {
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let mut create = options();
         create.create_if_missing(true);
-        Ok(Self::of(open(path, &create)?, path, Access::ReadWrite))
+        let (db, access) = open(path, &create)?;
+        Ok(Self::of(db, path, access))
     }
 
     /// Opens an existing database without its lock, and changes no file.
     pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
+        synced::verify(path)?;
         let db = DB::open_cf_descriptors_read_only(&options(), path, families(), false);
         Ok(Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly))
     }
@@ -88,13 +96,12 @@ impl Rocks {
     fn of(db: DB, path: &Path, access: Access) -> Self {
         let (user, users) = mpsc::channel();
         Self {
-            db: RwLock::new(Some(InUse { db: Arc::new(db), user })),
+            db: RwLock::new(Some(InUse { db: Arc::new(db), access, user })),
             lifecycle_lock: Mutex::new(users),
             incoming_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
             generation: AtomicU64::default(),
-            access,
         }
     }
 
@@ -123,6 +130,7 @@ impl Rocks {
     /// Returns an error if the marker file cannot be written.
     pub fn begin(path: &Path) -> io::Result<()> {
         File::create(path.join(UNFINISHED))?.sync_all()?;
+        synced::forget(path)?;
         File::open(path)?.sync_all()
     }
 
@@ -151,7 +159,7 @@ impl Rocks {
     /// return.
     fn close_db(&self, users: &Receiver<()>) {
         let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(InUse { db, user }) = before {
+        if let Some(InUse { db, user, .. }) = before {
             drop(user);
             users.recv().expect_err("nothing is sent");
             db.cancel_all_background_work(true);
@@ -164,6 +172,7 @@ impl Rocks {
 struct InUse {
     // This field is dropped first, so `close_db` holds the last reference once the channel has disconnected.
     db: Arc<DB>,
+    access: Access,
     user: Sender<()>,
 }
 
@@ -175,8 +184,28 @@ impl Deref for InUse {
     }
 }
 
-fn open(path: &Path, options: &Options) -> Result<DB, StoreError> {
-    DB::open_cf_descriptors(options, path, families()).map_err(|error| store_error(&error))
+fn open(path: &Path, options: &Options) -> Result<(DB, Access), StoreError> {
+    synced::verify(path)?;
+    let db = DB::open_cf_descriptors(options, path, families()).map_err(|error| store_error(&error))?;
+    let counter = SyncCounter::open(&db)?;
+    Ok((db, Access::ReadWrite(Arc::new(counter))))
+}
+
+/// Runs `read`, which opens a database without its lock. Repeats it if it fails while the directory's files change,
+/// because the owner of the lock removes logs and tables at any time.
+#[doc(hidden)]
+pub fn retry_while_changing<T, E>(directory: &Path, mut read: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let names = || -> BTreeSet<_> {
+        std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
+    };
+    for _ in 1..READ_ATTEMPTS {
+        let before = names();
+        let result = read();
+        if result.is_ok() || names() == before {
+            return result;
+        }
+    }
+    read()
 }
 
 fn families() -> [ColumnFamilyDescriptor; Family::ALL.len()] {
@@ -323,7 +352,7 @@ impl Backend for Rocks {
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
         let db = self.db()?;
-        if self.access == Access::ReadOnly {
+        if matches!(db.access, Access::ReadOnly) {
             return Ok(());
         }
         if batch.only_in.is_some_and(|generation| generation != self.generation()) {
@@ -348,7 +377,7 @@ impl Backend for Rocks {
     /// Adds the value as a table file. In the write-ahead log, it would hold up Raft's appends for seconds.
     fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
         let (db, path) = (self.db()?, self.path.join(INCOMING));
-        if self.access == Access::ReadOnly {
+        if matches!(db.access, Access::ReadOnly) {
             return Ok(());
         }
         let _lock = self.incoming_lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -370,8 +399,8 @@ impl Backend for Rocks {
 
     fn sync(&self) -> Result<(), StoreError> {
         let db = self.db()?;
-        match self.access {
-            Access::ReadWrite => db.flush_wal(true).map_err(|error| store_error(&error)),
+        match &db.access {
+            Access::ReadWrite(counter) => counter.sync(&db).map_err(|error| store_error(&error)),
             Access::ReadOnly => Ok(()),
         }
     }
@@ -406,11 +435,11 @@ impl Backend for Rocks {
         if !Self::exists(&self.path) {
             return Err(StoreError::missing(&self.path));
         }
-        let opened = Arc::new(open(&self.path, &options())?);
+        let (opened, access) = open(&self.path, &options())?;
         is_ours(&|key| get(&opened, Family::Meta, key))?;
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         let (user, next_users) = mpsc::channel();
-        *db = Some(InUse { db: opened, user });
+        *db = Some(InUse { db: Arc::new(opened), access, user });
         *users = next_users;
         self.generation.fetch_add(1, Ordering::Relaxed);
         Ok(())

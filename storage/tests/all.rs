@@ -14,5 +14,6 @@ mod openraft_suite;
 mod recover;
 mod settings;
 mod signers;
+mod synced;
 mod takeover;
 mod verdict;

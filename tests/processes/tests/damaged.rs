@@ -304,7 +304,8 @@ async fn a_damaged_store_never_leads_to_double_signing() {
         }
         let mut flip = whole.clone();
         flip[whole.len() / 2] ^= 0x55;
-        for damaged in [flip, whole[..whole.len() / 2].to_vec(), vec![]] {
+        let torn = [&whole[..], &[1, 2, 3]].concat();
+        for damaged in [flip, whole[..whole.len() / 2].to_vec(), vec![], torn] {
             let what = format!("{} with {} of {} bytes", name(path), damaged.len(), whole.len());
             write(path, &damaged);
             let before = signed(&site);
