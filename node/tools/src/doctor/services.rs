@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
-use tokio::time::timeout;
+use baton_actors::availability::da_reader::DaReader;
+use baton_messages::da::{DaError, Namespace};
+use baton_messages::types::DaHeight;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::finding::Finding;
 use super::{clock, posting};
@@ -17,6 +20,9 @@ use crate::profile::Role;
 
 /// Timeout of one check.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of DA block times within which a DA node must serve a block that it has announced.
+const MAX_DA_LAG_BLOCKS: u32 = 4;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 async fn in_time<T>(check: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     timeout(TIMEOUT, check).await.unwrap_or_else(|_| Err(format!("no reply within {TIMEOUT:?}")))
@@ -36,12 +42,19 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
     let address = config.settings.setting(table::DA_ADDRESS).shown();
     match in_time(async { client.head().await.map_err(|error| error.to_string()) }).await {
         Ok(head) => {
-            let mut findings = vec![
-                other_network(config, &client).unwrap_or_else(|| {
-                    Finding::ok("da", format!("{address} is at DA height {}", head.height))
-                }),
-                clock::against_da(clock::world().now(), head.time, config.da.block_time),
-            ];
+            let clock = clock::against_da(clock::world().now(), head.time, config.da.block_time);
+            let found = format!("{address} is at DA height {}", head.height);
+            let mut findings = Vec::from_iter(other_network(config, &client));
+            match read_blobs(config, &client, head.height).await {
+                Ok(()) if findings.is_empty() => findings.push(Finding::ok("da", found)),
+                Ok(()) => {}
+                Err(error) => findings.push(Finding::failure(
+                    "da",
+                    format!("{found}, but does not serve that block: {}", quoted(&error.to_string())),
+                    "wait until the DA node has synced, restart it, or use another one",
+                )),
+            }
+            findings.push(clock);
             if config.node.aggregator {
                 let late = |_| {
                     vec![Finding::failure(posting::CHECK, "no reply", "check the DA node's consensus node")]
@@ -57,6 +70,22 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
         Err(error) => {
             let remedy = "start the DA node, or correct da.address; a token belongs in BATON_DA_AUTH_TOKEN";
             vec![Finding::failure("da", format!("{address}: {}", quoted(&error)), remedy)]
+        }
+    }
+}
+
+/// Reads a block with the node's reader. A DA node announces a block shortly before it can serve it.
+async fn read_blobs(config: &Config, client: &Celestia, height: DaHeight) -> Result<(), DaError> {
+    // A new server for development has no block yet.
+    if height == DaHeight(0) {
+        return Ok(());
+    }
+    let reader = DaReader::direct(client, &[Namespace::of(&config.da.namespace)], config.da.request_timeout);
+    let deadline = Instant::now() + config.da.block_time.saturating_mul(MAX_DA_LAG_BLOCKS).min(TIMEOUT);
+    loop {
+        match reader.block(height).await {
+            Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+            read => return read.map(drop),
         }
     }
 }
